@@ -129,7 +129,7 @@ faults: export PORTOLAN_FAULTS_SECONDS := $(or $(SECONDS),600)
 faults: export PORTOLAN_FAULTS_SEED := $(SEED)
 faults: export PORTOLAN_FAULTS_RUNS := $(or $(RUNS),200)
 faults: daemon $(if $(filter group soak,$(PART)),,packages)
-	$(if $(filter-out group clusters sites twins soak,$(PART)),$(error PART is group, clusters, sites, twins or soak))
+	$(if $(filter-out group clusters sites account twins soak,$(PART)),$(error PART is group, clusters, sites, account, twins or soak))
 ifeq ($(or $(PART),group),group)
 	cargo test --workspace --test faults -- --nocapture whatever_happens
 endif
@@ -139,6 +139,10 @@ ifeq ($(or $(PART),clusters),clusters)
 endif
 ifeq ($(or $(PART),sites),sites)
 	cargo test --workspace --test blackbox -- --nocapture a_site_that_is_called_safe
+endif
+ifeq ($(PART),account)
+	@tests/setup.sh all
+	cargo test --workspace --test blackbox -- --nocapture the_account_is_that_of_the_clients
 endif
 ifeq ($(or $(PART),twins),twins)
 	@tests/setup.sh all

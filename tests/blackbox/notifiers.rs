@@ -158,7 +158,7 @@ async fn an_alarm_and_its_end_reach_wecom_through_a_plugin() {
     assert_eq!(client.get(OPS).await.json(), webhook);
     for page in ["/ui/webhooks", "/ui/webhook?name=ops"] {
         let page = client.get(page).await.body;
-        assert!(page.contains("wecom") && page.contains("127.0.0.1"), "{page}");
+        assert!(page.contains("WeCom") && page.contains("127.0.0.1"), "{page}");
         shown += &page;
     }
 
@@ -175,9 +175,9 @@ async fn an_alarm_and_its_end_reach_wecom_through_a_plugin() {
         })
         .await
     };
-    assert_eq!(told("[firing] site-down sh: ", 2).await.mentions, ["1007"]);
+    assert_eq!(told("[firing] sh ", 2).await.mentions, ["1007"]);
     ask(&member, "dns site delete sh").await.done();
-    assert!(told("[resolved] site-down sh: ", 1).await.mentions.is_empty());
+    assert!(told("[resolved] sh ", 1).await.mentions.is_empty());
 
     // A robot that has had too much gets nothing more for now.
     robot.trouble(When::Any, Trouble::Throttled(None));
@@ -278,7 +278,7 @@ async fn the_suite_finds_a_notifier_that_ignores_the_answer() {
 async fn a_new_notifier_conforms(language: &str) {
     let home = TempDir::new().unwrap();
     let (_, said) = started(home.path(), &format!("--world notifier --lang {language}")).await;
-    assert!(said.contains("chat: [resolved] test"), "{said}");
+    assert!(said.contains("chat: [resolved] This is a test"), "{said}");
     assert!(said.contains("passes the conformance suite"), "{said}");
 }
 

@@ -1,5 +1,6 @@
 //! Whole sites die, are evacuated and return, with real web servers and databases.
 
+mod account;
 mod clients_view;
 mod drill;
 mod evacuation;

@@ -1,5 +1,6 @@
 //! The timeline of one member: who may read it, what it survives, and how it reaches people.
 
+mod headlines;
 mod mail;
 
 use std::time::Duration;

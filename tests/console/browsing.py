@@ -85,16 +85,17 @@ def sign_in(page, token):
 
 
 def inspect(page, name):
-    """Checks the page with axe-core in both themes and for its use on a phone. `make screenshots` also keeps it."""
+    """Checks the page with axe-core in both themes and for its use on a phone. `make screenshots` renews its picture."""
     page.evaluate(AXE.read_text())
     size = page.viewport_size
     page.set_viewport_size(size | {"height": min(page.evaluate("document.body.scrollHeight"), 1400)})
     # The themes differ only in their colours.
     for theme, rules in [("dark", {"runOnly": ["color-contrast", "link-in-text-block"]}), ("light", {})]:
         page.emulate_media(color_scheme=theme)
-        if os.environ.get("PORTOLAN_SCREENSHOTS"):
+        file = SCREENSHOTS / f"{name}-{theme}.webp"
+        if os.environ.get("PORTOLAN_SCREENSHOTS") and file.exists():
             picture = Image.open(io.BytesIO(page.screenshot(caret="initial")))
-            picture.save(SCREENSHOTS / f"{name}-{theme}.webp", quality=50, method=2)
+            picture.save(file, quality=50, method=2)
         options = rules | {"resultTypes": ["violations"], "preload": False}
         violations = page.evaluate("async options => (await axe.run(options)).violations", options)
         assert [(rule["id"], node["html"], node["failureSummary"]) for rule in violations for node in rule["nodes"]] == []

@@ -62,7 +62,8 @@ def test_a_site_is_drained_resumed_and_forced(world, visit):
     follow(page, "Go back")
     assert world.call("GET", f"{DNS}/sites/sh")["state"] != "draining"
     confirm(row(page, "sh"), "Drain")
-    follow(page, "DNS lines")
+    follow(page, "Services")
+    follow(page, "Steering")
     expect(cell(page, "CT", "bj")).to_have_text("stands in")
     press(row(page, "sh"), "Resume")
     expect(cell(page, "CT", "sh")).to_have_text("serves")
@@ -108,7 +109,7 @@ def test_a_provider_is_granted_the_host_of_its_url_after_that_was_shown(world, v
     server = world.powerdns
     page = visit(world, "/ui/dns/zones", java_script_enabled=False)
     follow(page, "Add a provider")
-    follow(page, "powerdns")
+    follow(page, "PowerDNS")
     expect(card(page, "powerdns")).to_be_visible()
     fill(page, {"Name": "second", "api-key": server.KEY, "url": f"{server.url}/", "Zones": "no..zone"})
     press(page, "Create")

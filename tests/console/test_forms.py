@@ -155,7 +155,7 @@ def test_a_webhook_is_added_edited_tested_and_removed_and_never_shows_its_secret
     page.get_by_text("Only some troubles").click()
     page.get_by_label("backup-failed").check()
     press(page, "Create")
-    expect(page.locator("[aria-invalid]")).to_have_accessible_description(re.compile("allow_private"))
+    expect(page.locator("[aria-invalid]")).to_have_accessible_description(re.compile("may have a private address"))
     assert "secret-path" not in page.content()
     page.get_by_label("private address").and_(page.get_by_role("checkbox")).check()
     create(page, {})

@@ -31,9 +31,9 @@ def test_the_search_leads_from_any_page_to_a_record_a_node_and_a_page(world, vis
     expect(row(page, world.nodes[1].address)).to_contain_text("replica")
     node.ask("del", "{b}searched")
 
-    search(page, "line data")
-    follow(card(page, "Pages"), "Line data")
-    expect(page.locator("h1")).to_have_text("Line data")
+    search(page, "networks of")
+    follow(card(page, "Pages"), "Networks of clients")
+    expect(page.locator("h1")).to_have_text("Networks of clients")
 
 
 def test_services_sites_and_the_audit_have_filters_and_pages(tmp_path, keep, visit):

@@ -8,7 +8,7 @@ from servers import CART_QUERY
 
 # The name of the screenshot, the address, and a text that the page has.
 PAGES = [
-    ("overview", "/ui/", "Its lines have moved"),
+    ("overview", "/ui/", "Its clients were sent"),
     ("timeline", "/ui/timeline?subject=gz&kind=incident&since=2h+ago", "begins: the site gz is down"),
     ("incidents", "/ui/incidents", "the site gz is down"),
     ("incident", "/ui/incident?number=1", "Services hit"),
@@ -19,10 +19,13 @@ PAGES = [
     ("whole-site", "/ui/sites/site?name=sh", "Old answers last"),
     ("new-hook", "/ui/sites/new-hook", "before the phase"),
     ("new-window", "/ui/sites/new-window", "Time zone"),
+    ("services", "/ui/services", "The last 90 days"),
+    ("alerts", "/ui/webhooks", "Receivers"),
+    ("settings", "/ui/settings", "Private networks"),
     ("lines", "/ui/dns", "stands in"),
     ("health", "/ui/dns/health", "The voters decide."),
     ("site", "/ui/dns/site?name=sh", "Shanghai"),
-    ("service", "/ui/dns/service?name=shop", "China Telecom"),
+    ("service-with-lines", "/ui/dns/service?name=shop", "China Telecom"),
     ("verify", "/ui/dns/verify?name=shop&verified=1", "as desired"),
     ("zones", "/ui/dns/zones", "example.org"),
     ("line-data", "/ui/dns/line-data", "Line sources"),
@@ -96,7 +99,7 @@ def test_a_reader_is_offered_no_change(world, visit):
     for name, path, _ in PAGES:
         if path.startswith("/ui/"):
             answer = page.request.get(path.replace("NODE", world.nodes[0].address))
-            assert answer.status == (403 if name in ["new-role", "keys", "key", "tokens", "backups"] else 200), name
+            assert answer.status == (403 if name in ["new-role", "keys", "key", "tokens", "backups", "settings"] else 200), name
             assert not re.search('name="request" value="(?!GET )|id="install"|href="[^"]*/new', answer.text()), name
 
 
@@ -106,14 +109,14 @@ def test_the_browser_chooses_the_language_until_the_visitor_does(world, visit):
     expect(page.locator("main")).to_contain_text("中国电信")
     inspect(page, "chinese")
     press(page, "English")
-    expect(page.locator("h1")).to_have_text("DNS lines")
+    expect(page.locator("h1")).to_have_text("Steering")
     press(page, "Dark")
     follow(page, "Members")
     expect(page.locator("html")).to_have_css("color-scheme", "dark")
 
 
 def test_the_keyboard_skips_the_navigation(world, visit):
-    page = visit(world, "/ui/dns")
+    page = visit(world, "/ui/services")
     for key in ["Tab", "Enter", "Tab"]:
         page.keyboard.press(key)
     expect(page.locator("#live")).to_be_focused()
@@ -125,7 +128,7 @@ def test_troubles_events_reasons_and_times_are_chinese(world, visit):
     for path in ["/ui/", "/ui/dns", "/ui/dns/zones", "/ui/dns/service?name=shop", f"/ui/clusters/cluster?{CART_QUERY}"]:
         page.goto(path)
         assert page.locator("#content [lang=en]").all_inner_texts() == [], path
-        assert all(text.strip()[-1] in "前后）" for text in page.locator("#content time").all_text_contents()), path
+        assert all(text.strip()[-1] in "前后" for text in page.locator("#content time").all_text_contents()), path
 
 
 def test_the_timeline_incidents_and_availability_are_chinese(world, visit):
@@ -147,10 +150,15 @@ def test_the_overview_leads_with_services_and_its_sections_fold_away_on_a_phone(
     assert page.locator("header").bounding_box()["height"] < 90
     page.get_by_role("button", name="Sections").click()
     assert page.evaluate(OUT_OF_REACH) == []
-    follow(page, "Timeline")
-    expect(page.locator("h1")).to_have_text("Timeline")
+    follow(page, "Incidents")
+    expect(page.locator("h1")).to_have_text("Incidents")
 
 
 def test_the_outage_of_a_whole_site_is_listed_without_an_observer(world, visit):
     page = visit(world, "/ui/dns/health")
     expect(card(page, "Last outages").get_by_role("row").filter(has_text="gz").first).to_contain_text("still lasts")
+
+
+def test_a_cluster_has_a_chart_of_the_lag_of_replicas(world, visit):
+    page = visit(world, f"/ui/clusters/cluster?{CART_QUERY}")
+    expect(card(page, "Lag of the replicas").locator("path").first).to_have_attribute("d", re.compile(r"^M\d+ \d+h30"))

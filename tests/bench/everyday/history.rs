@@ -98,7 +98,7 @@ async fn write_history(daemon: &Daemon, services: usize) -> usize {
         }
         ledger.end(TroubleKind::SiteDown, "sh", began_ms + OUTAGE_MS);
         ledger.advance(state().await, began_ms + OUTAGE_MS);
-        ledger.settle(|_| Vec::new(), |_| false, |_| false);
+        ledger.settle(|_, _| Default::default(), |_| false, |_| false);
     }
     ledger.advance(state().await, now_ms());
     for txn in ledger.take_writes() {

@@ -47,7 +47,7 @@ impl Probes for Sites {
         self.probes.fetch_add(1, Relaxed);
         match address < Ipv4Addr::from(FIRST + self.dead.load(Relaxed)) {
             true => Err(ProbeFailure::Down("connection refused".into())),
-            false => Ok(Probed { took: Duration::ZERO }),
+            false => Ok(Probed::after(Duration::ZERO)),
         }
     }
 }

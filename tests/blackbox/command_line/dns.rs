@@ -114,9 +114,9 @@ async fn shop() -> Scene {
 #[tokio::test]
 async fn sites_and_services_are_made_shown_drained_and_deleted() {
     let scene = shop().await;
-    let listed = scene.shows("dns sites list", "bj up CU 192.0.2.2").await;
+    let listed = scene.shows("dns sites list", "bj unchecked CU 192.0.2.2").await;
     assert!(has_row(&listed, "CODE NAME STATE"), "{listed}");
-    assert!(has_row(&listed, "sh Shanghai up default, CT:10 192.0.2.1"), "{listed}");
+    assert!(has_row(&listed, "sh Shanghai unchecked default, CT:10 192.0.2.1"), "{listed}");
     let shown = scene.shows("dns services show shop", "CT ipv4 sh").await;
     let title = "shop: www.example.com A in example.com at ali, TTL 600s, follows all sites\n";
     assert!(shown.starts_with(title), "{shown}");
@@ -135,7 +135,7 @@ async fn sites_and_services_are_made_shown_drained_and_deleted() {
     assert_eq!(plan, "example.com at ali: nothing to change\n");
     let status = scene.shows("status", "Zones: 1 in-sync").await;
     assert!(status.starts_with("Nothing is in trouble."), "{status}");
-    assert!(has_row(&status, "Sites: 2 up"), "{status}");
+    assert!(has_row(&status, "Sites: 2 unchecked"), "{status}");
 
     scene.says("dns drain sh", "site sh is drained").await;
     scene.shows("dns services show shop", "CT ipv4 bj").await;

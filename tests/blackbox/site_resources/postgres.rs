@@ -221,7 +221,8 @@ async fn what_would_keep_patroni_from_a_safe_promotion_is_reported_beforehand() 
 async fn patroni_3_0_is_evacuated_without_a_lost_transaction() {
     let shop = Shop::open_with("patroni-3.0").await;
     let writer = shop.writer().await;
-    portolan(&shop.sites, "site evacuate east --apply").await.done();
+    let report = portolan(&shop.sites, "site evacuate east --apply").await.done();
+    assert!(report.contains("at the resource db"), "the stall of writes: {report}");
     shop.names_lead_to(West).await;
     writer.is_served().await;
     writer.are_all_at(shop.patroni.database(West)).await.unwrap();

@@ -99,7 +99,7 @@ async fn a_letter_goes_only_over_trusted_tls_and_speaks_the_language_of_its_webh
         server
             .letters()
             .into_iter()
-            .find(|it| it["subject"].to_string().contains("站点 sh 故障"))
+            .find(|it| it["subject"].to_string().contains("sh 拒绝连接"))
             .ok_or(server.process.log())
     })
     .await;

@@ -1,4 +1,4 @@
-// What pages gain with a script: live updates, the watch of keys, uploads, and the key /. All else works without it.
+// What pages gain with a script: live updates, local times, the watch of keys, uploads, and the key /. All else works without it.
 
 const REFRESH_MS = 2000;
 const PATIENCE_MS = 12000;
@@ -41,11 +41,21 @@ function update(shown, fresh) {
   while (place) advance().remove();
 }
 
+/** Writes the times of a page in the viewer's zone. */
+function localise(page) {
+  const language = document.documentElement.lang;
+  const format = new Intl.DateTimeFormat(language, { dateStyle: "medium", timeStyle: "long", hourCycle: "h23" });
+  for (const time of page.querySelectorAll("time[datetime]")) {
+    time[time.title ? "title" : "textContent"] = format.format(new Date(time.dateTime));
+  }
+}
+
 /** Shows the page as it is now, and tells screen readers about new events and troubles. */
 async function refresh() {
   const answer = await fetch(location.href, { signal: AbortSignal.timeout(PATIENCE_MS) });
   if (answer.status === 401) location.assign(location.pathname + location.search);
   const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
+  localise(fresh);
   if (byId("live").ariaPressed !== "true") return;
   update(byId("always"), fresh.getElementById("always") ?? byId("always"));
   const reason = fresh.getElementById("missing")?.textContent;
@@ -168,6 +178,10 @@ function focusSearch(event) {
   byId("find").focus();
 }
 
+localise(document);
+for (const field of document.querySelectorAll("[data-own-zone] input")) {
+  field.value = Intl.DateTimeFormat().resolvedOptions().timeZone;
+}
 document.addEventListener("submit", sendOnce);
 if (byId("find")) document.addEventListener("keydown", focusSearch);
 if (byId("done")) history.replaceState(null, "", location.href.replace(/[?&]done=1$/, ""));

@@ -28,6 +28,10 @@ pub(crate) static TEMPLATES: &[(&str, &str)] = templates![
     "dns/lines.html",
     "dns/provider.html",
     "dns/service.html",
+    "dns/services.html",
+    "parts/service.html",
+    "parts/vendors.html",
+    "settings.html",
     "dns/site.html",
     "dns/verify.html",
     "dns/plan.html",
@@ -118,6 +122,7 @@ pub(crate) static ASSETS: &[(&str, &str, &str)] = &[
             include_str!("../assets/lists.css"),
             include_str!("../assets/matrix.css"),
             include_str!("../assets/timeline.css"),
+            include_str!("../assets/service.css"),
             include_str!("../assets/maps.css")
         ),
     ),

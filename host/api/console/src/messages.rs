@@ -12,6 +12,7 @@ use portolan_translations::{BEGINS_FOREIGN, ENDS_FOREIGN, Language, translate};
 use portolan_types::Message;
 
 use crate::language;
+use crate::remedies::reworded;
 
 /// The messages that one page is made from. Clones share them.
 #[derive(Debug, Clone, Default)]
@@ -38,11 +39,10 @@ pub(crate) fn say(state: &State, text: &Value) -> Value {
         false => text.to_string(),
     };
     let heard = state.lookup("heard").and_then(|it| it.downcast_object::<Heard>());
+    let message = heard.and_then(|it| it.find(&text)).map(|it| reworded(&it).unwrap_or(it));
     let said = match language::of(state) {
-        Language::English => text,
-        Language::Chinese => {
-            translate(&heard.and_then(|it| it.find(&text)).unwrap_or_else(|| Message::word(text)))
-        }
+        Language::English => message.map_or(text, |it| it.to_string()),
+        Language::Chinese => translate(&message.unwrap_or_else(|| Message::word(text))),
     };
     Value::from_safe_string(html(&said))
 }

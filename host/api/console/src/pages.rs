@@ -10,6 +10,7 @@ mod editors;
 mod group;
 mod history;
 mod overview;
+mod services;
 mod sites;
 mod timeline;
 mod zone;
@@ -58,6 +59,7 @@ const PLUGINS: Source = ("plugins", "/api/v1/plugins");
 
 static AREAS: &[&[Page]] = &[
     overview::PAGES,
+    services::PAGES,
     timeline::PAGES,
     sites::PAGES,
     dns::PAGES,

@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use crate::visitor::Visitor;
-use crate::{day, files, format, language, lists, metrics, rights, slots, url};
+use crate::{day, files, format, hour, language, lists, metrics, rights, slots, url};
 
 static TEMPLATES: LazyLock<Environment<'static>> = LazyLock::new(environment);
 
@@ -86,6 +86,7 @@ fn environment() -> Environment<'static> {
     crate::form::register(&mut templates);
     templates.add_function("may", rights::may);
     templates.add_function("day_chart", day::chart);
+    templates.add_function("hour_chart", hour::chart);
     templates.add_function("slot_map", slots::map);
     templates.add_filter("samples", metrics::samples);
     templates.add_filter("url", |text: String| url::encode(&text));

@@ -202,13 +202,19 @@ impl Rehearsal<'_> {
     fn into_problems(mut self) -> Vec<StateProblem> {
         let all = self.plan.diff.problems.iter().chain(&self.problems);
         let missing = all.filter_map(|problem| match &problem.path[..] {
-            [section, code, ..] if section == "sites" => {
-                Some(format!("no site has the code {code};"))
-            }
+            [section, code, ..] if section == "sites" => Some(code.clone()),
             _ => None,
         });
         let missing: BTreeSet<String> = missing.collect();
-        self.problems.retain(|it| !missing.iter().any(|start| it.message.starts_with(start)));
+        let places = [
+            ("apply-no-site-code-add-sites", "site"),
+            ("dns-no-site-code-create-first", "unknown"),
+            ("dns-no-site-code-get-api", "code"),
+        ];
+        self.problems.retain(|it| {
+            let code = places.iter().find_map(|(id, name)| it.message.find(id)?.datum(name));
+            code.is_none_or(|code| !missing.contains(code))
+        });
         self.problems.dedup();
         self.problems
     }

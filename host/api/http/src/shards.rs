@@ -18,7 +18,7 @@ pub(crate) use clusters::{
     import_cluster, namespace, namespaces, sync,
 };
 pub(crate) use envelope::{Data, data};
-pub(crate) use events::events;
+pub(crate) use events::{events, lag};
 pub(crate) use maintenance::{adopt_node, drain_node, resume_node};
 pub(crate) use members::{
     change_node, create_node, create_shard, delete_node, delete_shard, failover, node, nodes,

@@ -81,9 +81,17 @@ async fn incidents(
     Params(query): Params<IncidentQuery>,
 ) -> Result<Json<IncidentPage>, ApiError> {
     check_int64("before", query.before)?;
+    let service = given("service", query.service)?;
     let (limit, timeline) = (checked_limit(query.limit)?, Timeline::of(&state.member).await?);
-    computed(move || Ok(Json(timeline.incidents(query.before, query.open == Some(true), limit))))
-        .await
+    computed(move || {
+        Ok(Json(timeline.incidents(
+            query.before,
+            query.open == Some(true),
+            service.as_deref(),
+            limit,
+        )))
+    })
+    .await
 }
 
 async fn incident(
@@ -121,11 +129,13 @@ async fn availability(
     let (mut page, snapshot) = (page.await?, state.steering.store.snapshot());
     let mut clusters = BTreeMap::new();
     for subject in &mut page.subjects {
+        let service =
+            snapshot.services.get(&subject.name).filter(|_| subject.kind == SubjectKind::Service);
+        subject.domain = service.and_then(|it| Some(it.document.domain().ok()?.to_string()));
         subject.watched = match (subject.kind, subject.name.split_once(' ')) {
-            (SubjectKind::Service, _) => snapshot
-                .services
-                .get(&subject.name)
-                .is_some_and(|it| snapshot.is_watched(&it.document.zone)),
+            (SubjectKind::Service, _) => {
+                service.is_some_and(|it| snapshot.is_watched(&it.document.zone))
+            }
             (SubjectKind::Shard, Some((cluster, _))) => match clusters.entry(cluster.to_owned()) {
                 Occupied(known) => *known.get(),
                 Vacant(new) => *new.insert(state.shards.inventory.is_watched(cluster).await),

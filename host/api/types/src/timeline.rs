@@ -50,6 +50,8 @@ pub struct TimelineQuery {
 pub struct IncidentQuery {
     /// Whether to leave out those that have ended.
     pub open: Option<bool>,
+    /// Only those that concern the service with this name.
+    pub service: Option<String>,
     /// Only those with a lower number.
     pub before: Option<u64>,
     /// At most this many, from 1 to 1,000. The default is 100.

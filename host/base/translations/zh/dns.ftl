@@ -992,3 +992,6 @@ visit-other-type = 返回 `{ $value }`，而当前服务器返回 `{ $theirs }`
 visit-short-chain = 发送了 { $count } 张有效的中间证书，而当前服务器发送了 { $their_count } 张
 visit-untrusted = 的证书由 `{ $authority }` 签发，不受信任或证书链不完整
 visit-without-reference = 应答的状态码为 { $status }、标题为 `{ $title }`，而当前服务器未及时应答
+dns-all-services-fail = 该站点上所有受检查的服务均不可用
+line-clients-get = 客户端得到{ $finding }
+adopt-server-fails = { $address } 未通过检查（{ $check }：{ $failure }），因此未保存任何内容

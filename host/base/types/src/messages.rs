@@ -139,10 +139,12 @@ impl Message {
 
     /// An argument that is a name, an address or other data.
     pub fn datum(&self, name: &str) -> Option<&str> {
-        match self.meaning()?.args.get(name)? {
-            Argument::Text(text) | Argument::Verbatim { text } => Some(text),
-            _ => None,
-        }
+        self.meaning()?.datum(name)
+    }
+
+    /// The meaning with this id: its own, or that of a message within it.
+    pub fn find(&self, id: &str) -> Option<&Meaning> {
+        self.meaning()?.find(id)
     }
 
     /// Its id, if it has one.
@@ -151,7 +153,29 @@ impl Message {
     }
 }
 
+impl Meaning {
+    /// An argument that is a name, an address or other data.
+    pub fn datum(&self, name: &str) -> Option<&str> {
+        match self.args.get(name)? {
+            Argument::Text(text) | Argument::Verbatim { text } => Some(text),
+            _ => None,
+        }
+    }
+
+    fn find(&self, id: &str) -> Option<&Self> {
+        (self.id == id).then_some(self).or_else(|| self.args.values().find_map(|it| it.find(id)))
+    }
+}
+
 impl Argument {
+    fn find(&self, id: &str) -> Option<&Meaning> {
+        match self {
+            Self::Message(meaning) => meaning.find(id),
+            Self::List(parts) => parts.iter().find_map(|it| it.find(id)),
+            _ => None,
+        }
+    }
+
     fn take(&mut self) -> Self {
         std::mem::replace(self, Self::List(Vec::new()))
     }

@@ -81,10 +81,13 @@ pub struct WebhookChanges {
     /// The file with the secret that signs messages (DingTalk, Feishu), or with the password of the mail server
     #[arg(long, value_name = "FILE")]
     secret_file: Option<PathBuf>,
-    /// The text of the messages, with the placeholders {summary}, {state}, {kind}, {subject}, {since}, {details},
-    /// {group} and {link}
+    /// The text of the messages, with the placeholders {headline}, {severity}, {summary}, {state}, {kind}, {subject},
+    /// {since}, {details}, {group} and {link}
     #[arg(long)]
     template: Option<String>,
+    /// Send only alerts of at least this severity
+    #[arg(long, value_name = "info|warning|critical", value_parser = ["info", "warning", "critical"], hide_possible_values = true)]
+    min_severity: Option<String>,
     /// The language of the messages
     #[arg(long, value_name = "en|zh", value_parser = ["en", "zh"], hide_possible_values = true)]
     language: Option<String>,
@@ -198,6 +201,7 @@ impl WebhookChanges {
             ("format", format.map(|format| format.get_name().into())),
             ("template", self.template.map(Value::from)),
             ("kinds", kinds),
+            ("min_severity", self.min_severity.map(Value::from)),
             ("allow_private", self.allow_private.map(Value::from)),
             ("hosts", (!self.hosts.is_empty()).then(|| self.hosts.into())),
         ]))

@@ -93,9 +93,21 @@ impl EventKind {
 /// Whether an event tells of a loss, or of a change of master that nobody has asked for.
 pub fn is_mishap(event: &Event) -> bool {
     match event.kind {
-        EventKind::Failover => !event.text.contains(", as requested"),
+        EventKind::Failover => {
+            ["cluster-as-requested", "cluster-takes-over-shard-requested"]
+                .iter()
+                .all(|id| event.text.find(id).is_none())
+                && event.text.id().is_some()
+        }
         kind => kind == EventKind::WritesLost,
     }
+}
+
+/// Whether an event tells of a failover in which the old master has not handed over.
+pub fn may_have_lost_writes(event: &Event) -> bool {
+    event.kind == EventKind::Failover
+        && is_mishap(event)
+        && event.text.find("cluster-which-refuses-writes").is_none()
 }
 
 impl fmt::Display for EventKind {

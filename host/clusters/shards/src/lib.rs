@@ -17,6 +17,7 @@
 //! * `probed`: a shard together with the answers of its nodes.
 //! * `survey`, `outlook`, `evacuation`: which replicas take over when a site is left, and what its return restores.
 //! * `migration`, `events`: the queue and the journal of a cluster. `sightings`: what fails, and since when.
+//! * `lags`: how far replicas were behind.
 //! * `options`, `automatic`: what operators set. `patience`: how long a master may stall.
 //! * `names`, `keys`, `sealed`: the names of clusters, their keys in the store, and the secrets in their documents.
 //!
@@ -35,6 +36,7 @@ mod events;
 mod fixtures;
 mod group;
 mod keys;
+mod lags;
 mod metrics;
 mod migration;
 mod model;
@@ -62,9 +64,10 @@ pub use automatic::{Automatic, Hours};
 pub use control::{Controller, SiteLoss};
 pub use error::{ShardsError, TopologyError};
 pub use evacuation::{EvacuationMark, Relocation};
-pub use events::{Event, EventKind, is_mishap};
+pub use events::{Event, EventKind, is_mishap, may_have_lost_writes};
 pub use group::{DownVotes, Group};
 pub use keys::{CLUSTERS as CLUSTER_PREFIX, EVENTS as EVENTS_PREFIX};
+pub use lags::{LagHistory, LagSamples, Lags};
 pub use migration::{Job, JobState, JobView};
 pub use model::{Cluster, Loss, Node, Outage, SentinelLogin, Shard, ShardTraits};
 pub use names::{ClusterRef, Name};

@@ -50,6 +50,7 @@ use self::reserved::ReservedNodes;
 pub(crate) use self::sentinels::{SentinelSurvey, subscribed_sentinels};
 pub(crate) use self::transfers::UnsettledSlots;
 use crate::error::ShardsError;
+use crate::lags::Lags;
 use crate::migration::Job;
 use crate::model::{Cluster, Node};
 use crate::options::ShardsOptions;
@@ -87,6 +88,7 @@ pub(crate) struct Nodes {
     pub(crate) options: Arc<ShardsOptions>,
     pub(crate) last_answers: LastAnswers,
     pub(crate) sightings: Sightings,
+    pub(crate) lags: Lags,
     pub(crate) reserved: ReservedNodes,
     pub(crate) blockers: Blockers,
     pub(crate) rehearsals: Rehearsals,
@@ -108,6 +110,7 @@ impl Nodes {
             options: Arc::new(options),
             last_answers: LastAnswers::default(),
             sightings: Sightings::default(),
+            lags: Lags::default(),
             reserved: ReservedNodes::default(),
             blockers: Blockers::default(),
             rehearsals: Rehearsals::default(),

@@ -9,6 +9,7 @@ use prometheus::Registry;
 use tokio::sync::Mutex;
 
 use crate::group::Group;
+use crate::lags::Lags;
 use crate::metrics::ClusterMetrics;
 use crate::model::Cluster;
 use crate::nodes::Nodes;
@@ -135,6 +136,11 @@ impl Shards {
     /// What the rounds see fail, while this member leads.
     pub fn sightings(&self) -> &Sightings {
         &self.nodes.sightings
+    }
+
+    /// How far replicas were behind, while this member leads.
+    pub fn lags(&self) -> &Lags {
+        &self.nodes.lags
     }
 
     /// Probes all nodes of a cluster once, and returns how many answered. For benchmarks.

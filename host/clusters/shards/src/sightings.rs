@@ -26,6 +26,8 @@ pub struct ClusterSighting {
     pub cluster: String,
     /// Milliseconds since 1970, like the other times.
     pub at_ms: u64,
+    /// When the probes of the round were sent. A silent node delays `at_ms`, and not this.
+    pub probed_ms: u64,
     pub shards: Vec<ShardSighting>,
 }
 
@@ -38,6 +40,8 @@ pub struct ShardSighting {
     pub failing: Vec<NodeFailure>,
     /// What it has lost, until an operator accepts that.
     pub loss: Option<Loss>,
+    /// The host of the master that was probed.
+    pub host: Option<String>,
     /// Where its master is: the site, or else the host.
     pub place: String,
 }
@@ -156,6 +160,7 @@ impl Lookout {
             stall,
             failing,
             loss: after.loss.clone().filter(|it| !it.is_accepted),
+            host: shard.shard.master().map(|it| it.addr.host().to_owned()),
             place: shard.shard.master().map(place).unwrap_or_default(),
         }
     }
@@ -176,8 +181,13 @@ struct Kept {
 }
 
 impl Sightings {
-    pub(crate) fn add(&self, cluster: &ClusterRef, at_ms: u64, shards: Vec<ShardSighting>) {
-        let sighting = ClusterSighting { cluster: cluster.to_string(), at_ms, shards };
+    pub(crate) fn add(
+        &self,
+        cluster: &ClusterRef,
+        (probed_ms, at_ms): (u64, u64),
+        shards: Vec<ShardSighting>,
+    ) {
+        let sighting = ClusterSighting { cluster: cluster.to_string(), at_ms, probed_ms, shards };
         let kept = &mut *self.0.lock();
         match sighting.shards.is_empty() {
             true => kept.latest.remove(&sighting.cluster),
@@ -193,11 +203,16 @@ impl Sightings {
         std::mem::take(&mut self.0.lock().unread).into_values().flatten().collect()
     }
 
-    /// Has the next [`take`](Self::take) return the present of each cluster, and nothing earlier.
-    pub fn rewind(&self) {
-        let kept = &mut *self.0.lock();
-        let latest = kept.latest.iter();
-        kept.unread = latest.map(|(name, it)| (name.clone(), vec![it.clone()])).collect();
+    /// Has the next [`take`](Self::take) return what is unread since this time, or else the present of each cluster.
+    pub fn rewind(&self, since_ms: u64) {
+        let Kept { latest, unread } = &mut *self.0.lock();
+        unread.retain(|_, all| {
+            all.retain(|it| it.at_ms >= since_ms);
+            !all.is_empty()
+        });
+        for (name, present) in latest {
+            unread.entry(name.clone()).or_insert_with(|| vec![present.clone()]);
+        }
     }
 }
 

@@ -47,6 +47,25 @@ impl Candidate {
         self.servers.iter().filter(|it| it.failure.is_none())
     }
 
+    /// Refuses the first server that has failed the check.
+    fn check_servers(&self, spec: &NameFailoverSpec) -> Result<(), SteeringError> {
+        for (place, FailoverServer { address, .. }) in spec.servers.iter().enumerate() {
+            let failure = self
+                .servers
+                .iter()
+                .find(|it| it.address == *address)
+                .and_then(|it| it.failure.as_ref());
+            if let Some((failure, check)) = failure.zip(self.service.check.as_ref()) {
+                let reason = message!(
+                    "adopt-server-fails",
+                    "{address} fails the check ({check}: {failure}), so nothing was saved"
+                );
+                return Err(SteeringError::invalid(format!("servers[{place}].address"), reason));
+            }
+        }
+        Ok(())
+    }
+
     /// Plans the service in place of what the drafts have. Also returns the deletes of fixed records.
     async fn propose(
         &self,
@@ -124,6 +143,9 @@ impl Adoption {
         let zone = present.map_or(&home.zone, |it| &it.document.zone);
         self.check_mode(spec, zone, &before).await?;
         let candidate = self.best_candidate(spec, fields, &sites, &after).await?;
+        if spec.only_if_healthy {
+            candidate.check_servers(spec)?;
+        }
         let (provider, Takeover { ttl, is_proxied, mut notes }) = match present {
             None => self.create(spec, &home, &candidate, sites, &after).await?,
             Some(stored) => {

@@ -73,7 +73,11 @@ impl<S: HealthView> Outage<'_, S> {
                 }
             }
         }
+        let has_one_line = lines.len() == 1;
         let sentences = findings.into_iter().map(|(finding, lines)| {
+            if has_one_line && lines == ["default"] {
+                return message!("line-clients-get", "clients get {finding}");
+            }
             message!(
                 "line-clients-of-get",
                 "clients of {lines} get {finding}",
@@ -280,7 +284,7 @@ mod tests {
             (
                 json!({"types": ["AAAA"]}),
                 vec![sh()],
-                "default get no AAAA record: none of its sites has an ipv6 address",
+                "clients get no AAAA record: none of its sites has an ipv6 address",
             ),
             (
                 json!({}),
@@ -300,7 +304,7 @@ mod tests {
             (
                 json!({}),
                 vec![Site { intent: Intent::Draining, ..sh() }],
-                "default get the A record of sh, which is draining",
+                "clients get the A record of sh, which is draining",
             ),
         ];
         for (service, sites, words) in cases {

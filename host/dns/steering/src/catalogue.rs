@@ -27,7 +27,9 @@ pub use self::records::{
     RecordSpec, Records, RecordsSpec, RecordsView, RefusalView, SetAddress, SetFilter, SetPatch,
     SetSource, SetSpec, ValueSpec,
 };
-pub use self::services::{OwnerView, ReleasedLines, ServiceSpec, ServiceView, Services};
+pub use self::services::{
+    OwnerView, ReleasedLines, ServiceServer, ServiceServers, ServiceSpec, ServiceView, Services,
+};
 pub use self::services::{ServicePage, ServiceQuery};
 pub use self::sites::{SiteOrder, SiteSpec, SiteView, Sites};
 use crate::HealthMonitor;

@@ -19,6 +19,7 @@ mod line_verdicts;
 mod loss;
 mod matrix;
 mod matrix_meter;
+mod measurements;
 mod meter;
 mod observations;
 mod onset;

@@ -220,7 +220,7 @@ impl Plan {
 pub struct Report {
     /// What has happened, oldest first.
     pub timeline: Vec<TimelineEntry>,
-    /// The longest time for which a shard took no writes. Left out if none was measured.
+    /// The longest time for which a shard or a resource took no writes. Left out if none was measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub longest_stall: Option<Stall>,
     /// What has turned out otherwise than the forecast said.
@@ -239,11 +239,11 @@ pub struct TimelineEntry {
     pub text: Message,
 }
 
-/// A time in which a shard took no writes.
+/// A time in which a shard or a resource took no writes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "WriteStall")]
 pub struct Stall {
-    /// Its cluster, as `namespace/name`.
+    /// Its cluster, as `namespace/name`. A resource has its name here, without a slash.
     pub cluster: ClusterName,
     /// Its index.
     pub shard: usize,

@@ -120,6 +120,9 @@ pub struct ResourceState {
     /// When the plugin was last asked to move it. Milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub moved_ms: Option<u64>,
+    /// When another instance was last seen to become active. Milliseconds since 1970. From feature level 4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub switched_ms: Option<u64>,
     /// Where the return of an evacuated site takes it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub home: Option<Home>,
@@ -224,9 +227,9 @@ impl ResourceState {
         all
     }
 
-    /// Whether Portolan has asked for a move so lately that it explains what happens now.
+    /// Whether Portolan has asked for a move so lately that it explains what happens now. A move that has ended explains nothing.
     pub fn is_moving(&self, now_ms: u64) -> bool {
-        self.moved_ms.is_some_and(|it| now_ms < it + MOVE_TAKES_MS)
+        self.moved_ms.is_some_and(|it| now_ms < it + MOVE_TAKES_MS && self.switched_ms < Some(it))
     }
 
     /// The same after an observation.
@@ -243,7 +246,9 @@ impl ResourceState {
             if self.inactive_since_ms.is_some() || self.active.as_ref() != Some(&active) {
                 after.failure = None;
             }
-            after.active = Some(active);
+            if after.active.replace(active.clone()).is_some_and(|it| it != active) {
+                after.switched_ms = Some(now_ms);
+            }
         }
         after
     }

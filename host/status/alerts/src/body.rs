@@ -68,6 +68,8 @@ fn generic(message: &Alert, text: &str) -> Value {
         "kind": condition.kind,
         "subject": condition.subject,
         "summary": condition.summary,
+        "headline": message.headline(),
+        "severity": context.severity,
         "since": condition.since(),
         "since_ms": condition.since_ms,
         "text": text,
@@ -125,7 +127,7 @@ mod tests {
     #[test]
     fn each_service_gets_its_own_form() {
         let url = "https://hooks.example.com/x?token=1";
-        let text = "[resolved] site-down sh: 2 < 3 & \"quoted\" (since 2026-02-03T04:05:06Z)";
+        let text = "[resolved] 2 < 3 & \"quoted\" (info, since 2026-02-03T04:05:06Z)";
         let expected = [
             (
                 "generic",
@@ -134,12 +136,13 @@ mod tests {
                     "summary": "2 < 3 & \"quoted\"", "since": "2026-02-03T04:05:06Z",
                     "since_ms": 1_770_091_506_789_u64, "text": text,
                     "group": "", "incident": null, "details": [], "link": "",
+                    "headline": "2 < 3 & \"quoted\"", "severity": "info",
                 }),
             ),
             (
                 "slack",
-                json!({"text": "[resolved] site-down sh: 2 &lt; 3 &amp; \"quoted\" \
-                                (since 2026-02-03T04:05:06Z)"}),
+                json!({"text": "[resolved] 2 &lt; 3 &amp; \"quoted\" \
+                                (info, since 2026-02-03T04:05:06Z)"}),
             ),
             ("dingtalk", json!({"msgtype": "text", "text": {"content": text}})),
             ("feishu", json!({"msg_type": "text", "content": {"text": text}})),

@@ -1,5 +1,6 @@
 //! Makes few messages of many, for services at which people read them.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use portolan_types::message;
@@ -76,18 +77,19 @@ impl Digest {
 
     /// `covers` is not empty.
     fn together(mut covers: Vec<Alert>, longest: usize) -> Self {
-        covers.sort_by_key(|message| message.condition.since_ms);
-        let mut rest = covers.iter().map(|message| &message.condition).peekable();
-        let mut summary = String::new();
-        while let Some(it) = rest.next_if(|it| summary.len() + it.summary.len() < longest / 2) {
-            summary += &format!("\n- {}", it.summary);
+        covers.sort_by_key(|it| (Reverse(it.context.severity), it.condition.since_ms));
+        let (mut rest, mut summary) = (covers.iter().peekable(), String::new());
+        while let Some(it) = rest.next_if(|it| summary.len() + it.headline().len() < longest / 2) {
+            summary += &format!("\n- {}", it.headline());
         }
         let mut separator = "\n- ";
-        while let Some(it) = rest.next_if(|it| summary.len() + it.subject.len() < longest) {
-            summary.extend([separator, &it.subject]);
+        while let Some(it) = rest.next_if(|it| summary.len() + it.condition.subject.len() < longest)
+        {
+            summary.extend([separator, &it.condition.subject]);
             separator = ", ";
         }
-        let context = Context { incident: None, details: Vec::new(), ..covers[0].context.clone() };
+        let mut context =
+            Context { incident: None, details: Vec::new(), ..covers[0].context.clone() };
         let (more, count) = (rest.len(), covers.len());
         if more > 0 {
             let rest = message!(
@@ -101,6 +103,8 @@ impl Digest {
             );
         }
         let subject = context.language.say(&message!("alert-several", "({count} alarms)"));
+        // The first line, which is the subject of an e-mail, names the worst alarm.
+        context.headline = Some(format!("{subject} {}", summary.trim_start_matches("\n- ")));
         let condition = Condition { subject, summary, ..covers[0].condition.clone() };
         let message = Alert { state: covers[0].state, condition, context };
         Self { message, covers }

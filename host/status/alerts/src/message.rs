@@ -5,6 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use chrono::{DateTime, SecondsFormat};
 use chrono_tz::Tz;
 use portolan_translations::Language;
+use portolan_types::Severity;
 use serde::{Deserialize, Serialize};
 
 /// Something that is wrong. Its kind and subject together identify it.
@@ -49,6 +50,9 @@ pub struct Context {
     pub console: String,
     /// The number of the incident that it tells of.
     pub incident: Option<u64>,
+    /// What users feel, if the summary does not say that.
+    pub headline: Option<String>,
+    pub severity: Severity,
     /// Lines that say what is still wrong, and what was done.
     pub details: Vec<String>,
     pub language: Language,
@@ -70,6 +74,11 @@ impl Alert {
     /// An event without a context.
     pub fn new(state: MessageState, condition: Condition) -> Self {
         Self { state, condition, context: Context::default() }
+    }
+
+    /// What the message leads with.
+    pub(crate) fn headline(&self) -> &str {
+        self.context.headline.as_deref().unwrap_or(&self.condition.summary)
     }
 
     /// When the condition began, in the webhook's time zone: `2026-02-03T12:05:06+08:00`.

@@ -124,7 +124,12 @@ fn unfit(error: BindingError) -> WebhookError {
 
 fn labels(context: &Context) -> Vec<(String, String)> {
     let incident = context.incident.map(|it| it.to_string()).unwrap_or_default();
-    let all = [("group", context.group.clone()), ("incident", incident), ("link", context.link())];
+    let all = [
+        ("group", context.group.clone()),
+        ("incident", incident),
+        ("link", context.link()),
+        ("severity", context.severity.to_string()),
+    ];
     let given = all.into_iter().filter(|(_, value)| !value.is_empty());
     given.map(|(name, value)| (name.to_owned(), value)).collect()
 }
@@ -184,7 +189,7 @@ mod tests {
         assert_eq!((storm.alarms.len(), storm.omitted), (500, 100));
         assert!(storm.text.len() <= 2_048);
         assert!(storm.text.contains("(600 alarms)"), "{}", storm.text);
-        assert!(storm.text.ends_with("(since 1970-01-01T00:00:00Z)"), "{}", storm.text);
+        assert!(storm.text.ends_with("(info, since 1970-01-01T00:00:00Z)"), "{}", storm.text);
     }
 
     #[test]

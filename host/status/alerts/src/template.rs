@@ -8,15 +8,15 @@ use serde_json::{Map, Value};
 use crate::message::{Alert, MessageState};
 
 /// The first line of a text without a template.
-const DEFAULT: &str = "[{state}] {kind} {subject}: {summary} (since {since})";
-const CHINESE_FIRING: &str = "[告警] {kind} {subject}：{summary}（始于 {since}）";
-const CHINESE_RESOLVED: &str = "[恢复] {kind} {subject}：{summary}（始于 {since}）";
-const PLACEHOLDERS: [&str; 8] =
-    ["summary", "kind", "subject", "since", "state", "details", "group", "link"];
+const DEFAULT: &str = "[{state}] {headline} ({severity}, since {since})";
+const PLACEHOLDERS: [&str; 10] = [
+    "headline", "severity", "summary", "kind", "subject", "since", "state", "details", "group",
+    "link",
+];
 
 /// A text with placeholders, or a whole body whose texts have placeholders.
 ///
-/// The placeholders are `{summary}`, `{kind}`, `{subject}`, `{since}`, `{state}`, `{details}`, `{group}` and
+/// The placeholders are `{headline}`, `{severity}`, `{summary}`, `{kind}`, `{subject}`, `{since}`, `{state}`, `{details}`, `{group}` and
 /// `{link}`; `{{` and `}}` are braces. A text becomes the text of the message. An object is sent as the whole body, in any format that
 /// the service accepts: Slack's blocks, DingTalk's markdown, Feishu's cards, or another service's own.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -29,10 +29,10 @@ pub enum Template {
 }
 
 impl Template {
-    /// Whether it has a placeholder of the [`Context`](crate::Context).
-    pub(crate) fn has_context(&self) -> bool {
+    /// Whether it has any of these placeholders.
+    pub(crate) fn has_any(&self, placeholders: &[&str]) -> bool {
         let text = serde_json::to_string(self).unwrap_or_default().replace("{{", "");
-        ["{details}", "{group}", "{link}"].iter().any(|it| text.contains(it))
+        placeholders.iter().any(|it| text.contains(it))
     }
 
     /// Checks the placeholders. The error is the path within the template, and a sentence.
@@ -56,10 +56,14 @@ impl Renderer<'_> {
         if let Some(Template::Text(text)) = template {
             return self.text(text);
         }
-        let first = match (self.message.context.language, self.message.state) {
-            (Language::English, _) => DEFAULT,
-            (Language::Chinese, MessageState::Firing) => CHINESE_FIRING,
-            (Language::Chinese, MessageState::Resolved) => CHINESE_RESOLVED,
+        let first = match self.message.context.language {
+            Language::English => DEFAULT,
+            Language::Chinese => {
+                let state =
+                    if self.message.state == MessageState::Firing { "告警" } else { "恢复" };
+                let severity = ["提示", "警告", "严重"][self.message.context.severity as usize];
+                &format!("[{state}] {{headline}}（{severity}，始于 {{since}}）")
+            }
         };
         let lines = [first, "{details}", "{group} {link}"].map(|it| self.text(it));
         Vec::from_iter(lines.iter().map(|it| it.trim()).filter(|it| !it.is_empty())).join("\n")
@@ -89,6 +93,8 @@ impl Renderer<'_> {
     fn value(&self, name: &str) -> Option<String> {
         let Alert { state, condition, context } = self.message;
         Some(match name {
+            "headline" => (self.escape)(self.message.headline()),
+            "severity" => context.severity.to_string(),
             "summary" => (self.escape)(&condition.summary),
             "kind" => (self.escape)(&condition.kind),
             "subject" => (self.escape)(&condition.subject),
@@ -143,7 +149,7 @@ fn fill(text: &str, value: impl Fn(&str) -> Option<String>) -> Result<String, St
             )?;
             let value = value(name).ok_or_else(|| {
                 format!(
-                    "has the placeholder {{{name}}}, which is not known; known are {{summary}}, \
+                    "has the placeholder {{{name}}}, which is not known; known are {{headline}}, {{severity}}, {{summary}}, \
                      {{kind}}, {{subject}}, {{since}}, {{state}}, {{details}}, {{group}} and {{link}}, and {{{{ is a brace"
                 )
             })?;
@@ -184,7 +190,7 @@ mod tests {
         let message = message();
         assert_eq!(
             filler(&message).text_or_default(None),
-            "[firing] site-down sh: no \"answer\" of {kind} (since 2026-02-03T04:05:06Z)"
+            "[firing] no \"answer\" of {kind} (info, since 2026-02-03T04:05:06Z)"
         );
         assert_eq!(filler(&message).text("{{{state}}}"), "{firing}");
     }
@@ -213,8 +219,6 @@ mod tests {
             assert_eq!(path, at, "{template}");
             assert!(why.contains(sentence), "{template}: {why}");
         }
-        for text in [DEFAULT, CHINESE_FIRING, CHINESE_RESOLVED] {
-            assert_eq!(Template::Text(text.to_owned()).check(), Ok(()));
-        }
+        assert_eq!(Template::Text(DEFAULT.to_owned()).check(), Ok(()));
     }
 }

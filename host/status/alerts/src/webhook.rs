@@ -8,7 +8,7 @@ use std::fmt;
 
 use portolan_sandbox::{Access, BindingLimits, HostGrant, Proxy};
 use portolan_translations::Language;
-use portolan_types::{Message, TroubleKind, from_json, message};
+use portolan_types::{Message, Severity, TroubleKind, from_json, message};
 use schemars::JsonSchema;
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::{Deserialize, Serialize};
@@ -46,6 +46,7 @@ pub struct Webhook {
     pub(crate) format: WebhookFormat,
     pub(crate) template: Option<Template>,
     secret: Option<SecretString>,
+    min_severity: Option<Severity>,
     kinds: BTreeSet<String>,
     pub(crate) allow_private: bool,
     binding: Option<NotifierBinding>,
@@ -72,6 +73,9 @@ pub struct WebhookView {
     pub secret: Option<String>,
     /// The kinds of conditions that it gets; empty for all but `node-drained`.
     pub kinds: BTreeSet<String>,
+    /// It gets only alerts of at least this severity. If left out, all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub min_severity: Option<Severity>,
     /// Whether its host may have a private address.
     pub allow_private: bool,
     /// The language of its messages.
@@ -127,6 +131,9 @@ pub struct WebhookSpec {
     secret: Option<SecretString>,
     #[serde(default)]
     kinds: BTreeSet<String>,
+    /// It gets only alerts of at least this severity. If left out, all.
+    #[serde(default)]
+    min_severity: Option<Severity>,
     #[serde(default)]
     allow_private: bool,
     /// The language of its messages.
@@ -291,6 +298,7 @@ impl Webhook {
             template: spec.template,
             secret: spec.secret,
             kinds: spec.kinds,
+            min_severity: spec.min_severity,
             allow_private: spec.allow_private,
             language: spec.language,
             time_zone: spec.time_zone,
@@ -348,9 +356,31 @@ impl Webhook {
             ("format", matches!(self.format, WebhookFormat::Email | WebhookFormat::Heartbeat)),
             ("language", !self.language.is_english()),
             ("time_zone", self.time_zone.is_some()),
-            ("template", self.template.as_ref().is_some_and(Template::has_context)),
+            (
+                "template",
+                self.template
+                    .as_ref()
+                    .is_some_and(|it| it.has_any(&["{details}", "{group}", "{link}"])),
+            ),
         ];
         fields.into_iter().find(|it| it.1).map(|it| it.0)
+    }
+
+    /// The first of its fields that release 0.3.0 cannot read.
+    pub fn field_after_0_3(&self) -> Option<&'static str> {
+        let is_new =
+            self.template.as_ref().is_some_and(|it| it.has_any(&["{headline}", "{severity}"]));
+        self.min_severity.map(|_| "min_severity").or(is_new.then_some("template"))
+    }
+
+    /// Whether it gets alerts of this severity.
+    pub fn minds(&self, severity: Severity) -> bool {
+        Some(severity) >= self.min_severity
+    }
+
+    /// Whether a program may get its messages, and wait for the end of each alarm.
+    pub fn may_track_alarms(&self) -> bool {
+        self.format == WebhookFormat::Generic
     }
 
     /// The webhook without its secrets.
@@ -367,6 +397,7 @@ impl Webhook {
             template: self.template.clone(),
             secret: self.secret.as_ref().map(|_| SET.to_owned()),
             kinds: self.kinds.clone(),
+            min_severity: self.min_severity,
             allow_private: self.allow_private,
             language: self.language,
             time_zone: self.time_zone.clone(),

@@ -12,6 +12,8 @@ use crate::{DAY_MS, KEPT_DAYS};
 const MAX_CHANGES: usize = 250;
 /// How many gaps are told apart. Beyond that, the two nearest count as one.
 const MAX_GAPS: usize = 500;
+/// An outage goes on through a gap of at most this length, such as an election. Milliseconds.
+pub const SHORT_GAP_MS: u64 = 30_000;
 /// How many outages an answer lists.
 const LISTED: usize = 20;
 
@@ -125,7 +127,10 @@ impl History {
             let until_ms = changes.peek().map_or(now_ms, |next| next.0.min(now_ms));
             while from_ms < until_ms && condition != Condition::Unknown {
                 gaps = &gaps[gaps.partition_point(|gap| gap.1 <= from_ms)..];
-                let (gap_ms, after_ms) = gaps.first().copied().unwrap_or((u64::MAX, u64::MAX));
+                let ahead = gaps.iter().take_while(|gap| gap.0 < until_ms);
+                let mut cutting = ahead
+                    .filter(|gap| condition != Condition::Down || gap.1 - gap.0 > SHORT_GAP_MS);
+                let (gap_ms, after_ms) = cutting.next().copied().unwrap_or((u64::MAX, u64::MAX));
                 if from_ms < gap_ms {
                     spans.push(Span { from_ms, until_ms: until_ms.min(gap_ms), condition });
                 }
@@ -226,6 +231,9 @@ pub struct Availability {
     pub kind: SubjectKind,
     /// Its name. That of a shard is such as `shop/cart shard 0`.
     pub name: String,
+    /// The domain name of a service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub domain: Option<String>,
     /// Its state now.
     pub state: Condition,
     /// Whether Portolan only watches the service or the shard now.
@@ -277,6 +285,7 @@ impl Availability {
             name,
             state: condition_at(spans, now_ms),
             watched: false,
+            domain: None,
             day: day_shares,
             week,
             month,

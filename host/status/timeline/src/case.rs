@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_types::{Document, Message, Trouble, TroubleKind};
+use portolan_types::{Document, Message, Severity, Trouble, TroubleKind};
 use serde::{Deserialize, Serialize};
 
 use crate::entry::bounded;
-use crate::incident::{Incident, IncidentStep, StepKind};
+use crate::incident::{Incident, IncidentStep, StepKind, may_have_lost};
 use crate::ledger::LineMove;
 
 /// How many steps of each kind an incident keeps.
@@ -19,6 +19,24 @@ const QUIET_MS: u64 = 3_000;
 const LATEST_MS: u64 = 20_000;
 /// One that no client feels is announced only if it lasts this long: replicas and followers restart.
 const LASTS_MS: u64 = 15_000;
+/// Clients must have been served again for this long before that is told of an incident that goes on.
+const RELIEF_MS: u64 = 30_000;
+/// An incident that keeps coming back ends only when nothing has happened in it for this long.
+const FLAPPING_QUIET_MS: u64 = 120_000;
+/// How many services, and how many databases, an incident names.
+const MAX_NAMES: usize = 100;
+
+/// What users feel of an incident at one moment.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Effect {
+    pub severity: Severity,
+    pub headline: Message,
+    /// The headline for the end of the incident.
+    pub all_clear: Message,
+    /// What is wrong beside the failures themselves.
+    #[serde(skip)]
+    pub wrong: Vec<Message>,
+}
 
 /// An incident, with what the leader needs to go on with it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +48,20 @@ pub struct Case {
     pub announced_as: Vec<(TroubleKind, String)>,
     /// How often there was something to tell.
     pub announcements: u32,
-    /// The clusters and the shards in it, as `ns/c` and `ns/c shard 0`.
+    /// The effect at the last of these times.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub announced: Option<Effect>,
+    /// Its cause in few words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub brief: Option<Message>,
+    /// Whether incidents with the same cause have just ended.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_flapping: bool,
+    /// The present effect, and since when this leader has seen its severity.
+    #[serde(skip)]
+    present: (Effect, u64),
+    /// The clusters and the shards in it, as `ns/c` and `ns/c shard 0`. Entries that begin with `stalled`, `inactive` or `seen` mark
+    /// what has happened in it.
     pub(crate) parts: BTreeSet<String>,
     /// Since when there is something to tell.
     pub(crate) news_ms: Option<u64>,
@@ -68,6 +99,10 @@ impl Case {
             began_ms: trouble.since_ms.unwrap_or(detected_ms),
             detected_ms,
             answered_ms: None,
+            headline: None,
+            severity: None,
+            service_names: Vec::new(),
+            failed_over: Vec::new(),
             expired_ms: None,
             writable_ms: None,
             ended_ms: None,
@@ -82,6 +117,10 @@ impl Case {
             place: place.to_owned(),
             announced_as: Vec::new(),
             announcements: 0,
+            announced: None,
+            brief: None,
+            is_flapping: false,
+            present: Default::default(),
             parts: BTreeSet::new(),
             news_ms: Some(detected_ms),
             is_urgent: false,
@@ -104,7 +143,7 @@ impl Case {
         self.incident.began_ms.abs_diff(began_ms) <= TOGETHER_MS
     }
 
-    /// Takes in a failure. What a dead site takes with it is no news.
+    /// Takes in a failure. What a dead site takes with it is no news, and neither is a failure that only comes back.
     pub(crate) fn fail(&mut self, trouble: &Trouble, detected_ms: u64, now_ms: u64) {
         use TroubleKind::{MemberSilent, NodeDown, ServiceDown};
         let Trouble { kind, subject, message, since_ms } = trouble;
@@ -115,20 +154,107 @@ impl Case {
         incident.detected_ms = incident.detected_ms.min(detected_ms);
         if rank(*kind, subject) < rank(incident.kind, &incident.subject) {
             (incident.kind, incident.subject) = (*kind, subject.clone());
-            incident.cause = bounded(message.clone());
+            (incident.cause, self.brief) = (bounded(message.clone()), None);
         }
         self.is_urgent |= !matches!(kind, NodeDown | MemberSilent);
+        // Thousands of services may fail at a site. They are news when they hit clients.
+        let which = if *kind == ServiceDown { "" } else { subject };
         if !is_expected {
-            self.news_ms.get_or_insert(now_ms);
+            self.tell_once(&format!("{} {which}", kind.name()), now_ms);
         }
         self.step(detected_ms, StepKind::Failure, message.clone(), now_ms);
     }
 
-    /// Takes in an action or a loss, which webhooks must hear of.
+    fn tell_once(&mut self, what: &str, now_ms: u64) {
+        if self.parts.insert(format!("seen {what}")) {
+            self.news_ms.get_or_insert(now_ms);
+        }
+    }
+
+    /// Takes in an action or a loss. Webhooks hear of the first of its kind for each database.
     pub(crate) fn act(&mut self, at_ms: u64, kind: StepKind, text: Message, now_ms: u64) {
         self.is_urgent = true;
-        self.news_ms.get_or_insert(now_ms);
+        if self.is_open() {
+            let (id, name) =
+                (text.id().unwrap_or_default(), text.datum("name").unwrap_or_default());
+            self.tell_once(&format!("{kind:?} {id} {name}"), now_ms);
+        }
         self.step(at_ms, kind, text, now_ms);
+    }
+
+    /// Takes in that a database has failed over without a handover.
+    pub(crate) fn fail_over(&mut self, name: &str, at_ms: u64, now_ms: u64) {
+        let known = &mut self.incident.failed_over;
+        if known.len() < MAX_NAMES && !known.iter().any(|it| it == name) {
+            known.push(name.to_owned());
+            self.act(at_ms, StepKind::Loss, may_have_lost(name), now_ms);
+        }
+    }
+
+    /// Takes in the services that give a dead answer now. Returns whether any of them is new.
+    pub(crate) fn hit(&mut self, names: &[String], now_ms: u64) -> bool {
+        let Incident { services, service_names: known, .. } = &mut self.incident;
+        let before = (*services, known.len());
+        for name in names {
+            if known.len() < MAX_NAMES && !known.contains(name) {
+                known.push(name.clone());
+            }
+        }
+        *services = before.0.max(known.len()).max(names.len());
+        if *services > before.0 {
+            self.news_ms.get_or_insert(now_ms);
+            self.changed_ms = now_ms;
+        }
+        before != (*services, known.len())
+    }
+
+    /// The clusters and the resources that have taken no writes at some time.
+    pub fn databases(&self) -> BTreeSet<&str> {
+        let marked = self
+            .parts
+            .iter()
+            .filter_map(|it| it.strip_prefix("stalled ").or(it.strip_prefix("inactive ")));
+        marked.filter_map(|it| it.split(' ').next()).collect()
+    }
+
+    /// Takes in the present effect. It is news if clients have lost their service since the last announcement, or have it back.
+    pub(crate) fn feel(&mut self, effect: Effect, now_ms: u64) {
+        let severity = effect.severity;
+        let since_ms = if severity == self.present.0.severity { self.present.1 } else { now_ms };
+        self.present = (effect, since_ms);
+        if self.announcements > 0 && self.announced.is_none() {
+            self.publish_effect();
+        }
+        let (told, lasts_ms) =
+            (self.announced.as_ref().map_or(severity, |it| it.severity), now_ms.abs_diff(since_ms));
+        // If nothing fails any more, the end of the incident usually comes first, and tells it.
+        let relief_ms =
+            if self.incident.still_wrong.is_empty() { 3 * RELIEF_MS } else { RELIEF_MS };
+        let is_relieved = severity < told && lasts_ms >= relief_ms;
+        if is_relieved || severity > told && lasts_ms >= QUIET_MS {
+            self.is_urgent = true;
+            self.news_ms.get_or_insert(now_ms);
+        }
+    }
+
+    fn publish_effect(&mut self) {
+        let effect = self.announced.insert(self.present.0.clone());
+        if Some(effect.severity) >= self.incident.severity {
+            (self.incident.severity, self.incident.headline) =
+                (Some(effect.severity), Some(bounded(effect.headline.clone())));
+        }
+    }
+
+    /// The case without the fields that need feature level 4.
+    pub(crate) fn at_level_3(&self) -> Self {
+        let incident = Incident {
+            headline: None,
+            severity: None,
+            service_names: Vec::new(),
+            failed_over: Vec::new(),
+            ..self.incident.clone()
+        };
+        Self { incident, announced: None, brief: None, is_flapping: false, ..self.clone() }
     }
 
     /// The services of one move arrive in batches, and make one step. A return is told with the end of the incident.
@@ -162,8 +288,16 @@ impl Case {
         steps.insert(place, IncidentStep { at_ms, kind, text: bounded(text) });
     }
 
-    pub(crate) fn is_quiet(&self, now_ms: u64) -> bool {
+    fn is_quiet(&self, now_ms: u64) -> bool {
+        // A failover under way is no total outage yet.
+        let (effect, since_ms) = &self.present;
         now_ms.abs_diff(self.changed_ms) >= QUIET_MS
+            && (effect.severity < Severity::Critical || now_ms.abs_diff(*since_ms) >= QUIET_MS)
+    }
+
+    pub(crate) fn is_over(&self, now_ms: u64) -> bool {
+        let quiet_ms = if self.is_flapping { FLAPPING_QUIET_MS } else { QUIET_MS };
+        self.incident.still_wrong.is_empty() && now_ms.abs_diff(self.changed_ms) >= quiet_ms
     }
 
     /// Whether webhooks are to be told now. `is_in_doubt` if more at its place may be about to fail.
@@ -183,6 +317,7 @@ impl Case {
             self.announced_as.push(name);
         }
         self.announcements += 1;
+        self.publish_effect();
         self.news_ms = None;
     }
 

@@ -1,6 +1,6 @@
 //! An incident, as people read it.
 
-use portolan_types::{Joined as _, Message, TroubleKind, message};
+use portolan_types::{Joined as _, Message, Severity, TroubleKind, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -18,11 +18,23 @@ pub struct Incident {
     pub subject: String,
     /// What that trouble says.
     pub cause: Message,
+    /// What users felt at its worst. Left out if a release before 0.4.0 has recorded it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub headline: Option<Message>,
+    /// How bad that was.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub severity: Option<Severity>,
+    /// Up to 100 of the services that gave their clients a dead answer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub service_names: Vec<String>,
+    /// Up to 100 clusters and resources that have failed over without a handover, and so may have lost writes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_over: Vec<String>,
     /// When what has failed first was last seen well.
     pub began_ms: u64,
     /// When the first failure was confirmed.
     pub detected_ms: u64,
-    /// When the name servers gave the new answers for the last of its services.
+    /// When the name servers gave the new answers for the last of its services. Left out if they could not be asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answered_ms: Option<u64>,
     /// When the TTL of the last old answer ends.
@@ -66,7 +78,7 @@ pub enum StepKind {
     Failure,
     /// Portolan, or the nodes of a cluster, did something about it.
     Action,
-    /// Acknowledged writes are lost; the text counts them.
+    /// Acknowledged writes are lost, or may be; the text says which.
     Loss,
     /// A failure has ended.
     Recovery,
@@ -76,25 +88,42 @@ pub enum StepKind {
     Later(portolan_types::LaterWord),
 }
 
+/// The step for a failover of a cluster or a resource in which the former master has not handed over.
+pub(crate) fn may_have_lost(name: &str) -> Message {
+    message!("incident-may-have-lost", "{name} may have lost writes that had not been replicated")
+}
+
 impl Incident {
+    /// Its headline, or else its cause.
+    pub fn title(&self) -> &Message {
+        self.headline.as_ref().unwrap_or(&self.cause)
+    }
+
     /// All but its cause, in few lines: who was hit, what was done, what was lost, and what is still wrong.
     pub fn account(&self) -> Vec<Message> {
         let after = |at_ms: u64| span(at_ms.saturating_sub(self.began_ms));
+        let doubts = Vec::from_iter(self.failed_over.iter().map(|it| may_have_lost(it)));
         let steps = |kind| {
-            let steps = self.steps.iter().filter(|it| it.kind == kind);
+            let steps =
+                self.steps.iter().filter(|it| it.kind == kind && !doubts.contains(&it.text));
             let texts = Vec::from_iter(steps.map(|it| &it.text));
             (!texts.is_empty()).then(|| texts.first_few(NAMED, "; "))
         };
         let &Self { services, shards, .. } = self;
-        let dns = match self.answered_ms.zip(self.expired_ms) {
-            Some((answered_ms, expired_ms)) => message!(
+        let dns = match (self.answered_ms, self.expired_ms) {
+            (Some(answered_ms), Some(expired_ms)) => message!(
                 "incident-services-answered",
                 "Services hit: {services}. The name servers gave the new answers after {answered}; the old ones expire \
                  after {expired}.",
                 answered = after(answered_ms),
                 expired = after(expired_ms)
             ),
-            None => message!("incident-services", "Services hit: {services}."),
+            (None, Some(expired_ms)) => message!(
+                "incident-services-unconfirmed",
+                "Services hit: {services}. The provider has the new records, but its name servers were not asked; the old answers should expire after {expired}.",
+                expired = after(expired_ms)
+            ),
+            _ => message!("incident-services", "Services hit: {services}."),
         };
         let data = match self.writable_ms {
             Some(at_ms) => message!(
@@ -108,9 +137,12 @@ impl Incident {
             Some(actions) => message!("incident-done", "Done: {actions}."),
             None => message!("incident-nothing-done", "Nothing was moved."),
         };
+        let names = self.failed_over.join(", ");
+        let doubtful = (!names.is_empty())
+            .then(|| message!("incident-losses-possible", "May have lost writes: {names}."));
         let lost = match steps(StepKind::Loss) {
             Some(losses) => Some(message!("incident-lost", "Lost: {losses}.")),
-            None => (shards > 0).then(|| {
+            None => (shards > 0 && doubtful.is_none()).then(|| {
                 message!(
                     "incident-no-loss-counted",
                     "No lost write was counted; those of a dead master's last instant cannot be."
@@ -135,6 +167,7 @@ impl Incident {
             (services > 0).then_some(dns),
             (shards > 0).then_some(data),
             lost,
+            doubtful,
             Some(done),
         ];
         lines.into_iter().flatten().collect()

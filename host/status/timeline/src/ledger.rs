@@ -83,6 +83,8 @@ pub struct Ledger {
     /// In the order of their making, so that a leader which dies half way repeats something, and loses nothing.
     writes: Vec<(String, Option<Bytes>)>,
     is_head_changed: bool,
+    /// Whether all members know the effects of incidents, so that those are stored.
+    pub stores_effects: bool,
 }
 
 pub(crate) fn load<D: Document>(state: &State, key: &str) -> Option<D> {
@@ -111,6 +113,7 @@ impl Ledger {
             changed_histories: BTreeMap::new(),
             writes: Vec::new(),
             is_head_changed: false,
+            stores_effects: true,
         };
         ledger.drop_orphans();
         ledger
@@ -196,8 +199,10 @@ impl Ledger {
         }
         self.prune(!cases.is_empty());
         self.head.written_ms = self.now_ms;
+        let stored =
+            |it: &Case| if self.stores_effects { encode(it) } else { encode(&it.at_level_3()) };
         let cases =
-            cases.iter().filter_map(|it| Some((keys::incident(*it), encode(self.cases.get(it)?))));
+            cases.iter().filter_map(|it| Some((keys::incident(*it), stored(self.cases.get(it)?))));
         let first = [(keys::HEAD.to_owned(), encode(&self.head))].into_iter().chain(cases);
         let histories =
             histories.iter().map(|(subject, it)| (keys::availability(subject), Some(encode(it))));

@@ -19,8 +19,10 @@ mod reader;
 #[cfg(test)]
 mod tests;
 
-pub use availability::{Availability, Condition, Outage, Shares, Subject, SubjectKind};
-pub use case::Case;
+pub use availability::{
+    Availability, Condition, Outage, SHORT_GAP_MS, Shares, Subject, SubjectKind,
+};
+pub use case::{Case, Effect};
 pub use entry::{Entry, EntryKind};
 pub use incident::{Incident, IncidentStep, StepKind, span};
 pub use keys::{HEAD, SPACE};

@@ -154,8 +154,23 @@ impl Timeline {
         (unread.into(), member.watch(SPACE, keys::ENTRIES, self.0.revision()))
     }
 
-    /// The last `limit` incidents with a number below `before`; with `only_open`, those that have not ended.
-    pub fn incidents(&self, before: Option<u64>, only_open: bool, limit: usize) -> IncidentPage {
+    /// The last `limit` incidents with a number below `before`; with `only_open`, those that have not ended, and with
+    /// `service`, those that concern it.
+    pub fn incidents(
+        &self,
+        before: Option<u64>,
+        only_open: bool,
+        service: Option<&str>,
+        limit: usize,
+    ) -> IncidentPage {
+        let history = service
+            .and_then(|it| {
+                load::<History>(
+                    &self.0,
+                    &keys::availability(&Subject(SubjectKind::Service, it.to_owned())),
+                )
+            })
+            .unwrap_or_default();
         let end = keys::incident(before.unwrap_or(u64::MAX));
         let rows = self.0.list(SPACE, keys::INCIDENTS).map(|it| it.key);
         let rows = Vec::from_iter(rows.take_while(|it| **it < *end));
@@ -165,6 +180,7 @@ impl Timeline {
                 || str::from_utf8(&record.value).is_ok_and(|it| it.contains(r#""ended_ms":"#));
             let case = (!only_open || !has_ended()).then(|| decode::<Case>(key, &record.value))?;
             Some(Incident { steps: Vec::new(), ..case.ok()?.incident })
+                .filter(|it| service.is_none_or(|name| concerns(it, name, &history)))
         });
         let mut incidents = Vec::from_iter(read.take(limit + 1));
         let has_more = incidents.len() > limit;
@@ -225,6 +241,16 @@ impl Timeline {
         });
         AvailabilityPage { subjects: subjects.collect(), total, down }
     }
+}
+
+/// An incident that does not name all of its services concerns those whose outage has begun with it.
+fn concerns(incident: &Incident, service: &str, history: &History) -> bool {
+    let onset = incident.began_ms..=incident.detected_ms;
+    incident.service_names.iter().any(|it| it == service)
+        || incident.kind == TroubleKind::ServiceDown
+            && incident.subject.split(' ').next() == Some(service)
+        || incident.services > incident.service_names.len()
+            && history.changes().any(|(at_ms, it)| it == Condition::Down && onset.contains(&at_ms))
 }
 
 /// A reader that follows the timeline.

@@ -1,6 +1,6 @@
 use portolan_consensus::documents::{decode, encode};
 use portolan_consensus::{Consistency, Member, Txn, testing};
-use portolan_types::{Document, Message, Trouble, TroubleKind, now_ms};
+use portolan_types::{Document, Message, Severity, Trouble, TroubleKind, now_ms};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
 use serde_json::Value;
@@ -14,6 +14,7 @@ struct Leader {
     member: Member,
     ledger: Ledger,
     now_ms: u64,
+    severity: Severity,
     _data: TempDir,
 }
 
@@ -22,12 +23,16 @@ impl Leader {
         let data = TempDir::new().unwrap();
         let (member, now_ms) = (testing::start_ready(data.path()).await, now_ms() - DAY_MS);
         let ledger = Ledger::load(member.state(Consistency::Stale).await.unwrap(), now_ms);
-        Self { member, ledger, now_ms, _data: data }
+        Self { member, ledger, now_ms, _data: data, severity: Severity::Warning }
     }
 
     /// Ends a step, and begins the next so much later. Returns how many keys it has written.
     async fn step(&mut self, later_ms: u64) -> usize {
-        self.ledger.settle(|_| Vec::new(), |_| false, |_| false);
+        self.ledger.settle(
+            |_, _| Effect { severity: self.severity, ..Effect::default() },
+            |_| false,
+            |_| false,
+        );
         let mut writes = 0;
         for txn in self.ledger.take_writes() {
             writes += txn.ops.len();
@@ -51,6 +56,14 @@ impl Leader {
             place: place.to_owned(),
             shard: None,
         })
+    }
+
+    /// Takes a step each second, and returns the announcements of each incident.
+    async fn wait(&mut self, seconds: u32) -> Vec<u32> {
+        for _ in 0..seconds {
+            self.step(1_000).await;
+        }
+        self.ledger.cases().map(|it| it.announcements).collect()
     }
 
     async fn timeline(&self) -> Timeline {
@@ -105,7 +118,7 @@ async fn what_a_site_takes_with_it_is_one_incident_also_for_the_next_leader() {
     assert_eq!((incident.writable_ms, incident.ended_ms), (Some(writable_ms), Some(ended_ms)));
     assert_eq!(incident.steps.len() + incident.steps_left_out, 2 * 1_021);
     assert_eq!(leader.ledger.cases().next().unwrap().announcements, 1);
-    let open = timeline.incidents(None, true, 10).incidents;
+    let open = timeline.incidents(None, true, None, 10).incidents;
     assert_eq!(Vec::from_iter(open.iter().map(|it| it.number)), [2]);
     assert_eq!(leader.fail(TroubleKind::SiteDown, "east", "east"), 3);
 }
@@ -179,7 +192,7 @@ fn condition() -> impl Strategy<Value = Condition> {
 proptest! {
     #![proptest_config(Config { rng_seed: RngSeed::Fixed(54), failure_persistence: None, ..Config::default() })]
 
-    /// The model has one sample for each millisecond.
+    /// The model has one sample for each millisecond. All of its gaps are short.
     #[test]
     fn changes_and_gaps_count_as_samples_would(
         changes in prop::collection::vec((0..260_usize, condition()), 0..30),
@@ -194,7 +207,7 @@ proptest! {
         unobserved.sort_by_key(|(at, length)| at + length);
         for (at, length) in unobserved {
             gaps.add(at as u64, (at + length) as u64);
-            samples[at..at + length].fill(Condition::Unknown);
+            samples[at..at + length].iter_mut().filter(|it| **it != Condition::Down).for_each(|it| *it = Condition::Unknown);
         }
         let count = |condition| samples[from..200].iter().filter(|it| **it == condition).count() as u64;
         let shares = Shares::of(&history.spans(&gaps, 1, 200), from as u64, 200);
@@ -246,4 +259,54 @@ fn every_field_of_level_3_is_read_and_written_again() {
     is_kept::<Gaps>("gaps");
     is_kept::<ledger::Head>("head");
     is_kept::<ledger::Copied>("copied");
+}
+
+#[test]
+fn an_outage_goes_on_through_an_election_and_not_through_a_long_gap() {
+    let (mut history, mut gaps) = (History::default(), Gaps::default());
+    history.set(0, Condition::Down);
+    gaps.add(0, 6_000);
+    gaps.add(10_000, 90_000);
+    let shares = Shares::of(&history.spans(&gaps, 1, 100_000), 0, 100_000);
+    assert_eq!((shares.down_ms, shares.unknown_ms), (20_000, 80_000));
+}
+
+#[tokio::test]
+async fn an_incident_is_told_again_when_it_gets_worse_or_better_and_not_when_it_flaps() {
+    let mut leader = Leader::start().await;
+    for _ in 0..18 {
+        leader.fail(TroubleKind::SiteDown, "east", "east");
+        leader.wait(5).await;
+        leader.ledger.end(TroubleKind::SiteDown, "east", leader.now_ms);
+        leader.wait(5).await;
+        leader.is_replaced();
+    }
+    leader.fail(TroubleKind::SiteDown, "east", "east");
+    assert_eq!(leader.wait(30).await, [1, 1, 1]);
+    for (severity, seconds, told) in [
+        (Severity::Critical, 2, 1),
+        (Severity::Warning, 9, 1),
+        (Severity::Critical, 9, 2),
+        (Severity::Warning, 9, 2),
+        (Severity::Critical, 9, 2),
+        (Severity::Warning, 40, 3),
+    ] {
+        leader.severity = severity;
+        assert_eq!(leader.wait(seconds).await[2], told, "{severity} for {seconds} s");
+    }
+    assert_eq!(leader.timeline().await.incident(3).unwrap().severity, Some(Severity::Critical));
+    leader.ledger.end(TroubleKind::SiteDown, "east", leader.now_ms);
+    leader.wait(5).await;
+    assert_eq!(leader.fail(TroubleKind::ResourceDown, "db", "east"), 4, "it has another cause");
+}
+
+#[test]
+fn an_incident_of_level_4_is_kept_whole_and_has_none_of_its_new_fields_at_level_3() {
+    let read = |text: &str| serde_json::from_str::<Value>(text).unwrap()["incident"].take();
+    let written =
+        |case: &Case| serde_json::from_slice::<Value>(&encode(case)).unwrap()["document"].take();
+    let stored = read(include_str!("level_4.json"));
+    let case: Case = decode("incident", stored.to_string().as_bytes()).unwrap();
+    assert_eq!(written(&case), stored["document"]);
+    assert_eq!(written(&case.at_level_3()), read(include_str!("level_3.json"))["document"]);
 }

@@ -11,8 +11,9 @@ use portolan_backup::Backups;
 use portolan_consensus::{Member, Worker};
 use portolan_nameserver::LinesView;
 use portolan_plugins::PluginTrust;
-use portolan_shards::Shards;
+use portolan_shards::{LagHistory, Shards};
 use portolan_sites::Sites;
+use portolan_steering::monitor::peers;
 use portolan_steering::{Steering, SteeringError};
 use portolan_timeline::Timeline;
 use portolan_types::{Trouble, now_ms};
@@ -41,6 +42,9 @@ const NODES_PER_SECOND: usize = 200;
 const NOTIFY_INTERVAL: Duration = Duration::from_secs(2);
 /// The name under which the status lists the work for webhooks. Alert rules may match on it, so it stays.
 const WORKER: &str = "steering/webhooks";
+
+/// The question to the leader for the lag of a cluster's replicas.
+const LAGS: &str = "shards/lags";
 
 /// The parts of the daemon that can be in trouble.
 pub struct Domains {
@@ -82,6 +86,9 @@ impl StatusMonitor {
         alarms: AlarmOptions,
         registry: &Registry,
     ) -> Result<Arc<Self>, prometheus::Error> {
+        peers::answer(&domains.member, &domains.shards, LAGS, |it, name| {
+            it.lags().of(&String::from_utf8_lossy(name))
+        });
         Ok(Arc::new(Self {
             recorder: Recorder::new(&domains),
             onsets: Mutex::default(),
@@ -124,6 +131,20 @@ impl StatusMonitor {
     /// Since when nobody observes, as far as this member knows; none while a leader does.
     pub fn unobserved_ms(&self) -> Option<u64> {
         self.recorder.unobserved_ms(&self.domains.member)
+    }
+
+    /// The lag of the replicas of the cluster `namespace/name`. It is empty if no leader answers.
+    pub async fn lags(&self, cluster: &str) -> LagHistory {
+        let Domains { member, shards, .. } = &self.domains;
+        let leader = member.leadership().borrow().leader;
+        match leader.filter(|it| *it != member.id()) {
+            Some(id) => peers::ask(member, id, LAGS, cluster.into())
+                .await
+                .ok()
+                .flatten()
+                .unwrap_or_default(),
+            None => shards.lags().of(cluster),
+        }
     }
 
     /// The Raft group alone.

@@ -5,10 +5,12 @@
 //! * `members`, `resources`, `shards`, `sites`: what fails, and since when.
 //! * `services`: which clients get a dead answer, until the name servers give a new one and the old one has expired.
 //!   `moves`: the lines that have moved. `inheritance`: who had them before this leader.
+//! * `effects`: what users feel of an incident.
 //! * `journals`: the events, plans and audit entries that other domains have stored.
 //! * `presence`: until when a leader has observed. `bulletin`: what the notifier needs to know of incidents.
 
 mod bulletin;
+mod effects;
 mod inheritance;
 mod journals;
 mod members;
@@ -23,7 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_consensus::{Consistency, Error, Feature, Member, Worker};
-use portolan_timeline::Ledger;
+use portolan_timeline::{Ledger, SHORT_GAP_MS};
 use portolan_types::{Trouble, TroubleKind, now_ms};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -31,11 +33,13 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::bulletin::Bulletin;
 use self::bulletin::Editor;
+use self::effects::Situation;
 use self::inheritance::Inheritance;
 use self::journals::Journals;
 use self::members::Members;
 use self::presence::Presence;
-use self::services::Services;
+use self::resources::Resources;
+use self::services::{Findings, Services};
 use self::shards::Shards;
 use self::sites::Sites;
 use crate::monitor::Domains;
@@ -74,6 +78,7 @@ struct Recording {
     ledger: Ledger,
     members: Members,
     shards: Shards,
+    resources: Resources,
     sites: Sites,
     services: Services,
     journals: Journals,
@@ -144,6 +149,7 @@ impl Recorder {
                         None => self.resume(domains, Ledger::load(state.clone(), now_ms())),
                     };
                     current.ledger.advance(state, now_ms());
+                    current.ledger.stores_effects = member.has_feature(Feature::Effects);
                     if let Some(takeover) = &takeover {
                         current.members.take_over(&mut current.ledger, domains, takeover).await;
                         current.services.inherited.clone_from(&inherited);
@@ -179,12 +185,15 @@ impl Recorder {
         }
         // What no leader has seen well since then may have failed then.
         let blind_ms =
-            if ledger.now_ms() - until_ms <= 4 * BRIDGED_MS { until_ms } else { ledger.now_ms() };
+            if ledger.now_ms() - until_ms <= SHORT_GAP_MS { until_ms } else { ledger.now_ms() };
+        let mut services = Services::default();
+        services.former_owners = self.inheritance.former_owners.lock().clone();
         Recording {
             members: Members::new(blind_ms),
+            resources: Resources::new(blind_ms, ledger.now_ms()),
             shards: Shards::new(&mut ledger, domains, blind_ms),
             sites: Sites::default(),
-            services: Services::default(),
+            services,
             journals: Journals::default(),
             editor: Editor::default(),
             lasting: None,
@@ -201,27 +210,39 @@ fn leads_with_quorum(member: &Member) -> bool {
 impl Recording {
     async fn look(&mut self, domains: &Domains, lasting: Option<Arc<[Trouble]>>) {
         let (ledger, snapshot) = (&mut self.ledger, domains.steering.store.snapshot());
-        self.sites.look(ledger, &domains.steering, &snapshot);
+        let passing_ms = self.sites.look(ledger, &domains.steering, &snapshot);
         // After the state was read, so that the failure behind each event in it is known.
         let mut stalls = self.shards.look(ledger, domains);
-        stalls.extend(
-            resources::look(ledger, &domains.member, &mut self.services.observed_resources).await,
-        );
+        stalls.extend(self.resources.look(ledger, &domains.member).await);
         self.members.look(ledger, domains).await;
         let what_ifs = self.journals.copy(ledger, &domains.member);
         let is_new =
             |it: &Arc<[Trouble]>| self.lasting.as_ref().is_none_or(|known| !Arc::ptr_eq(it, known));
+        let mut begun = Vec::new();
         if let Some(lasting) = lasting.filter(is_new) {
-            self.services.note_wrong_answers(ledger, &snapshot, &lasting);
+            begun.extend(
+                lasting.iter().filter(|it| ledger.open(it.kind, &it.subject).is_none()).cloned(),
+            );
             ledger.set_troubles(lasting.iter().filter(|it| !OWN_KINDS.contains(&it.kind)));
             self.lasting = Some(lasting);
         }
-        self.services.look(ledger, &domains.steering, &snapshot, &stalls);
+        let found = Findings {
+            stalls: &stalls,
+            troubles: &begun,
+            observed_resources: &self.resources.observed,
+            passing_ms,
+        };
+        self.services.look(ledger, &domains.steering, &snapshot, &found);
         self.services.tell_what_if(ledger, what_ifs);
+        let now_ms = ledger.now_ms();
         ledger.settle(
-            |incident| self.services.effects(incident),
+            |case, faults| {
+                Situation { case, faults, services: &self.services, snapshot: &snapshot, now_ms }
+                    .effect()
+            },
             |place| {
                 self.shards.is_in_doubt(place)
+                    || self.resources.doubts.contains(place)
                     || sites::is_in_doubt(&domains.steering, &snapshot, place)
             },
             |place| sites::is_returning(&snapshot, place),

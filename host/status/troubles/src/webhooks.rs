@@ -113,8 +113,13 @@ impl Webhooks {
             let existing = stored.map(|it| self.open(name, &it.document)).transpose()?;
             let webhook = Webhook::parse(name, body.clone(), existing.as_ref())?;
             webhook.check_kinds(&[TroubleKind::NAMES, &[LINE_MOVED]].concat())?;
-            if let Some(field) = webhook.field_after_0_2()
-                && !self.member.has_feature(Feature::Timeline)
+            let fields = [
+                (webhook.field_after_0_2(), Feature::Timeline),
+                (webhook.field_after_0_3(), Feature::Effects),
+            ];
+            if let Some(field) = fields
+                .into_iter()
+                .find_map(|(field, needed)| field.filter(|_| !self.member.has_feature(needed)))
             {
                 let reason = message!(
                     "status-field-needs-release",

@@ -33,6 +33,7 @@ pub(super) static PAGES: &[Page] = &[
             PLUGINS,
             ("plans", cluster!("/plans")),
             ("events", cluster!("/events")),
+            ("lag", cluster!("/lag")),
         ],
     ),
     page(

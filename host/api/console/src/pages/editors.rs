@@ -4,7 +4,7 @@ use super::{PLUGINS, PROVIDERS, Page, SITES, Source, page};
 
 const PROVIDER: Source = ("provider", "/api/v1/dns/providers/{name}");
 const SITE: Source = ("site", "/api/v1/dns/sites/{name}");
-const SERVICE: Source = ("service", "/api/v1/dns/services/{name}");
+pub(super) const SERVICE: Source = ("service", "/api/v1/dns/services/{name}");
 const WEBHOOKS: Source = ("webhooks", "/api/v1/webhooks");
 
 pub(super) static PAGES: &[Page] = &[
@@ -15,7 +15,6 @@ pub(super) static PAGES: &[Page] = &[
     page("/ui/dns/site", "dns/site.html", &[SITE]),
     page("/ui/dns/new-site", "edit/site.html", &[SITES]),
     page("/ui/dns/edit-site", "edit/site.html", &[SITE]),
-    page("/ui/dns/service", "dns/service.html", &[SERVICE, SITES]),
     // A role that is limited to zones may read the sites, but not the providers.
     page("/ui/dns/new-service", "edit/service.html", &[SITES, PROVIDERS]),
     page("/ui/dns/edit-service", "edit/service.html", &[SERVICE, SITES, PROVIDERS]),

@@ -32,6 +32,7 @@ pub(super) static PAGES: &[Page] = &[
             ("listing", "/api/v1/kv?prefix={key}&limit=1&keys_only=true"),
         ],
     ),
+    page("/ui/settings", "settings.html", &[("settings", "/api/v1/settings")]),
     page("/ui/members", "members.html", &[MEMBERS]),
     page(
         "/ui/audit",

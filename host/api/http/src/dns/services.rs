@@ -1,13 +1,15 @@
-//! An operator's orders to a service.
+//! An operator's orders to a service, and its servers.
 
 use axum::extract::State;
 use portolan_api_types::dns::{FigureReport, Figures, OneLine, ReleasedLines};
+use portolan_steering::ServiceServers;
+use portolan_types::ErrorKind;
 
 use super::zone_rights;
 use crate::identity::Client;
 use crate::json::Json;
 use crate::params::{Names, Params};
-use crate::resource::{Change, WriteRequest};
+use crate::resource::{Change, WriteRequest, hidden};
 use crate::{ApiError, Shared};
 
 /// `POST /api/v1/dns/services/{name}/fail-back[?line=]`: its lines return to the sites that they wait for.
@@ -34,4 +36,20 @@ pub(crate) async fn report_figures(
     let revision = zone_rights::check(write, Change::Order).await?;
     let policies = &state.steering.policies;
     Ok(Json(policies.report(&name, &report, revision).await?))
+}
+
+/// `GET /api/v1/dns/services/{name}/servers`: their states, response times and certificates.
+pub(crate) async fn servers(
+    State(state): Shared,
+    client: Client,
+    Names(name): Names,
+) -> Result<Json<ServiceServers>, ApiError> {
+    let services = &state.steering.catalogue.services;
+    match services.get(&name).await {
+        Ok(view) if zone_rights::may_read(&client, &view.service.zone) => {
+            Ok(Json(services.servers(&view.service)))
+        }
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),
+        _ => Err(hidden("service", &name)),
+    }
 }

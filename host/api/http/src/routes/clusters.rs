@@ -57,6 +57,7 @@ fn clusters() -> Vec<Route> {
             .put(shards::put_tls, "Put the TLS settings of a cluster")
             .example(json!({"server_name": "cache.example.com"}))
             .delete(shards::delete_tls, "Delete the TLS settings of a cluster"),
+        in_cluster("/lag").get(shards::lag, "Get the lag of the replicas of a cluster"),
         in_cluster("/events").get(shards::events, "Read the events of a cluster"),
     ]
 }

@@ -86,6 +86,9 @@ fn lines() -> Vec<Route> {
             .patch(services::report_figures, "Report figures")
             .example(json!({"demand": {"default": 700}, "valid_ms": 300_000}))
             .with_handler_deciding(&[Verb::Write]),
+        at("/services/{name}/servers")
+            .get(services::servers, "Get the servers of a service")
+            .with_handler_deciding(&[Verb::Read]),
         at("/checks").get(dns::lists::checks, "Get the health checks of each voter"),
         at("/health").get(dns::line_health, "Get the health of each line"),
         at("/survivor").get(dns::survivor, "Get the state of survivor mode"),

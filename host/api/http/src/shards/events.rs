@@ -1,12 +1,13 @@
-//! The events of a cluster, as a list or as a stream.
+//! The events of a cluster, as a list or as a stream, and the history of its lag.
 
 use axum::extract::State;
 use http::HeaderMap;
 use portolan_api_types::clusters::{ClusterEvents, Envelope};
-use portolan_shards::Event;
+use portolan_shards::{Event, LagHistory};
 
 use super::envelope::{Shared, data};
 use crate::ApiError;
+use crate::json::Json;
 use crate::params::{Names, Params};
 use crate::sse::{self, Follow, Journal};
 
@@ -26,4 +27,13 @@ pub(crate) async fn events(
     let after = sse::last_event(&headers);
     let events = shards.inventory.follow_events(&namespace, &cluster, after).await?;
     Ok(Journal::stream(events, sse::head))
+}
+
+/// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/lag`.
+pub(crate) async fn lag(
+    State(state): Shared,
+    Names((namespace, cluster)): Names<(String, String)>,
+) -> Result<Json<Envelope<LagHistory>>, ApiError> {
+    state.shards.inventory.cluster(&namespace, &cluster, false).await?;
+    Ok(data(state.monitor.lags(&format!("{namespace}/{cluster}")).await))
 }

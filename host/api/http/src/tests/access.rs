@@ -177,6 +177,7 @@ GET    /api/v1/dns/line-lookup                                reader operator ad
 GET    /api/v1/dns/checks                                     reader operator admin
 GET    /api/v1/dns/health                                     reader operator admin
 GET    /api/v1/dns/survivor                                   reader operator admin
+GET    /api/v1/dns/services/{name}/servers                    reader operator admin
 GET    /api/v1/dns/events                                     reader operator admin
 GET    /api/v1/sites                                          reader operator admin
 GET    /api/v1/sites/{site}                                   reader operator admin
@@ -249,6 +250,7 @@ DELETE …/shards/{shard}                                       operator admin
 POST   …/migrate                                              operator admin
 GET    …/migrations                                           reader operator admin
 POST   …/migrations/{id}/{action}                             operator admin
+GET    …/lag                                                  reader operator admin
 GET    …/events                                               reader operator admin
 POST   …/shards/{shard}/failover                              operator admin
 GET    …/shards/{shard}/nodes                                 reader operator admin

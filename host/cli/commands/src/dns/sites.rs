@@ -151,7 +151,7 @@ pub(crate) fn sites_table(list: &SiteList, width: Option<u16>) -> String {
         [
             ("CODE", view.site.code.to_string()),
             ("NAME", view.site.name.clone()),
-            ("STATE", view.state.as_str().to_owned()),
+            ("STATE", view.state_word().to_owned()),
             ("SINCE", or_empty(view.since_ms.map(time))),
             ("LINES", joined(view.site.lines.iter().map(line_text))),
             ("ADDRESSES", joined(host.chain(addresses))),

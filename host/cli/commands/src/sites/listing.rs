@@ -76,7 +76,7 @@ async fn add_dns(session: &Session, sites: Vec<&mut Value>) -> Result<(), Client
 fn row(Listed { site, dns }: &Listed) -> [(&'static str, String); 11] {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     // Steering takes such a site for up, and leaves the rest to the checks of its services.
-    let is_unchecked = dns["state"] == "up" && dns["check"].is_null() && dns["member"].is_null();
+    let is_unchecked = dns["state"] == "up" && dns["unchecked"] == true;
     let addresses = dns["known_addresses"].as_array().into_iter().flatten();
     let masters = site.nodes.iter().filter(|it| it.is_master).count();
     [
@@ -89,10 +89,7 @@ fn row(Listed { site, dns }: &Listed) -> [(&'static str, String); 11] {
         ("CAN BE LOST", or_empty(site.readiness.as_ref().map(|it| verdict(it.count)))),
         ("OPEN PLAN", or_empty(site.plan)),
         ("ADDRESSES", joined(addresses.map(text))),
-        (
-            "HEALTH",
-            if is_unchecked { "no check of its own".to_owned() } else { text(&dns["state"]) },
-        ),
+        ("HEALTH", if is_unchecked { "unchecked".to_owned() } else { text(&dns["state"]) }),
         ("REASON", text(&dns["reason"])),
     ]
 }

@@ -144,7 +144,12 @@ fn report(plan: &Plan) -> Vec<String> {
     let report = &plan.report;
     let mut lines = Vec::from_iter(report.longest_stall.as_ref().map(|it| {
         let stall = span(it.duration_ms);
-        format!("longest stall of writes: {stall}, at shard {} of {}", it.shard, it.cluster)
+        match it.cluster.contains('/') {
+            true => {
+                format!("longest stall of writes: {stall}, at shard {} of {}", it.shard, it.cluster)
+            }
+            false => format!("longest stall of writes: {stall}, at the resource {}", it.cluster),
+        }
     }));
     lines.extend(report.differences.iter().map(|it| format!("not as forecast: {it}")));
     lines.extend(report.unproven.iter().map(|it| format!("not proven: {it}")));

@@ -9,7 +9,7 @@ use crate::table::{or_empty, table, time, word};
 
 /// Counts the sites by state, with a row for each that is not up.
 pub(super) fn sites(sites: &[SiteView], width: Option<u16>) -> String {
-    let states = count_by_state(sites.iter().map(|site| word(&site.state)));
+    let states = count_by_state(sites.iter().map(|site| site.state_word().to_owned()));
     if states.is_empty() {
         return String::new();
     }

@@ -35,7 +35,8 @@ impl Run for IncidentCommand {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         match self {
             Self::List { open, before, limit } => {
-                let query = IncidentQuery { open: open.then_some(true), before, limit };
+                let query =
+                    IncidentQuery { open: open.then_some(true), before, limit, service: None };
                 session
                     .query(timeline::incidents(&query), |page| list(&page, session.width()))
                     .await
@@ -55,9 +56,10 @@ fn list(page: &IncidentPage, width: Option<u16>) -> String {
     let rows = page.incidents.iter().map(|it| {
         let lasted = it.ended_ms.map_or("open".to_owned(), |at_ms| after(it, at_ms));
         let [services, shards] = [it.services, it.shards].map(|it| it.to_string());
-        [it.number.to_string(), time(it.began_ms), lasted, services, shards, it.cause.to_string()]
+        [it.number.to_string(), time(it.began_ms), lasted, services, shards, it.title().to_string()]
     });
-    let table = table(["NUMBER", "BEGAN", "LASTED", "SERVICES", "SHARDS", "CAUSE"], rows, width);
+    let table =
+        table(["NUMBER", "BEGAN", "LASTED", "SERVICES", "SHARDS", "WHAT HAPPENED"], rows, width);
     match page.earlier {
         Some(number) => format!("{table}\n\nThere are earlier ones: add --before {number}"),
         None => table,
@@ -89,7 +91,7 @@ fn left_out(incident: &Incident) -> Option<String> {
 }
 
 fn as_text(incident: &Incident) -> String {
-    let mut lines = vec![format!("Incident {}: {}\n", incident.number, incident.cause)];
+    let mut lines = vec![format!("Incident {}: {}\n", incident.number, incident.title())];
     lines.extend(incident.account().iter().map(ToString::to_string));
     lines.push(String::new());
     lines.extend(moments(incident).map(|[name, at, after]| format!("{name:<20} {at}  {after}")));
@@ -105,7 +107,8 @@ fn as_text(incident: &Incident) -> String {
 }
 
 fn as_markdown(incident: &Incident) -> String {
-    let mut lines = vec![format!("# Incident {}: {}\n", incident.number, escaped(&incident.cause))];
+    let mut lines =
+        vec![format!("# Incident {}: {}\n", incident.number, escaped(incident.title()))];
     lines.extend(incident.account().iter().map(|it| format!("- {}", escaped(it))));
     lines.push("\n## Times\n\n| Moment | Time | After |\n|---|---|---|".to_owned());
     lines.extend(moments(incident).map(|cells| format!("| {} |", cells.join(" | "))));

@@ -75,7 +75,8 @@ pub(super) struct Rounds<'a> {
 impl Drop for Rounds<'_> {
     fn drop(&mut self) {
         self.nodes.last_answers.forget(self.cluster_ref);
-        self.nodes.sightings.add(self.cluster_ref, now_ms(), Vec::new());
+        self.nodes.sightings.add(self.cluster_ref, (now_ms(), now_ms()), Vec::new());
+        self.nodes.lags.forget(self.cluster_ref);
     }
 }
 
@@ -251,8 +252,9 @@ impl<'a> Rounds<'a> {
         if observation.is_settled
             && let Some(shards) = self.lookout.look(clusters, &observation.seen, times)
         {
-            self.nodes.sightings.add(self.cluster_ref, times.1, shards);
+            self.nodes.sightings.add(self.cluster_ref, times, shards);
         }
+        self.nodes.lags.record(self.cluster_ref, &probed.document, &observation.seen, began_ms);
         let mut result = Ok(());
         if plan.cluster != stored.document || !plan.events.is_empty() {
             match self.commit(&stored, &plan.cluster, &plan.events).await {

@@ -36,6 +36,9 @@ pub struct NameFailoverSpec {
     /// Whether there is no check if `check` is left out.
     #[serde(default)]
     pub no_default_check: bool,
+    /// Whether to store nothing unless every server passes the check.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_if_healthy: bool,
     /// Whether to replace all else that leads clients to a server: other or paused addresses, those of another family or line,
     /// a CNAME, an ALIAS, or an HTTPS record with addresses.
     #[serde(default)]

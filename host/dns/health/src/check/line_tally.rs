@@ -137,7 +137,7 @@ mod tests {
 
     fn took(ms: u64) -> Result<Probed, ProbeFailure> {
         let took = Duration::from_millis(ms);
-        Ok(Probed { took })
+        Ok(Probed::after(took))
     }
 
     /// The votes on the first of two targets during a minute. Each is cut off for some milliseconds, in which probes

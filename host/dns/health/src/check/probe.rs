@@ -19,6 +19,15 @@ pub struct ProbeSetupError {
 pub struct Probed {
     /// How long it took, without the wait for other probes.
     pub took: Duration,
+    /// When the server's certificate expires, if the check uses TLS. Milliseconds since 1970.
+    pub expires_ms: Option<u64>,
+}
+
+impl Probed {
+    /// A probe without TLS that has taken so long.
+    pub fn after(took: Duration) -> Self {
+        Self { took, expires_ms: None }
+    }
 }
 
 /// Why a probe did not succeed, in a short sentence.

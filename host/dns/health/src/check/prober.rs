@@ -119,7 +119,7 @@ impl Prober {
         let _permit = self.0.permits.acquire().await;
         let begun = Instant::now();
         match tokio::time::timeout(timeout, self.ask(address, &check.kind)).await {
-            Ok(answer) => answer.map(|()| Probed { took: begun.elapsed() }),
+            Ok(answer) => answer.map(|expires_ms| Probed { took: begun.elapsed(), expires_ms }),
             Err(_) => Err(ProbeFailure::Silent(message!(
                 "dial-no-answer-within-ms",
                 "no answer within {ms} ms",
@@ -128,19 +128,20 @@ impl Prober {
         }
     }
 
-    async fn ask(&self, address: IpAddr, kind: &CheckKind) -> Result<(), ProbeFailure> {
+    /// Returns when the server's certificate expires, if it has shown one.
+    async fn ask(&self, address: IpAddr, kind: &CheckKind) -> Result<Option<u64>, ProbeFailure> {
         match kind {
             CheckKind::Http(http) => request::ask(&self.0.trust, address, http).await,
-            CheckKind::Tcp { port } => dial::connect(address, *port).await.map(drop),
+            CheckKind::Tcp { port } => dial::connect(address, *port).await.map(|_| None),
             CheckKind::Tls { port, tls } => {
                 let stream = dial::connect(address, *port).await?;
                 let handshake = self.0.trust.handshake(stream, address, tls, None, &[]);
-                handshake.await.map(drop)
+                handshake.await.map(|it| trust::expires_ms(&it))
             }
-            CheckKind::Icmp => icmp::echo(address).await,
+            CheckKind::Icmp => icmp::echo(address).await.map(|()| None),
             CheckKind::Command { name } => match self.0.commands.get(name).map(Vec::as_slice) {
                 Some([program, arguments @ ..]) => {
-                    command::run(name, program, arguments, address).await
+                    command::run(name, program, arguments, address).await.map(|()| None)
                 }
                 _ => Err(ProbeFailure::Unable(not_enabled(name))),
             },

@@ -11,7 +11,7 @@ use portolan_health::median_ms;
 use portolan_lines::targets::{self, Target, TargetId};
 use portolan_lines::{
     EvacuatedSite, Health, HealthView, MasterSites, Service, Site, SiteAddresses, SiteHealth,
-    checks_at,
+    SiteState, checks_at,
 };
 
 use super::SteeringSnapshot;
@@ -57,6 +57,38 @@ impl<'a> SnapshotHealth<'a> {
     /// The health of a site as a whole.
     pub fn site(&self, site: &Site) -> Health {
         self.site_health(site).whole
+    }
+
+    /// The health of a site as people are told it. A site without a check of its own is as well as the best of the services
+    /// that are checked there. None if no check has a verdict on such a site. Decisions use [`Self::site`].
+    pub fn observed(&self, site: &Site) -> Option<Health> {
+        if site.check.is_some() || site.member.is_some() {
+            return Some(self.site(site));
+        }
+        let mut best = None::<Health>;
+        for health in self.of_services(site) {
+            match health {
+                Health::Up => return Some(health),
+                Health::Pending | Health::Unknown => {}
+                _ => best = Some(best.map_or(health, |it| it.min(health))),
+            }
+        }
+        best
+    }
+
+    /// The state that follows from [`Self::observed`] and the operator's intent.
+    pub fn state(&self, site: &Site) -> SiteState {
+        SiteState::of(self.intent(site), self.observed(site).unwrap_or_else(|| self.site(site)))
+    }
+
+    /// The health at a site of each service that has a check there, once for each family.
+    pub fn of_services(&self, site: &Site) -> impl Iterator<Item = Health> {
+        let services = self.snapshot.services.values().map(|it| &it.document);
+        let checked =
+            services.filter(|it| it.check_at(&site.code).is_some() && it.runs_at(&site.code));
+        checked.flat_map(move |service| {
+            service.types.iter().map(move |it| self.health(service, site, it.family()))
+        })
     }
 
     /// What the site's own check says about its addresses.

@@ -3,6 +3,7 @@
 mod fail_back;
 mod page;
 mod reach;
+mod servers;
 mod view;
 
 use std::collections::BTreeSet;
@@ -29,6 +30,7 @@ use serde_json::Value;
 
 pub use self::fail_back::ReleasedLines;
 pub use self::page::{ServicePage, ServiceQuery};
+pub use self::servers::{ServiceServer, ServiceServers};
 pub use self::view::{OwnerView, ServiceView};
 use super::attributes::check_attributes;
 use super::conflicts::{check_hosts_of, leave_the_line, may_write, record_of};

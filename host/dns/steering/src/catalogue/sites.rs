@@ -36,6 +36,9 @@ pub struct SiteView {
     /// Whether it is evacuated. It then counts as draining, whatever its `intent` is.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub evacuated: bool,
+    /// Whether no check has a verdict on the site, neither its own nor that of a service. The state `up` is then only assumed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unchecked: bool,
     /// Since when its check has had this verdict. Milliseconds since 1970.
     pub since_ms: Option<u64>,
     /// Its addresses, given, detected or resolved.
@@ -56,6 +59,15 @@ impl SiteView {
     pub fn code(&self) -> &SiteCode {
         &self.site.code
     }
+
+    /// Its state in a word for people, which is not `up` without evidence.
+    pub fn state_word(&self) -> &'static str {
+        if self.unchecked && self.state == SiteState::Up {
+            "unchecked"
+        } else {
+            self.state.as_str()
+        }
+    }
 }
 
 /// A site, as a request gives it. The fields that only answers have are ignored.
@@ -70,6 +82,8 @@ pub struct SiteSpec {
     _reason: Option<String>,
     #[serde(default, rename = "evacuated")]
     _evacuated: bool,
+    #[serde(default, rename = "unchecked")]
+    _unchecked: bool,
     #[serde(default, rename = "since_ms")]
     _since_ms: Option<u64>,
     #[serde(default, rename = "known_addresses")]
@@ -327,9 +341,10 @@ impl Sites {
         let site = stored.document;
         let addresses = snapshot.addresses_at([&site]);
         let health_view = SnapshotHealth::new(&snapshot, &addresses, now_ms());
-        let state = SiteState::of(health_view.intent(&site), health_view.site(&site));
+        let state = health_view.state(&site);
         let mut view = SiteView {
             evacuated: health_view.is_evacuated(&site.code),
+            unchecked: health_view.observed(&site).is_none(),
             pushed_ms: snapshot.pushed_ms(&site),
             known_addresses: Family::ALL
                 .into_iter()
@@ -355,6 +370,9 @@ impl Sites {
                 "dns-uplink-down",
                 "its uplink is down: the member finds no address through it"
             );
+        } else if state == SiteState::Down && health_view.site(&view.site).is_alive() {
+            view.reason =
+                message!("dns-all-services-fail", "every service that is checked there fails");
         }
         view
     }

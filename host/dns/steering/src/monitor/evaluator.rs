@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures_util::future::join;
 use portolan_consensus::{Feature, Space, Txn, Worker};
 use portolan_dns::{LineCode, SiteCode};
+use portolan_lines::SiteState;
 use portolan_lines::targets::{Target, TargetId};
-use portolan_lines::{HealthView as _, SiteState};
 use portolan_steering_store::{EventKind, SnapshotHealth, SteeringError, SteeringSnapshot};
 use portolan_types::{Message, Revision, now_ms};
 use tokio::time::{sleep, timeout};
@@ -173,9 +173,7 @@ impl Evaluator<'_> {
     fn measure(&self, health_view: &SnapshotHealth<'_>) {
         let snapshot = health_view.snapshot;
         let sites = snapshot.sites.values().map(|it| &it.document);
-        let states: Vec<SiteState> = sites
-            .map(|site| SiteState::of(health_view.intent(site), health_view.site(site)))
-            .collect();
+        let states: Vec<SiteState> = sites.map(|site| health_view.state(site)).collect();
         let mut owned: BTreeMap<(&SiteCode, &LineCode), i64> = BTreeMap::new();
         for owners in snapshot.owners.values() {
             for (line, families) in owners.document.lines.iter() {

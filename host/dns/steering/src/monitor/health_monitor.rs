@@ -248,7 +248,7 @@ impl TargetProber for HealthMonitor {
             }
         }
         let took = began.elapsed();
-        Ok(Probed { took })
+        Ok(Probed::after(took))
     }
 
     /// All questions to a member share one connection, so a second one would be no further evidence.

@@ -11,6 +11,8 @@ use portolan_types::Message;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
+use super::measurements::Measurements;
+
 /// The state of one target, as one member sees it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct TargetObservation {
@@ -86,6 +88,7 @@ pub(crate) enum Report {
 pub struct OwnObservations {
     line: Option<LineCode>,
     log: Mutex<Log>,
+    pub(crate) measurements: Measurements,
     /// Notified when a target that was up or down has another state, or another vote.
     pub(crate) turned: Notify,
 }
@@ -110,6 +113,7 @@ impl OwnObservations {
             line,
             log: Mutex::new(Log { cursor, targets: HashMap::new() }),
             turned: Notify::new(),
+            measurements: Measurements::default(),
         }
     }
 
@@ -160,6 +164,7 @@ impl OwnObservations {
     }
 
     pub(crate) fn forget(&self, target: &TargetId) {
+        self.measurements.forget(target);
         let mut log = self.log.lock();
         log.targets.remove(target);
         log.cursor.epoch = rand::random();

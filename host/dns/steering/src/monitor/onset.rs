@@ -1,4 +1,4 @@
-//! When a site or a service began to fail, which is earlier than its verdict.
+//! When a site or a service began to fail or to recover, which is earlier than its verdict.
 
 use portolan_health::TargetState;
 use portolan_lines::{Service, Site, SiteAddresses, checks_at, targets};
@@ -15,10 +15,7 @@ impl HealthMonitor {
         service: Option<&Service>,
         addresses: &SiteAddresses,
     ) -> Option<(u64, Message)> {
-        let checked = match service {
-            Some(_) => checks_at(site, service, addresses),
-            None => targets::of_site(site, addresses),
-        };
+        let checked = targets_of(site, service, addresses);
         let (ids, reports) =
             (Vec::from_iter(checked.iter().map(|it| it.id())), self.reports.lock());
         let views = reports.as_ref()?.0.iter().filter_map(|it| it.view.observations());
@@ -28,10 +25,32 @@ impl HealthMonitor {
         Some((last.last_up_ms, last.reason.clone()))
     }
 
+    /// Since when this member's probes of a site, or of a service there, have passed.
+    pub fn passes_since_ms(
+        &self,
+        site: &Site,
+        service: Option<&Service>,
+        addresses: &SiteAddresses,
+    ) -> Option<u64> {
+        let checked = targets_of(site, service, addresses).into_iter();
+        checked.filter_map(|it| self.observations.measurements.of(&it.id()).passes_since_ms).max()
+    }
+
     /// Whether this member's last probe of a site has failed, whatever the verdict is.
     pub fn has_missed(&self, site: &Site, addresses: &SiteAddresses) -> bool {
         let checked = targets::of_site(site, addresses).into_iter();
         let mut seen = checked.filter_map(|it| self.observations.of(&it.id()));
         seen.any(|it| it.state != TargetState::Unknown && !it.reason.is_empty())
+    }
+}
+
+fn targets_of(
+    site: &Site,
+    service: Option<&Service>,
+    addresses: &SiteAddresses,
+) -> Vec<targets::Target> {
+    match service {
+        Some(_) => checks_at(site, service, addresses),
+        None => targets::of_site(site, addresses),
     }
 }

@@ -61,6 +61,7 @@ impl ProbeLoop<'_> {
                         return;
                     }
                     let now = Instant::now();
+                    observations.measurements.record(id, result.as_ref().ok(), now_ms());
                     observations.set(id, watch.record((attempt, &result), vantage, now_ms(), now));
                     let has_timed_out = matches!(result, Err(ProbeFailure::Silent(_))) && attempt.has_expired(now);
                     if !watch.awaits_late_answer() {

@@ -51,7 +51,7 @@ pub fn site_outages(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
     let services = snapshot.services.values().map(|it| &it.document);
     for (id, (target, purposes)) in targets::all(&in_service, services, addresses) {
         // The check of the site itself has a trouble of its own.
-        let services = purposes.into_iter().filter(|it| !it.starts_with("the site "));
+        let services = purposes.into_iter().filter(|it| it.id() != Some("line-site"));
         if let Some(verdict) = snapshot.verdict(&id).filter(|verdict| !verdict.up) {
             for service in services {
                 let (targets, since_ms) = down.entry(service).or_insert((Vec::new(), u64::MAX));

@@ -58,7 +58,7 @@ impl Probes for Dead {
     async fn probe(&self, address: IpAddr, _: &Check, _: Duration) -> Result<Probed, ProbeFailure> {
         match self.0.lock().contains(&address) {
             true => Err(ProbeFailure::Down("connection refused".into())),
-            false => Ok(Probed { took: Duration::ZERO }),
+            false => Ok(Probed::after(Duration::ZERO)),
         }
     }
 }

@@ -28,6 +28,8 @@ pub struct Answered {
     /// Since when. Milliseconds since 1970. Where no name server can be asked, this is when the provider had the change
     /// and its time to settle had passed.
     pub at_ms: u64,
+    /// Whether name servers of every provider have said so.
+    pub is_confirmed: bool,
     /// The names that still get another answer.
     pub except: BTreeSet<DomainName>,
 }
@@ -50,9 +52,14 @@ impl Steering {
         let sample = names.iter().rev().step_by(names.len().div_ceil(SAMPLE).max(1));
         let moved = Moved { sample: &sample.cloned().collect(), revision, noticed_ms: now_ms() };
         let copies = self.store.copies(Stale).await?.of(zone);
-        let mut all = Answered { at_ms: moved.noticed_ms, except: BTreeSet::new() };
+        let mut all = Answered {
+            at_ms: moved.noticed_ms,
+            is_confirmed: !copies.is_empty(),
+            except: BTreeSet::new(),
+        };
         for answered in join_all(copies.iter().map(|it| self.answered_at(it, &moved))).await {
-            let Answered { at_ms, except } = answered?;
+            let Answered { at_ms, is_confirmed, except } = answered?;
+            all.is_confirmed &= is_confirmed;
             all.at_ms = all.at_ms.max(at_ms);
             all.except.extend(except);
         }
@@ -91,12 +98,16 @@ impl Steering {
             }
             let are_stragglers = except.len() < reports.len() && began.elapsed() > STRAGGLERS;
             if is_asked && (except.is_empty() || are_stragglers) {
-                return Ok(Answered { at_ms: now_ms(), except });
+                return Ok(Answered { at_ms: now_ms(), except, is_confirmed: true });
             }
             if !is_asked && self.has_sent(active, moved).await? {
                 let caps = provider.describe().await;
                 let settle = caps.map_err(|it| provider.failed("describe", it))?.settle;
-                return Ok(Answered { at_ms: now_ms() + settle.as_millis() as u64, except });
+                return Ok(Answered {
+                    at_ms: now_ms() + settle.as_millis() as u64,
+                    except,
+                    is_confirmed: false,
+                });
             }
             let pause = (began.elapsed() / PRECISION).clamp(PAUSES.0, PAUSES.1);
             sleep_until(turn.max(Instant::now() + pause)).await;

@@ -121,6 +121,8 @@ pub enum Feature {
     RecordAttributes,
     /// Clusters, zones, site resources and hooks that are only watched, and the marks of what comes from a backup.
     Watching,
+    /// The headline, the severity and the services of an incident, the least severity of a webhook, and the end of a resource's move.
+    Effects,
 }
 
 impl Feature {
@@ -153,7 +155,7 @@ impl Feature {
             | Self::Timeline
             | Self::SiteResources
             | Self::GroupSettings => 3,
-            Self::NodeIdentity | Self::RecordAttributes | Self::Watching => 4,
+            Self::NodeIdentity | Self::RecordAttributes | Self::Watching | Self::Effects => 4,
         }
     }
 }

@@ -100,7 +100,8 @@ async fn observe(sites: &Sites, name: &str) -> Result<Duration, SitesError> {
         (states::load(&store.member, name).await?, forecaster.traffic.addresses().await?);
     let observation =
         async { forecaster.fleet.existing(store, name).await?.observe(&before, &book).await };
-    let after = before.observed(observation.await.map_err(|it| it.to_message()), now_ms());
+    let mut after = before.observed(observation.await.map_err(|it| it.to_message()), now_ms());
+    after.switched_ms.take_if(|_| !store.member.has_feature(Feature::Effects));
     let now_ms = after.observed_ms;
     let has_new_figures = now_ms.abs_diff(before.observed_ms) >= FIGURES_EVERY_MS
         && (&after.instances, &after.error) != (&before.instances, &before.error);

@@ -1,9 +1,10 @@
 //! The resources' part in a plan.
 
 use portolan_site_model::{
-    Direction, Plan, ResourceMove, ResourceView, SitesError, StepState, in_order, is_same_site,
+    Direction, Plan, ResourceMove, ResourceView, SitesError, Stall, StepState, in_order,
+    is_same_site,
 };
-use portolan_types::{Message, ToMessage as _, message};
+use portolan_types::{Message, ToMessage as _, message, now_ms};
 
 use super::forecast::successors;
 use super::mover::{Move, Progress, Terms};
@@ -53,6 +54,19 @@ pub(crate) async fn attempt(
         findings.differences = vec![text];
     }
     let was_asked = progress.target.is_some() || before.moved_ms >= plan.steps[0].started_ms;
+    if was_asked
+        && let Ok((_, after)) = states::load(&store.member, name).await
+        && let Some(moved_ms) = after.moved_ms
+    {
+        let switched_ms = after.switched_ms.filter(|it| *it >= moved_ms);
+        let until_ms = switched_ms
+            .or_else(|| (result.is_ok() || after.inactive_since_ms.is_some()).then(now_ms));
+        findings.stalls.extend(until_ms.map(|it| Stall {
+            cluster: name.to_owned(),
+            shard: 0,
+            duration_ms: it.saturating_sub(moved_ms),
+        }));
+    }
     match result {
         Ok(()) if is_return => {
             states::change(store, name, &[], |it| it.home = None).await.map(drop)

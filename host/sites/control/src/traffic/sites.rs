@@ -88,7 +88,9 @@ pub(crate) fn all(
         TrafficSite {
             name: site.code.to_string(),
             is_healthy: match site.intent {
-                Intent::Auto => health.site(site).is_alive(),
+                Intent::Auto => {
+                    health.observed(site).unwrap_or_else(|| health.site(site)).is_alive()
+                }
                 intent => intent == Intent::ForcedUp,
             },
             is_lost: site.intent == Intent::Auto

@@ -72,7 +72,8 @@ async fn a_generic_webhook_gets_json() {
             "state": "firing", "kind": "site-down", "subject": "sh",
             "summary": "nobody reaches it", "since": "2026-02-03T04:05:06Z",
             "since_ms": 1_770_091_506_789_u64, "group": "", "incident": null, "details": [], "link": "",
-            "text": "[firing] site-down sh: nobody reaches it (since 2026-02-03T04:05:06Z)",
+            "headline": "nobody reaches it", "severity": "info",
+            "text": "[firing] nobody reaches it (info, since 2026-02-03T04:05:06Z)",
         })
     );
 }

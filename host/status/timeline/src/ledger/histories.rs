@@ -24,6 +24,11 @@ impl Ledger {
         self.conditions.get(subject).map(|it| it.1)
     }
 
+    /// The same, with the time from which it holds.
+    pub fn last_change(&self, subject: &Subject) -> Option<(u64, Condition)> {
+        self.conditions.get(subject).copied()
+    }
+
     /// A subject has a condition from this time on, which may be past or ahead. Its first is never past.
     pub fn set(&mut self, subject: &Subject, at_ms: u64, condition: Condition) {
         let at_ms = match self.conditions.get(subject) {

@@ -1,7 +1,8 @@
 //! Failures, and the incidents that they make.
 //!
 //! A failure joins an open incident at its place if the whole site is down, if the two began together, or if that incident
-//! is only waiting to end. A shard that takes no writes also joins one that has its cluster.
+//! is only waiting to end and is about the same sort of thing.
+//! A shard that takes no writes also joins one that has its cluster.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +10,14 @@ use portolan_types::{Message, Trouble, TroubleKind, message};
 
 use super::Ledger;
 use super::troubles::{OpenTrouble, resolved};
-use crate::case::Case;
+use crate::case::{Case, Effect};
 use crate::entry::{Entry, EntryKind};
 use crate::incident::{Incident, StepKind, span};
 
 /// How many troubles an incident lists as still wrong.
 const STILL_WRONG: usize = 10;
+/// A cause flaps if so many incidents with it have ended within this time.
+const FLAPS: (usize, u64) = (2, 600_000);
 
 /// A failure that begins or joins an incident.
 #[derive(Debug, Clone)]
@@ -41,6 +44,13 @@ pub struct LineMove {
 impl LineMove {
     pub fn text(&self) -> Message {
         let (from, to) = (self.from.join(", "), self.to.join(", "));
+        if self.line == "default" {
+            return message!(
+                "incident-traffic-moved",
+                "traffic went from {from} to {to} (services: {services})",
+                services = self.services
+            );
+        }
         message!(
             "incident-line-moved",
             "the line {line} went from {from} to {to} (services: {services})",
@@ -87,6 +97,9 @@ impl Ledger {
                     case.parts.iter().filter(|it| it.starts_with("stalled ")).count();
                 case.incident.writable_ms = None;
             }
+            if trouble.kind == TroubleKind::ResourceDown {
+                case.parts.insert(format!("inactive {}", trouble.subject));
+            }
         });
         // Sites and clusters have journals that tell of their failures.
         if trouble.kind == TroubleKind::MemberSilent {
@@ -102,7 +115,8 @@ impl Ledger {
         let is_here = |case: &&Case| {
             let Incident { kind, subject, still_wrong, .. } = &case.incident;
             let is_site_down = || case.is_of_whole_site() && self.open(*kind, subject).is_some();
-            let is_ending = still_wrong.is_empty();
+            let is_ending =
+                still_wrong.is_empty() && EntryKind::of(*kind) == EntryKind::of(trouble.kind);
             case.place == *place && (case.began_near(began_ms) || is_ending || is_site_down())
         };
         let has_cluster = |case: &&Case| {
@@ -117,7 +131,14 @@ impl Ledger {
         }
         self.head.last_incident += 1;
         let number = self.head.last_incident;
-        self.cases.insert(number, Case::new(number, trouble, place, *detected_ms));
+        let mut case = Case::new(number, trouble, place, *detected_ms);
+        let alike = self.cases.values().filter(|it| {
+            it.announcements > 0
+                && (it.incident.kind, &it.incident.subject) == (trouble.kind, &trouble.subject)
+        });
+        case.is_flapping =
+            alike.filter(|it| it.changed_ms + FLAPS.1 > self.now_ms).count() >= FLAPS.0;
+        self.cases.insert(number, case);
         let text = message!(
             "timeline-incident-begins",
             "incident {number} begins: {cause}",
@@ -176,27 +197,51 @@ impl Ledger {
         self.change(number, |case| case.move_line(moved, now_ms));
     }
 
-    /// At least so many services have given a dead answer in an incident.
-    pub fn count_services(&mut self, number: u64, services: usize) {
-        if self.cases.get(&number).is_some_and(|it| it.incident.services < services) {
-            self.change(number, |case| case.incident.services = services);
+    /// These services give a dead answer in an incident.
+    pub fn hit(&mut self, number: u64, services: &[String]) {
+        if self
+            .cases
+            .get_mut(&number)
+            .is_some_and(|it| it.is_open() && it.hit(services, self.now_ms))
+        {
+            self.changed_cases.insert(number);
         }
     }
 
-    /// The name servers give the new answers for all services that have moved in an incident.
-    pub fn note_answered(&mut self, number: u64, answered_ms: u64, expired_ms: u64) {
+    /// Like [`begin`](Self::begin). `brief` says the failure in few words, for the headline of an incident that it causes.
+    pub fn begin_as(&mut self, fault: Fault, brief: Option<Message>) {
+        let (kind, subject) = (fault.trouble.kind, fault.trouble.subject.clone());
+        let number = self.begin(fault);
+        if let Some(case) = self.cases.get_mut(&number)
+            && (case.incident.kind, &case.incident.subject) == (kind, &subject)
+        {
+            case.brief = case.brief.take().or(brief);
+        }
+    }
+
+    /// A cluster or a resource has failed over in an incident, without a handover.
+    pub fn fail_over(&mut self, number: u64, name: &str, at_ms: u64) {
+        let now_ms = self.now_ms;
+        self.change(number, |case| case.fail_over(name, at_ms, now_ms));
+    }
+
+    /// The providers have the new records of services that have moved in an incident. `answered_ms` is none if their name
+    /// servers were not asked, and the incident then has no such time.
+    pub fn note_answered(&mut self, number: u64, answered_ms: Option<u64>, expired_ms: u64) {
         self.change(number, |Case { incident, .. }| {
-            incident.answered_ms = incident.answered_ms.max(Some(answered_ms));
+            let were_asked = answered_ms.is_some()
+                && (incident.answered_ms.is_some() || incident.expired_ms.is_none());
+            incident.answered_ms = incident.answered_ms.max(answered_ms).filter(|_| were_asked);
             incident.expired_ms = incident.expired_ms.max(Some(expired_ms));
         });
     }
 
-    /// Ends a step: announces the incidents that are due, and closes those that are over. `effects` has what is wrong in an
-    /// incident beside its failures. A place is in doubt while more there may be about to fail, and is returning until it
+    /// Ends a step: announces the incidents that are due, and closes those that are over. `effect_of` says what users feel of an
+    /// incident with these failures. A place is in doubt while more there may be about to fail, and is returning until it
     /// gets its lines back.
     pub fn settle(
         &mut self,
-        effects: impl Fn(u64) -> Vec<Message>,
+        effect_of: impl Fn(&Case, &[&OpenTrouble]) -> Effect,
         is_in_doubt: impl Fn(&str) -> bool,
         is_returning: impl Fn(&str) -> bool,
     ) {
@@ -209,7 +254,9 @@ impl Ledger {
         let (now_ms, mut ended) = (self.now_ms, Vec::new());
         for (number, case) in self.cases.iter_mut().filter(|it| it.1.is_open()) {
             let faults = faults.remove(number).unwrap_or_default();
-            let mut wrong = if faults.is_empty() { Vec::new() } else { effects(*number) };
+            let mut effect = effect_of(case, &faults);
+            let mut wrong =
+                if faults.is_empty() { Vec::new() } else { std::mem::take(&mut effect.wrong) };
             // Its members last, which matter least to clients.
             let (members, others): (Vec<_>, Vec<_>) =
                 faults.into_iter().partition(|it| it.kind == TroubleKind::MemberSilent);
@@ -222,11 +269,12 @@ impl Ledger {
             );
             let mut is_changed = wrong != case.incident.still_wrong;
             case.incident.still_wrong = wrong;
+            case.feel(effect, now_ms);
             if case.incident.still_wrong.is_empty() && is_returning(&case.place) {
                 // Its lines move right after this has ended, and that is a part of it.
                 case.changed_ms = now_ms;
             }
-            if case.incident.still_wrong.is_empty() && case.is_quiet(now_ms) {
+            if case.is_over(now_ms) {
                 case.close();
                 ended.push(case.incident.clone());
                 is_changed = true;

@@ -3,14 +3,14 @@
 //! An incident is one alarm, with the kind and the subject of its cause. A webhook for all kinds gets that in place of
 //! the troubles which the incident explains. One that names kinds gets each trouble of them, too.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portolan_alerts::{
     AlarmOptions, Alarms, Alert, Condition, Context, Delivery, MessageState, Webhook,
 };
 use portolan_timeline::Case;
-use portolan_types::{Document, Message, Revision, Trouble};
+use portolan_types::{Document, Message, Revision, Severity, Trouble, TroubleKind};
 use serde::{Deserialize, Serialize};
 
 use crate::onsets::{is_confirmed, is_of_sites};
@@ -59,6 +59,14 @@ type Identity = (String, String);
 
 fn identity(condition: &Condition) -> Identity {
     (condition.kind.clone(), condition.subject.clone())
+}
+
+/// The highest severity that an alarm has had.
+fn worst(condition: &Condition, case: Option<&Case>) -> Severity {
+    let kind = || TroubleKind::ALL.iter().copied().find(|it| it.name() == condition.kind);
+    case.and_then(|it| it.incident.severity)
+        .or_else(|| kind().map(Severity::of))
+        .unwrap_or_default()
 }
 
 pub(super) struct Agenda<'a> {
@@ -125,7 +133,11 @@ impl<'a> Agenda<'a> {
             case: None,
             ended: Some(*ended),
         }));
-        all.retain(|it| self.webhook.wants(&it.condition.kind));
+        all.retain(|it| {
+            let is_minded = self.webhook.minds(worst(&it.condition, it.case))
+                || self.reported.heard.contains_key(&it.id);
+            is_minded && self.webhook.wants(&it.condition.kind)
+        });
         all
     }
 
@@ -158,7 +170,20 @@ impl<'a> Agenda<'a> {
         let (alarms, webhook) = (&mut self.reported.alarms, self.webhook);
         alarms.keep_kinds(|kind| webhook.wants(kind));
         let due = alarms.step(&open, options, now_ms).into_iter();
-        due.map(|alert| Alert { context: self.context_of(&alert), ..alert }).collect()
+        let mut due =
+            Vec::from_iter(due.map(|alert| Alert { context: self.context_of(&alert), ..alert }));
+        // People need no end of a move, and only one end of an incident that has had several causes.
+        let mut ended = BTreeSet::new();
+        let is_needless = |it: &mut Alert| {
+            it.state == MessageState::Resolved
+                && !webhook.may_track_alarms()
+                && (it.condition.kind == LINE_MOVED
+                    || it.context.incident.is_some_and(|number| !ended.insert(number)))
+        };
+        for end in due.extract_if(.., is_needless) {
+            self.reported.alarms.record(&end, Delivery::Delivered, now_ms);
+        }
+        due
     }
 
     /// The troubles that it is to be told of by themselves.
@@ -178,7 +203,11 @@ impl<'a> Agenda<'a> {
                             .occasions
                             .contains_key(&(it.kind.name().to_owned(), it.subject.clone()))
                 }
-                false => is_told || !self.webhook.wants_all() || !bulletin.explains(it),
+                false => {
+                    is_told
+                        || self.webhook.minds(Severity::of(it.kind))
+                            && !(self.webhook.wants_all() && bulletin.explains(it))
+                }
             }
         };
         let own = all.filter(|it| self.webhook.wants(it.kind.name())).filter(is_own).map(|it| {
@@ -202,20 +231,25 @@ impl<'a> Agenda<'a> {
         let is_of_alert = |it: &&Occasion<'_>| {
             it.ended.is_none() || it.condition.since_ms >= alert.condition.since_ms
         };
-        let Some(Case { incident, .. }) = occasion.filter(is_of_alert).and_then(|it| it.case)
-        else {
-            return self.context.clone();
+        let case = occasion.filter(is_of_alert).and_then(|it| it.case);
+        let mut context =
+            Context { severity: worst(&alert.condition, case), ..self.context.clone() };
+        let Some(Case { incident, announced, .. }) = case else {
+            return context;
         };
+        if let Some(effect) = announced {
+            let (severity, headline) = match alert.state {
+                MessageState::Firing => (effect.severity, &effect.headline),
+                MessageState::Resolved => (context.severity, &effect.all_clear),
+            };
+            (context.severity, context.headline) = (severity, Some(context.language.say(headline)));
+        }
         let said = incident.account().into_iter().map(|it| self.context.language.say(&it));
         let cut = |line: String| match line.char_indices().nth(DETAIL) {
             Some((end, _)) => format!("{}…", &line[..end]),
             None => line,
         };
-        Context {
-            incident: Some(incident.number),
-            details: said.map(cut).collect(),
-            ..self.context.clone()
-        }
+        Context { incident: Some(incident.number), details: said.map(cut).collect(), ..context }
     }
 
     /// Records the result of a delivery.

@@ -1,6 +1,7 @@
 //! What the notifier needs to know of incidents.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use portolan_consensus::Revision;
@@ -27,6 +28,8 @@ pub(crate) struct Bulletin {
     /// The troubles that are the cause of an incident, and all that belong to one, now or a moment ago.
     causes: BTreeSet<Identity>,
     explained: BTreeSet<Identity>,
+    /// The times in which those incidents have begun and changed. They explain the risks of sites during these times, and those that began then.
+    upheavals: Vec<RangeInclusive<u64>>,
 }
 
 impl Bulletin {
@@ -46,7 +49,14 @@ impl Bulletin {
                 ServiceDown => has(SiteDown, words.next_back()),
                 ReplicaBehind => has(ReplicaBehind, words.next()),
                 TroubleKind::ResourceDegraded => has(TroubleKind::ResourceDown, words.next()),
-                SiteAtRisk => has(SiteAtRisk, Some("")),
+                SiteAtRisk => {
+                    has(SiteAtRisk, Some(""))
+                        || trouble
+                            .since_ms
+                            .into_iter()
+                            .chain([portolan_types::now_ms()])
+                            .any(|at| self.upheavals.iter().any(|it| it.contains(&at)))
+                }
                 _ => false,
             }
     }
@@ -114,11 +124,20 @@ impl Editor {
             .chain(stalled.map(|cluster| (ReplicaBehind, cluster.to_owned())))
             .chain(services.stranded().map(|name| (ServiceUnserved, name.clone())))
             .chain(open().any(Case::is_of_whole_site).then(|| (SiteAtRisk, String::new())));
+        let causes = linger(&mut self.causes, causes, now_ms);
+        let lingering = ledger
+            .cases()
+            .map(|it| &it.incident)
+            .filter(|it| causes.contains(&(it.kind, it.subject.clone())));
+        let upheavals = lingering.map(|it| {
+            it.began_ms..=it.steps.last().map_or(it.detected_ms, |step| step.at_ms) + LINGERS_MS
+        });
         let bulletin = Arc::new(Bulletin {
+            upheavals: upheavals.collect(),
             is_known: true,
             cases: cases.collect(),
             notices: notices.collect(),
-            causes: linger(&mut self.causes, causes, now_ms),
+            causes,
             explained: linger(&mut self.explained, explained, now_ms),
         });
         self.again_ms =

@@ -9,28 +9,51 @@ use parking_lot::Mutex;
 use portolan_consensus::Revision;
 use portolan_steering_store::SteeringSnapshot;
 use portolan_timeline::{HEAD, SPACE};
+use portolan_types::now_ms;
 use tokio::time::sleep;
 
 use super::INTERVAL;
 use crate::monitor::Domains;
 
-/// With the revision that the timeline had then.
+/// How many changes of owners are remembered, and for how long.
+const REMEMBERED: (usize, u64) = (16, 3_600_000);
+
+/// The last changes of owners, oldest first: the snapshots before and after each, and its time.
+pub(super) type FormerOwners = Vec<(Arc<SteeringSnapshot>, Arc<SteeringSnapshot>, u64)>;
+
 #[derive(Default)]
-pub(super) struct Inheritance(Mutex<Option<(Arc<SteeringSnapshot>, Revision)>>);
+pub(super) struct Inheritance {
+    /// With the revision that the timeline had then.
+    recorded: Mutex<Option<(Arc<SteeringSnapshot>, Revision)>>,
+    pub(super) former_owners: Mutex<FormerOwners>,
+}
 
 impl Inheritance {
     /// To be called as a term begins.
     pub(super) fn take(&self) -> Option<Arc<SteeringSnapshot>> {
-        self.0.lock().take().map(|it| it.0)
+        self.recorded.lock().take().map(|it| it.0)
+    }
+
+    fn remember(&self, before: Arc<SteeringSnapshot>, after: &Arc<SteeringSnapshot>) {
+        let mut changes = self.former_owners.lock();
+        changes.retain(|it| it.2 + REMEMBERED.1 > now_ms());
+        if !before.owners.ptr_eq(&after.owners) {
+            let surplus = changes.len().saturating_sub(REMEMBERED.0 - 1);
+            changes.drain(..surplus);
+            changes.push((before, Arc::clone(after), now_ms()));
+        }
     }
 
     /// Keeps it up to date while another member leads. It never returns.
     pub(super) async fn follow(&self, Domains { member, steering, .. }: &Domains) {
+        let mut last = steering.store.snapshot();
         loop {
+            let before = std::mem::replace(&mut last, steering.store.snapshot());
+            self.remember(before, &last);
             if member.leadership().borrow().leader.is_some_and(|it| it != member.id()) {
                 let (recorded, snapshot) =
                     (member.modified(SPACE, HEAD), steering.store.snapshot());
-                let kept = &mut *self.0.lock();
+                let kept = &mut *self.recorded.lock();
                 if kept.as_ref().is_none_or(|(it, then)| {
                     *then != recorded || it.owners.ptr_eq(&snapshot.owners)
                 }) {

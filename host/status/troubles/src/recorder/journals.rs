@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use portolan_access::{AUDIT_PREFIX, AuditEntry};
 use portolan_consensus::documents::{Document, decode};
 use portolan_consensus::{Journal, JournalEvent, Member, Revision, Space, State, Watch};
-use portolan_shards::{EVENTS_PREFIX, Event, EventKind as ClusterEvent, is_mishap};
+use portolan_shards::{
+    EVENTS_PREFIX, Event, EventKind as ClusterEvent, is_mishap, may_have_lost_writes,
+};
 use portolan_site_model::{Plan, SiteEvent};
 use portolan_sites::PLANS_PREFIX;
 use portolan_steering::{EventKind, HistoryEntry};
@@ -215,6 +217,9 @@ fn tell_incident(ledger: &mut Ledger, name: &str, event: &Event) -> Option<u64> 
         })
     });
     ledger.act(number, event.at_ms, step, text);
+    if may_have_lost_writes(event) {
+        ledger.fail_over(number, name, event.at_ms);
+    }
     Some(number)
 }
 
@@ -248,6 +253,9 @@ fn of_site(ledger: &mut Ledger, journal: &str, event: JournalEvent<SiteEvent>) -
         incident.filter(|_| !matches!(event.kind, SiteEvent::Health | SiteEvent::Order))
     {
         ledger.act(number, event.at_ms, StepKind::Action, text.clone());
+        if event.kind == SiteEvent::Failover {
+            ledger.fail_over(number, name, event.at_ms);
+        }
     }
     Entry { incident, ..Entry::new(event.at_ms, (kind, event.kind), name, text) }
 }

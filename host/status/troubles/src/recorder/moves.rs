@@ -4,10 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_lines::{Move, Owners, Service, moves};
 use portolan_timeline::{Case, Ledger, LineMove};
+use portolan_types::{Message, message};
+
+use super::effects::{known_as, listed};
 
 /// The moves of one step, each with its services, and with whether Portolan has chosen it although nothing fails.
 #[derive(Default)]
-pub(super) struct Moves(BTreeMap<LineMove, (usize, bool)>);
+pub(super) struct Moves(BTreeMap<LineMove, (Vec<Message>, bool)>);
 
 impl Moves {
     pub(super) fn add(&mut self, service: &Service, before: &Owners, after: &Owners) {
@@ -22,7 +25,7 @@ impl Moves {
         // Both families make one move.
         for moved in BTreeSet::from_iter(each) {
             let (services, is_chosen) = self.0.entry(moved).or_default();
-            *services += 1;
+            services.push(known_as(service));
             *is_chosen |= is_steered || !service.fail_back.is_automatic();
         }
     }
@@ -30,8 +33,8 @@ impl Moves {
     /// `is_ordered` if an operator has just changed sites or services, or an evacuation is under way.
     pub(super) fn record(self, ledger: &mut Ledger, is_ordered: bool) {
         let mut notices = BTreeMap::<String, Vec<_>>::new();
-        for (moved, (services, is_chosen)) in self.0 {
-            let moved = LineMove { services, ..moved };
+        for (moved, (names, is_chosen)) in self.0 {
+            let moved = LineMove { services: names.len(), ..moved };
             let open = |is_of: &dyn Fn(&Case) -> bool| {
                 ledger
                     .cases()
@@ -45,7 +48,9 @@ impl Moves {
             {
                 Some(number) => ledger.move_line(number, &moved),
                 None if (is_chosen || is_return) && !is_ordered => {
-                    notices.entry(moved.line.clone()).or_default().push(moved.text());
+                    let text =
+                        message!("{names}: {moved}", names = listed(&names), moved = moved.text());
+                    notices.entry(moved.line.clone()).or_default().push(text);
                 }
                 None => {}
             }

@@ -1,54 +1,137 @@
-//! Site resources that have no active instance.
+//! Site resources that have no active instance, or have got another.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_consensus::Member;
-use portolan_site_model::ResourceView;
+use portolan_site_model::{ResourceState, ResourceView};
 use portolan_sites::resources::states;
 use portolan_timeline::{Fault, Ledger};
-use portolan_types::TroubleKind::ResourceDown;
+use portolan_types::TroubleKind::{MemberSilent, ResourceDown};
+use portolan_types::{Message, Trouble, message};
 
-use super::shards::Stall;
+use super::shards::{EndedStall, FIRST_PROBES_MS, Stall};
 use crate::domains::sites::of_resource;
 
-/// Returns the resources that have gone down or come up. `observed` has those whose plugin sees them.
-pub(super) async fn look(
-    ledger: &mut Ledger,
-    member: &Member,
-    observed: &mut BTreeSet<String>,
-) -> Vec<Stall> {
-    let Ok(all) = states::all(member).await else {
-        return Vec::new();
-    };
-    let (now_ms, mut stalls) = (ledger.now_ms(), Vec::new());
-    let stall = |name: &str, began_ms| Stall { cluster: name.to_owned(), index: 0, began_ms };
-    for ResourceView { resource, state } in &all {
-        let name = &resource.name;
-        let Some(alarm) = state
-            .outage(name, resource.on_loss, now_ms)
-            .filter(|_| ledger.open(ResourceDown, name).is_none())
-        else {
-            continue;
-        };
-        stalls.push(stall(name, alarm.since_ms));
-        let site = state.last_active().and_then(|it| it.site.as_deref());
-        ledger.begin(Fault {
-            trouble: of_resource(ResourceDown, &(name.clone(), alarm)),
-            detected_ms: now_ms,
-            place: site.unwrap_or(name).to_ascii_lowercase(),
-            shard: Some((name.clone(), 0)),
-        });
-    }
-    for name in Vec::from_iter(ledger.open_of(ResourceDown, "").map(|it| it.subject.clone())) {
-        let state = all.iter().find(|it| it.resource.name == name).map(|it| &it.state);
-        if state.is_none_or(|it| it.inactive_since_ms.is_none()) {
-            ledger.end(ResourceDown, &name, state.map_or(now_ms, |it| it.observed_ms.min(now_ms)));
-            stalls.push(stall(&name, None));
+pub(super) struct Resources {
+    /// Since when no leader had looked, and when this one began to.
+    blind: (u64, u64),
+    seen: BTreeMap<String, ResourceState>,
+    /// The resources whose plugins see them.
+    pub(super) observed: BTreeSet<String>,
+    /// The sites whose instance is no longer active, while that is no outage yet.
+    pub(super) doubts: BTreeSet<String>,
+}
+
+impl Resources {
+    pub(super) fn new(blind_ms: u64, now_ms: u64) -> Self {
+        Self {
+            blind: (blind_ms, now_ms),
+            seen: BTreeMap::new(),
+            observed: BTreeSet::new(),
+            doubts: BTreeSet::new(),
         }
     }
-    let seen = all.iter().filter(|it| it.state.error.is_none() && it.state.active.is_some());
-    let seen = BTreeSet::from_iter(seen.map(|it| it.resource.name.clone()));
-    stalls.extend(seen.symmetric_difference(observed).map(|name| stall(name, None)));
-    *observed = seen;
-    stalls
+
+    /// Returns the resources that have gone down or come up.
+    pub(super) async fn look(&mut self, ledger: &mut Ledger, member: &Member) -> Vec<Stall> {
+        let Ok(all) = states::all(member).await else {
+            return Vec::new();
+        };
+        let (now_ms, mut stalls, before) =
+            (ledger.now_ms(), Vec::new(), std::mem::take(&mut self.seen));
+        let stall = |name: &str, ended| Stall { cluster: name.to_owned(), index: 0, ended };
+        for ResourceView { resource, state } in all {
+            let name = resource.name;
+            if state.inactive_since_ms.is_none() {
+                stalls.extend(
+                    self.end(ledger, &name, before.get(&name), &state)
+                        .map(|it| stall(&name, Some(it))),
+                );
+            } else if ledger.open(ResourceDown, &name).is_none()
+                && let Some(alarm) = state.outage(&name, resource.on_loss, now_ms)
+            {
+                self.begin(ledger, of_resource(ResourceDown, &(name.clone(), alarm)), &state);
+                stalls.push(stall(&name, None));
+            }
+            self.seen.insert(name, state);
+        }
+        let deleted =
+            ledger.open_of(ResourceDown, "").filter(|it| !self.seen.contains_key(&it.subject));
+        for name in Vec::from_iter(deleted.map(|it| it.subject.clone())) {
+            ledger.end(ResourceDown, &name, now_ms);
+            stalls.push(stall(&name, None));
+        }
+        let observed = self.seen.iter().filter(|(_, it)| it.error.is_none() && it.active.is_some());
+        let observed = BTreeSet::from_iter(observed.map(|(name, _)| name.clone()));
+        stalls.extend(observed.symmetric_difference(&self.observed).map(|name| stall(name, None)));
+        self.observed = observed;
+        let doubtful = self.seen.iter().filter(|(name, it)| {
+            it.inactive_since_ms.is_some() && ledger.open(ResourceDown, name).is_none()
+        });
+        self.doubts = doubtful
+            .filter_map(|(_, it)| Some(it.last_active()?.site.as_ref()?.to_ascii_lowercase()))
+            .collect();
+        stalls
+    }
+
+    /// An instance that a new leader finds dead beside the former leader has died with that.
+    fn begin(&self, ledger: &mut Ledger, mut trouble: Trouble, state: &ResourceState) {
+        let site = state.last_active().and_then(|it| it.site.as_deref());
+        let (place, (blind_ms, started_ms)) =
+            (site.unwrap_or(&trouble.subject).to_ascii_lowercase(), self.blind);
+        let is_here =
+            |number| ledger.cases().any(|it| it.incident.number == number && it.place == place);
+        if trouble.since_ms < Some(started_ms + FIRST_PROBES_MS)
+            && ledger.open_of(MemberSilent, "").filter_map(|it| it.incident).any(is_here)
+        {
+            trouble.since_ms = trouble.since_ms.min(Some(blind_ms));
+        }
+        let shard = Some((trouble.subject.clone(), 0));
+        let brief = Some(stopped(&trouble.subject));
+        ledger.begin_as(Fault { trouble, detected_ms: ledger.now_ms(), place, shard }, brief);
+    }
+
+    /// The stall that has just ended, for a resource with an active instance. A switch is one, however quick it was.
+    fn end(
+        &self,
+        ledger: &mut Ledger,
+        name: &str,
+        before: Option<&ResourceState>,
+        state: &ResourceState,
+    ) -> Option<EndedStall> {
+        let until_ms = state.observed_ms.min(ledger.now_ms());
+        let address = |it: &ResourceState| it.last_active().map(|it| it.address);
+        let has_moved = before.is_none_or(|it| address(it) != address(state));
+        if ledger.open(ResourceDown, name).is_none() {
+            let before = before.filter(|it| it.active.is_some() && it.active != state.active)?;
+            let from_ms = before.inactive_since_ms.unwrap_or(until_ms);
+            let is_asked = state.moved_ms != before.moved_ms || before.is_moving(until_ms);
+            if let Some(from_ms) = state.moved_ms.filter(|it| is_asked && *it <= from_ms) {
+                return Some(EndedStall { from_ms, until_ms, incident: None, has_moved });
+            }
+
+            self.begin(
+                ledger,
+                Trouble::new(ResourceDown, name, stopped(name)).since(from_ms),
+                before,
+            );
+        }
+        let down = ledger.open(ResourceDown, name)?;
+        let ended =
+            EndedStall { from_ms: down.since_ms, until_ms, incident: down.incident, has_moved };
+        if let Some(number) =
+            ended.incident.filter(|_| before.is_none_or(|it| it.active != state.active))
+        {
+            ledger.fail_over(number, name, until_ms);
+        }
+        ledger.end(ResourceDown, name, until_ms);
+        Some(ended)
+    }
+}
+
+fn stopped(name: &str) -> Message {
+    message!(
+        "timeline-resource-stopped",
+        "the active instance of the resource {name} has stopped serving"
+    )
 }

@@ -2,22 +2,26 @@
 //! that is up again, or until the name servers give a new answer and the TTL of the old one is over.
 
 mod answers;
+mod exposure;
 mod judge;
+mod takeover;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portolan_consensus::{JournalEvent, Revision};
 use portolan_dns::LineCode;
-use portolan_lines::{NodeRole, Owners, Service, Target};
+use portolan_lines::{Owners, Service, Target};
 use portolan_steering::{EventKind, Steering};
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
 use portolan_timeline::{Condition, Ledger, StepKind, Subject, SubjectKind};
-use portolan_types::TroubleKind::{ResourceDown, ShardUnwritable, WrongAnswer};
-use portolan_types::{Message, Trouble, message};
+use portolan_types::Trouble;
+use portolan_types::TroubleKind::WrongAnswer;
 
 use self::answers::Answers;
-use self::judge::{Cause, Judge, Served};
+use self::exposure::{Exposure, Phase, Servers};
+use self::judge::{Cause, Judge};
+use super::inheritance::FormerOwners;
 use super::moves::Moves;
 use super::shards::Stall;
 use super::sites::has_same_health;
@@ -25,24 +29,25 @@ use super::sites::has_same_health;
 /// For so long after an operator's change, lines that move are taken for its effect. Milliseconds.
 const ORDERED_MS: u64 = 10_000;
 
-/// A service whose clients can get a dead answer.
-struct Exposure {
-    cause: Cause,
-    /// The owners that were dead; none if this leader has not seen them.
-    owners: Option<Owners>,
-    phase: Phase,
-    /// What follows it. Its new owners may be ones that nothing checks.
-    then: Condition,
+/// What the other parts have found in this step.
+pub(super) struct Findings<'a> {
+    pub(super) stalls: &'a [Stall],
+    /// The troubles that have just begun to count.
+    pub(super) troubles: &'a [Trouble],
+    pub(super) observed_resources: &'a BTreeSet<String>,
+    /// Since when the servers have passed their checks that have just been found to be up.
+    pub(super) passing_ms: Option<u64>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    /// Its present owners are dead.
-    Stranded,
-    /// It has others as of this revision, and the name servers are being asked.
-    Moving(Revision),
-    /// They give the new answer, and the old one expires at this time.
-    Expiring(u64),
+/// The services whose name servers give a dead answer because of one incident.
+#[derive(Default)]
+pub(super) struct Victims {
+    /// The services that have nowhere to go.
+    pub(super) stranded: Vec<String>,
+    /// Whether any of those has no living server for any client.
+    pub(super) is_total: bool,
+    /// The services whose new records are on their way, and since when.
+    pub(super) moving: Vec<(String, u64)>,
 }
 
 #[derive(Default)]
@@ -50,17 +55,12 @@ pub(super) struct Services {
     seen: Option<Arc<SteeringSnapshot>>,
     /// It has the owners that the first look of a term compares with.
     pub(super) inherited: Option<Arc<SteeringSnapshot>>,
+    /// The owners that resolvers may still know at the first look.
+    pub(super) former_owners: FormerOwners,
     exposures: BTreeMap<String, Exposure>,
-    /// The owners that each service had before its last move, and until when resolvers may have their addresses.
-    former: BTreeMap<String, (Owners, u64)>,
-    /// Those that must be looked at again, although their documents are the same.
-    due: BTreeSet<String>,
     answers: Answers,
     ordered_ms: u64,
-    /// The site resources whose plugins see them.
-    pub(super) observed_resources: BTreeSet<String>,
-    /// By incident: how many services are stranded, and how many are moving.
-    counts: BTreeMap<u64, (usize, usize)>,
+    pub(super) victims: BTreeMap<u64, Victims>,
     /// The last incident of each name in a watched zone.
     watched_names: BTreeMap<String, u64>,
 }
@@ -69,52 +69,42 @@ fn subject(name: &str) -> Subject {
     Subject(SubjectKind::Service, name.to_owned())
 }
 
-impl Services {
-    /// What the clients of an incident's services get now.
-    pub(super) fn effects(&self, incident: u64) -> Vec<Message> {
-        let (stranded, moving) = self.counts.get(&incident).copied().unwrap_or_default();
-        let effects = [
-            (stranded > 0).then(|| {
-                message!("incident-stranded", "services without a healthy site: {stranded}")
-            }),
-            (moving > 0).then(|| {
-                message!(
-                    "incident-moving",
-                    "services whose name servers still give the old answer: {moving}"
-                )
-            }),
-        ];
-        effects.into_iter().flatten().collect()
+fn servers_of(service: &Service, snapshot: &SteeringSnapshot) -> Servers {
+    match &service.target {
+        Target::Sites(_) => Servers::Sites(
+            snapshot
+                .owners
+                .get(service.name.as_str())
+                .map(|it| it.document.clone())
+                .unwrap_or_default(),
+        ),
+        _ => Servers::Database,
     }
+}
 
+/// Whether clients get all addresses of `before` from `after`, too.
+fn is_kept(before: &Owners, after: &Owners) -> bool {
+    before.each().all(|(line, family, was)| {
+        after.of(line, family).is_some_and(|is| {
+            was.sites.iter().all(|it| is.sites.contains(it)) && is.left_out.is_subset(&was.left_out)
+        })
+    })
+}
+
+impl Services {
     /// The services that an incident has left without a healthy site.
     pub(super) fn stranded(&self) -> impl Iterator<Item = &String> {
-        let stranded = self.exposures.iter().filter(|(_, it)| it.phase == Phase::Stranded);
-        stranded.filter(|(_, it)| it.cause.incident.is_some()).map(|it| it.0)
+        self.victims.values().flat_map(|it| &it.stranded)
     }
 
-    /// A name that verification finds wrong is down until it is answered as desired.
-    pub(super) fn note_wrong_answers(
-        &mut self,
-        ledger: &mut Ledger,
-        snapshot: &SteeringSnapshot,
-        troubles: &[Trouble],
-    ) {
-        let new = troubles
-            .iter()
-            .filter(|it| it.kind == WrongAnswer && ledger.open(it.kind, &it.subject).is_none());
-        let wrong = BTreeMap::from_iter(
-            new.filter_map(|it| Some((it.subject.split(' ').next()?, it.since_ms?))),
-        );
-        for (name, service) in snapshot.services.iter().filter(|_| !wrong.is_empty()) {
-            if let Some(since_ms) =
-                service.document.domain().ok().and_then(|it| wrong.get(it.as_str()))
-            {
-                ledger.set(&subject(name), *since_ms, Condition::Down);
-                self.exposures.entry(name.clone()).and_modify(|it| it.owners = None);
-                self.due.insert(name.clone());
-            }
-        }
+    /// Whether a server that is chosen for a service is dead.
+    pub(super) fn is_stranded(&self, name: &str) -> bool {
+        self.exposures.get(name).is_some_and(|it| it.present.cause.is_some())
+    }
+
+    /// Whether the servers that are chosen for a service pass their checks.
+    pub(super) fn is_healthy(&self, name: &str) -> bool {
+        self.exposures.get(name).is_some_and(|it| it.is_healthy)
     }
 
     pub(super) fn look(
@@ -122,13 +112,16 @@ impl Services {
         ledger: &mut Ledger,
         steering: &Arc<Steering>,
         snapshot: &Arc<SteeringSnapshot>,
-        stalls: &[Stall],
+        found: &Findings<'_>,
     ) {
         let (before, now_ms) = (self.seen.replace(Arc::clone(snapshot)), ledger.now_ms());
-        self.note_stalls(ledger, snapshot, stalls);
+        let wrong = found.troubles.iter().filter(|it| it.kind == WrongAnswer);
+        let wrong = BTreeMap::from_iter(
+            wrong.filter_map(|it| Some((it.subject.split(' ').next()?, it.since_ms?))),
+        );
         let is_answered = self.take_answers(ledger, snapshot);
         let is_same = before.as_ref().is_some_and(|it| it.has_same_decisions(snapshot));
-        if is_same && self.due.is_empty() && !is_answered {
+        if is_same && found.stalls.is_empty() && wrong.is_empty() && !is_answered {
             return;
         }
         let is_ordered = |it: &Arc<SteeringSnapshot>| {
@@ -139,38 +132,65 @@ impl Services {
         if before.as_ref().is_some_and(is_ordered) {
             self.ordered_ms = now_ms;
         }
-        self.former.retain(|_, (_, until_ms)| *until_ms > now_ms);
-        self.exposures.retain(|name, it| {
-            snapshot.services.contains_key(name)
-                && !matches!(it.phase, Phase::Expiring(at_ms) if at_ms <= now_ms)
-        });
 
         let addresses = snapshot.addresses();
-        let mut judge = Judge::new(SnapshotHealth::new(snapshot, &addresses, now_ms));
-        let (mut moves, due) = (Moves::default(), std::mem::take(&mut self.due));
-        let unchanged =
-            before.as_ref().filter(|it| has_same_health(it, snapshot)).map(|it| it.revision);
-        let inherited = self.inherited.take();
+        let mut judge =
+            Judge::new(SnapshotHealth::new(snapshot, &addresses, now_ms), found.observed_resources);
+        let unchanged = before
+            .as_ref()
+            .filter(|it| has_same_health(it, snapshot) && wrong.is_empty())
+            .map(|it| it.revision);
+        let (mut moves, inherited, former_owners) =
+            (Moves::default(), self.inherited.take(), std::mem::take(&mut self.former_owners));
+        let earlier = before.as_ref().or(inherited.as_ref()).unwrap_or(snapshot);
         for (name, stored) in &snapshot.services {
             let (service, owners) = (&stored.document, snapshot.owners.get(name));
             let revision = stored.modified.max(owners.map_or(Revision::ZERO, |it| it.modified));
-            if unchanged.is_some_and(|seen| revision <= seen) && !due.contains(name) {
+            let is_due = !matches!(service.target, Target::Sites(_))
+                || self.exposures.get(name).is_none_or(|it| it.is_changed);
+            if unchanged.is_some_and(|seen| revision <= seen) && !is_due {
                 continue;
             }
-            let earlier = before.as_ref().or(inherited.as_ref()).and_then(|it| it.owners.get(name));
-            if let Some((earlier, owners)) =
-                earlier.zip(owners).filter(|(it, now)| it.modified != now.modified)
+            let (replaced, is_watched) =
+                (Phase::Replaced(revision, now_ms), snapshot.is_watched(&service.zone));
+            let exposure = self.exposures.entry(name.clone()).or_insert_with(|| {
+                takeover::exposure(
+                    ledger,
+                    &mut judge,
+                    service,
+                    (earlier, &former_owners),
+                    (replaced, found.stalls),
+                )
+            });
+            if let Some((was, is)) = earlier
+                .owners
+                .get(name)
+                .zip(owners)
+                .filter(|(was, is)| was.modified != is.modified && !is_watched)
             {
-                if !snapshot.is_watched(&service.zone) {
-                    moves.add(service, &earlier.document, &owners.document);
-                }
-                let until_ms = now_ms + ttl_ms(service) + 1_000;
-                self.former.insert(name.clone(), (earlier.document.clone(), until_ms));
+                moves.add(service, &was.document, &is.document);
             }
-            self.judge(ledger, &mut judge, service, owners.map(|it| &it.document), revision);
+            exposure.lead_to(servers_of(service, snapshot), replaced, is_watched, now_ms);
+            let wrong_ms =
+                (!wrong.is_empty()).then(|| wrong.get(service.domain().ok()?.as_str())).flatten();
+            // Name servers that are late with a known change give a known answer.
+            if let Some(since_ms) = wrong_ms.filter(|_| !exposure.awaits_name_servers()) {
+                ledger.set(&subject(name), *since_ms, Condition::Down);
+                exposure.lose(Cause::new(*since_ms, None), replaced);
+            }
+            let passing_ms = exposure
+                .share_stalls(ledger, (service, snapshot), found.stalls, replaced)
+                .or(found.passing_ms);
+            exposure.record(ledger, &subject(name), passing_ms, |ledger, servers| {
+                judge.servers(ledger, service, servers)
+            });
+            if exposure.former.iter().any(|it| it.phase == replaced) {
+                self.answers.add(service, revision);
+            }
         }
         if before.is_none_or(|it| !it.services.ptr_eq(&snapshot.services)) {
             ledger.retain(SubjectKind::Service, "", |name| snapshot.services.contains_key(name));
+            self.exposures.retain(|name, _| snapshot.services.contains_key(name));
         }
         moves.record(
             ledger,
@@ -183,15 +203,16 @@ impl Services {
     }
 
     fn note_watched(&mut self, snapshot: &SteeringSnapshot) {
-        let exposed = self.exposures.iter().filter_map(|(name, exposure)| {
-            let service = &snapshot.services.get(name)?.document;
-            let incident =
-                exposure.cause.incident.filter(|_| snapshot.is_watched(&service.zone))?;
-            Some((service.domain().ok()?.to_string(), incident))
-        });
         if snapshot.watched.is_empty() {
-            self.watched_names.clear();
+            return self.watched_names.clear();
         }
+        let exposed = self.exposures.iter().filter_map(|(name, exposure)| {
+            let incident = exposure.dead().filter_map(|(_, it)| it.incident).max()?;
+            let service = &snapshot.services.get(name)?.document;
+            snapshot
+                .is_watched(&service.zone)
+                .then_some((service.domain().ok()?.to_string(), incident))
+        });
         self.watched_names.extend(exposed);
     }
 
@@ -205,151 +226,63 @@ impl Services {
         }
     }
 
-    /// The services that point to the master of a shard, or to a resource, share its fate.
-    fn note_stalls(&mut self, ledger: &mut Ledger, snapshot: &SteeringSnapshot, stalls: &[Stall]) {
-        for (name, service) in snapshot.services.iter().filter(|_| !stalls.is_empty()) {
-            let (target, service) = (&service.document.target, &service.document);
-            let Some(cluster) = target.is_of_nodes().then(|| service.cluster()).flatten() else {
-                continue;
-            };
-            let is_its = |index| !matches!(target, Target::Cluster(it) if it.shard.is_some_and(|only| only != index));
-            for stall in stalls.iter().filter(|it| it.cluster == cluster && is_its(it.index)) {
-                if let Some(began_ms) = stall.began_ms.filter(|_| target.role() == NodeRole::Master)
-                {
-                    ledger.set(&subject(name), began_ms, Condition::Down);
-                }
-                self.due.insert(name.clone());
-            }
-        }
-    }
-
-    fn judge<'a>(
-        &mut self,
-        ledger: &mut Ledger,
-        judge: &mut Judge<'a>,
-        service: &'a Service,
-        owners: Option<&Owners>,
-        revision: Revision,
-    ) {
-        let (name, now_ms) = (service.name.as_str(), ledger.now_ms());
-        let (subject, known) = (subject(name), self.exposures.remove(name));
-        let served = match &service.target {
-            Target::Sites(_) => {
-                owners.map_or(Served::Unobserved, |it| judge.served(ledger, service, it))
-            }
-            Target::Cluster(target) if target.role == NodeRole::Master => {
-                let prefix = format!("{}/{} shard ", target.namespace, target.cluster);
-                let is_its =
-                    |index: &str| target.shard.is_none_or(|only| index == only.to_string());
-                let stall = ledger
-                    .open_of(ShardUnwritable, &prefix)
-                    .find(|it| is_its(&it.subject[prefix.len()..]));
-                stall.map_or(Served::Healthy, |it| Served::Dead(Cause::of(it)))
-            }
-            Target::Resource(target) => match ledger.open(ResourceDown, &target.resource) {
-                Some(down) => Served::Dead(Cause::of(down)),
-                None if self.observed_resources.contains(&target.resource) => Served::Healthy,
-                None => Served::Unobserved,
-            },
-            Target::Cluster(_) => Served::Unobserved,
-        };
-        let condition = match served {
-            Served::Dead(cause) => {
-                ledger.set(&subject, cause.since_ms, Condition::Down);
-                self.exposures.insert(
-                    name.to_owned(),
-                    Exposure {
-                        cause,
-                        owners: owners.cloned(),
-                        phase: Phase::Stranded,
-                        then: Condition::Unknown,
-                    },
-                );
-                return;
-            }
-            Served::Healthy => Condition::Up,
-            Served::Unobserved => Condition::Unknown,
-        };
-        let is_down = ledger.condition(&subject) == Some(Condition::Down);
-        let old = match &known {
-            Some(known) => known.owners.clone(),
-            None => self.former.get(name).map(|it| it.0.clone()),
-        };
-        let moving = Phase::Moving(revision);
-        let exposure = match (old.as_ref().map(|it| judge.served(ledger, service, it)), known) {
-            // They have recovered, so what resolvers still have does no harm.
-            (Some(Served::Healthy | Served::Unobserved), Some(_)) => {
-                return ledger.set(&subject, now_ms, condition);
-            }
-            (_, Some(known)) => match known.phase {
-                Phase::Moving(_) => return drop(self.exposures.insert(name.to_owned(), known)),
-                Phase::Expiring(_) if !is_down => {
-                    return drop(self.exposures.insert(name.to_owned(), known));
-                }
-                _ => Exposure { phase: moving, then: condition, ..known },
-            },
-            (Some(Served::Dead(cause)), None) => {
-                ledger.set(&subject, cause.since_ms, Condition::Down);
-                Exposure { cause, owners: old, phase: moving, then: condition }
-            }
-            // An earlier leader has seen it fail, or verification has.
-            (_, None) if is_down => Exposure {
-                cause: Cause::unseen(ledger),
-                owners: None,
-                phase: moving,
-                then: condition,
-            },
-            (_, None) => return ledger.keep(&subject, condition),
-        };
-        self.former.remove(name);
-        self.answers.add(service, revision);
-        self.exposures.insert(name.to_owned(), exposure);
-    }
-
-    /// Returns whether there were any.
+    /// Has the replaced answers expire that the name servers no longer give. Returns whether there were any.
     fn take_answers(&mut self, ledger: &mut Ledger, snapshot: &SteeringSnapshot) -> bool {
-        let (mut answered, taken) = (BTreeMap::<u64, (u64, u64)>::new(), self.answers.take());
-        for (name, revision, at_ms) in &taken {
-            let exposure =
-                self.exposures.get_mut(name).filter(|it| it.phase == Phase::Moving(*revision));
-            let Some((exposure, service)) = exposure.zip(snapshot.services.get(name)) else {
+        let taken = self.answers.take();
+        for (name, revision, (at_ms, is_confirmed)) in &taken {
+            let Some((exposure, service)) =
+                self.exposures.get_mut(name).zip(snapshot.services.get(name))
+            else {
                 continue;
             };
-            let expired_ms = at_ms + ttl_ms(&service.document);
-            exposure.phase = Phase::Expiring(expired_ms);
-            ledger.set(&subject(name), expired_ms, exposure.then);
-            if let Some(incident) = exposure.cause.incident {
-                let latest = answered.entry(incident).or_default();
-                *latest = (latest.0.max(*at_ms), latest.1.max(expired_ms));
+            let expired_ms = at_ms + ttl_ms(&service.document, snapshot);
+            for answer in &mut exposure.former {
+                if matches!(answer.phase, Phase::Replaced(it, _) if it <= *revision) {
+                    answer.phase = Phase::Expiring(expired_ms);
+                    exposure.is_changed |= answer.cause.is_some();
+                    if let Some(incident) = answer.cause.as_ref().and_then(|it| it.incident) {
+                        ledger.note_answered(incident, is_confirmed.then_some(*at_ms), expired_ms);
+                    }
+                }
             }
-        }
-        for (incident, (answered_ms, expired_ms)) in answered {
-            ledger.note_answered(incident, answered_ms, expired_ms);
         }
         !taken.is_empty()
     }
 
     fn count(&mut self, ledger: &mut Ledger) {
-        let mut totals = BTreeMap::<u64, usize>::new();
-        self.counts.clear();
-        for (incident, phase) in
-            self.exposures.values().filter_map(|it| Some((it.cause.incident?, it.phase)))
-        {
-            let counts = self.counts.entry(incident).or_default();
-            counts.0 += usize::from(phase == Phase::Stranded);
-            counts.1 += usize::from(matches!(phase, Phase::Moving(_)));
-            *totals.entry(incident).or_default() += 1;
+        let mut hit = BTreeMap::<u64, Vec<String>>::new();
+        self.victims.clear();
+        for (name, exposure) in &self.exposures {
+            for (answer, cause) in exposure.dead() {
+                let Some(incident) = cause.incident else { continue };
+                let victims = self.victims.entry(incident).or_default();
+                match answer.phase {
+                    Phase::Present => {
+                        victims.stranded.push(name.clone());
+                        victims.is_total |= !cause.is_partial;
+                    }
+                    Phase::Replaced(_, at_ms)
+                        if victims.moving.last().is_none_or(|it| it.0 != *name) =>
+                    {
+                        victims.moving.push((name.clone(), at_ms))
+                    }
+                    _ => {}
+                }
+                hit.entry(incident).or_default().push(name.clone());
+            }
         }
-        for (incident, services) in totals {
-            ledger.count_services(incident, services);
+        for (incident, mut names) in hit {
+            names.dedup();
+            ledger.hit(incident, &names);
         }
     }
 
     /// A line is down while any service on it is, because of a site.
     fn record_lines(&self, ledger: &mut Ledger, snapshot: &SteeringSnapshot) {
         let mut down = BTreeMap::<&LineCode, (u64, u64)>::new();
-        for Exposure { cause, phase, .. } in self.exposures.values() {
-            let until_ms = if let Phase::Expiring(at_ms) = phase { *at_ms } else { u64::MAX };
+        let dead = self.exposures.values().flat_map(Exposure::dead);
+        for (answer, cause) in dead.filter(|(it, _)| it.until_ms() > ledger.now_ms()) {
+            let until_ms = answer.until_ms();
             for line in &cause.lines {
                 let span = down.entry(line).or_insert((cause.since_ms, until_ms));
                 *span = (span.0.min(cause.since_ms), span.1.max(until_ms));
@@ -368,13 +301,14 @@ impl Services {
             match down.get(line) {
                 Some((since_ms, u64::MAX)) => ledger.set(&subject, *since_ms, Condition::Down),
                 Some((_, until_ms)) => ledger.set(&subject, *until_ms, usual),
-                None => ledger.keep(&subject, usual),
+                None => ledger.set(&subject, ledger.now_ms(), usual),
             }
         }
         ledger.retain(SubjectKind::Line, "", |name| lines.keys().any(|it| it.as_str() == name));
     }
 }
 
-fn ttl_ms(service: &Service) -> u64 {
-    u64::from(service.ttl.seconds()) * 1_000
+/// The TTL that clients get, which a provider may have raised.
+fn ttl_ms(service: &Service, snapshot: &SteeringSnapshot) -> u64 {
+    u64::from(snapshot.client_ttl(service)) * 1_000
 }

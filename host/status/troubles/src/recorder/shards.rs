@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_consensus::documents::decode;
 use portolan_consensus::{Revision, Space};
+use portolan_lines::{NodeRole, Service, Target};
 use portolan_shards::{CLUSTER_PREFIX, Cluster, ClusterSighting, NodeFailure, ShardSighting};
 use portolan_timeline::{Condition, Fault, Ledger, Subject, SubjectKind};
 use portolan_types::TroubleKind::{self, NodeDown, ShardUnwritable, WritesLost};
@@ -12,12 +13,32 @@ use portolan_types::{Message, Trouble, message};
 
 use crate::monitor::Domains;
 
-/// A shard that has begun or ceased to take no writes.
+/// A shard or a resource that has begun or ceased to take no writes.
 pub(super) struct Stall {
     pub(super) cluster: String,
     pub(super) index: usize,
-    /// When it began, unless it has ended.
-    pub(super) began_ms: Option<u64>,
+    pub(super) ended: Option<EndedStall>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct EndedStall {
+    pub(super) from_ms: u64,
+    pub(super) until_ms: u64,
+    /// None if the stall was planned.
+    pub(super) incident: Option<u64>,
+    /// Whether the master has another address now.
+    pub(super) has_moved: bool,
+}
+
+impl Stall {
+    /// Whether a service points to this master.
+    pub(super) fn concerns(&self, service: &Service) -> bool {
+        let target = &service.target;
+        target.is_of_nodes()
+            && target.role() == NodeRole::Master
+            && service.cluster().is_some_and(|it| it == self.cluster)
+            && !matches!(target, Target::Cluster(it) if it.shard.is_some_and(|only| only != self.index))
+    }
 }
 
 pub(super) struct Shards {
@@ -28,10 +49,12 @@ pub(super) struct Shards {
     doubts: BTreeMap<String, BTreeSet<String>>,
     /// By cluster: the ids of its shards, which their labels were written for.
     ids: BTreeMap<String, Vec<u64>>,
+    /// By the label of a shard that takes no writes: the host of the master that has failed.
+    failed_hosts: BTreeMap<String, String>,
 }
 
 /// How long after its start a leader has probed each cluster. Milliseconds.
-const FIRST_PROBES_MS: u64 = 10_000;
+pub(super) const FIRST_PROBES_MS: u64 = 10_000;
 
 fn exists(ledger: &Ledger, cluster: &str) -> bool {
     ledger.state().modified(Space::Shards, &format!("{CLUSTER_PREFIX}{cluster}")) != Revision::ZERO
@@ -45,7 +68,7 @@ fn mode_of(ledger: &Ledger, cluster: &str) -> Option<Mode> {
 
 impl Shards {
     pub(super) fn new(ledger: &mut Ledger, domains: &Domains, blind_ms: u64) -> Self {
-        domains.shards.sightings().rewind();
+        domains.shards.sightings().rewind(blind_ms);
         let state = ledger.state().clone();
         let clusters = BTreeSet::from_iter(
             state
@@ -63,6 +86,7 @@ impl Shards {
             started_ms: ledger.now_ms(),
             doubts: BTreeMap::new(),
             ids: BTreeMap::new(),
+            failed_hosts: BTreeMap::new(),
         }
     }
 
@@ -96,7 +120,7 @@ impl Shards {
         sighting: &ClusterSighting,
         stalls: &mut Vec<Stall>,
     ) {
-        let ClusterSighting { cluster, at_ms, shards } = sighting;
+        let ClusterSighting { cluster, probed_ms: at_ms, shards, .. } = sighting;
         let ids = Vec::from_iter(shards.iter().map(|it| it.id));
         let has_other_shards = self.ids.insert(cluster.clone(), ids.clone()).as_ref() != Some(&ids);
         let mut present = BTreeSet::new();
@@ -110,9 +134,25 @@ impl Shards {
             fault.trouble.message = mode.unwrap_or_default().mark(fault.trouble.message);
             present.insert((fault.trouble.kind, fault.trouble.subject.clone()));
             if is_confirmed {
-                ledger.begin(fault);
+                let node = fault
+                    .trouble
+                    .subject
+                    .split_once(' ')
+                    .filter(|_| fault.trouble.kind == NodeDown);
+                let brief = node.map(|(_, addr)| {
+                    mode.unwrap_or_default().mark(message!(
+                        "incident-node-down",
+                        "the node {addr} of {cluster} is down"
+                    ))
+                });
+                ledger.begin_as(fault, brief);
             }
         }
+        let stalled = BTreeMap::from_iter(
+            ledger
+                .open_of(ShardUnwritable, &format!("{cluster} "))
+                .map(|it| (it.subject.clone(), (it.since_ms, it.incident))),
+        );
         end_others(ledger, &format!("{cluster} "), *at_ms, |kind, subject| {
             present.contains(&(kind, subject.to_owned()))
         });
@@ -128,8 +168,19 @@ impl Shards {
                 None if shard.stall.is_some() => ledger.keep(&subject, Condition::Unknown),
                 None => ledger.set(&subject, *at_ms, Condition::Up),
             }
+            if let Some(stall) = shard.stall.as_ref().filter(|_| began_ms.is_some()) {
+                self.failed_hosts.insert(label.clone(), stall.addr.host().to_owned());
+            }
             if ledger.condition(&subject) != before {
-                stalls.push(Stall { cluster: cluster.clone(), index, began_ms });
+                let ended = stalled.get(&label).filter(|_| began_ms.is_none()).map(
+                    |&(from_ms, incident)| EndedStall {
+                        from_ms,
+                        until_ms: *at_ms,
+                        incident,
+                        has_moved: self.failed_hosts.remove(&label) != shard.host,
+                    },
+                );
+                stalls.push(Stall { cluster: cluster.clone(), index, ended });
             }
             if has_other_shards {
                 ledger.label(&subject, label);

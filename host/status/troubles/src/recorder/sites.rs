@@ -1,15 +1,15 @@
 //! Sites and services that are down.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portolan_lines::{Health, HealthView as _, Intent, Site};
+use portolan_lines::{Health, HealthView as _, Intent, Service, Site};
 use portolan_steering::Steering;
 use portolan_steering::monitor::site_outages;
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
-use portolan_timeline::{Condition, Fault, Ledger, Subject, SubjectKind};
+use portolan_timeline::{Condition, Fault, Ledger, OpenTrouble, Subject, SubjectKind};
 use portolan_types::TroubleKind::{ServiceDown, SiteDown};
-use portolan_types::{Trouble, message, now_ms};
+use portolan_types::{Message, Trouble, TroubleKind, message, now_ms};
 
 #[derive(Default)]
 pub(super) struct Sites {
@@ -30,17 +30,18 @@ pub(super) fn is_checked(site: &Site) -> bool {
 }
 
 impl Sites {
+    /// Returns since when the servers have passed their checks that it has just found to be up.
     pub(super) fn look(
         &mut self,
         ledger: &mut Ledger,
         steering: &Steering,
         snapshot: &Arc<SteeringSnapshot>,
-    ) {
+    ) -> Option<u64> {
         let is_same = |it: &SteeringSnapshot| {
             has_same_health(it, snapshot) && it.services.ptr_eq(&snapshot.services)
         };
         if self.seen.replace(Arc::clone(snapshot)).is_some_and(|it| is_same(&it)) {
-            return;
+            return None;
         }
         let (addresses, now_ms) = (snapshot.addresses(), ledger.now_ms());
         let view = SnapshotHealth::new(snapshot, &addresses, now_ms);
@@ -53,27 +54,51 @@ impl Sites {
         let present = BTreeSet::from_iter(outages.iter().map(|it| (it.kind, it.subject.as_str())));
         for outage in &outages {
             if ledger.open(outage.kind, &outage.subject).is_none()
-                && let Some(fault) = fault(steering, &view, outage)
+                && let Some((fault, brief)) = fault(steering, &view, outage)
             {
-                ledger.begin(fault);
+                ledger.begin_as(fault, brief);
             }
         }
         let open = [SiteDown, ServiceDown].into_iter().flat_map(|kind| ledger.open_of(kind, ""));
         let over = open.filter(|it| !present.contains(&(it.kind, it.subject.as_str())));
-        for (kind, subject) in Vec::from_iter(over.map(|it| (it.kind, it.subject.clone()))) {
-            ledger.end(kind, &subject, now_ms);
+        let mut passing = BTreeMap::<String, u64>::new();
+        for OpenTrouble { kind, subject, since_ms, .. } in Vec::from_iter(over.cloned()) {
+            let (code, service) = failing(snapshot, kind, &subject);
+            let at_ms = snapshot
+                .site(code)
+                .and_then(|it| steering.health.passes_since_ms(it, service, &addresses));
+            let at_ms = at_ms.filter(|it| *it > since_ms).map_or(now_ms, |it| it.min(now_ms));
+            ledger.end(kind, &subject, at_ms);
+            passing.entry(code.to_owned()).and_modify(|it| *it = at_ms.max(*it)).or_insert(at_ms);
         }
 
         for site in sites() {
             let subject = Subject(SubjectKind::Site, site.code.to_string());
             let is_planned = matches!(view.intent(site), Intent::Draining | Intent::ForcedDown);
-            match ledger.open(SiteDown, site.code.as_str()) {
-                Some(down) if !is_planned => ledger.set(&subject, down.since_ms, Condition::Down),
+            let (code, health) = (site.code.as_str(), view.observed(site));
+            let of_services = || {
+                let here = ledger
+                    .open_of(ServiceDown, "")
+                    .filter(|it| it.subject.rsplit(' ').next() == Some(code));
+                (health == Some(Health::Down)).then(|| here.map(|it| it.since_ms).max())?
+            };
+            let (was, down_ms) = (
+                ledger.last_change(&subject),
+                ledger.open(SiteDown, code).map(|it| it.since_ms).or_else(of_services),
+            );
+            match down_ms {
+                Some(_) if !is_planned && was.is_some_and(|it| it.1 == Condition::Planned) => {
+                    ledger.keep(&subject, Condition::Down)
+                }
+                Some(_) if !is_planned && was.is_some_and(|it| it.1 == Condition::Down) => {}
+                Some(since_ms) if !is_planned => ledger.set(&subject, since_ms, Condition::Down),
                 _ if is_planned || view.is_evacuated(&site.code) => {
                     ledger.keep(&subject, Condition::Planned)
                 }
-                _ if is_checked(site) && view.site(site).is_alive() => {
-                    ledger.keep(&subject, Condition::Up)
+                _ if health.is_some_and(Health::is_alive) => {
+                    let since_ms =
+                        passing.get(code).filter(|it| was.is_some_and(|was| was.0 < **it));
+                    ledger.set(&subject, since_ms.copied().unwrap_or(now_ms), Condition::Up)
                 }
                 _ => ledger.keep(&subject, Condition::Unknown),
             }
@@ -81,18 +106,36 @@ impl Sites {
         ledger.retain(SubjectKind::Site, "", |code| {
             snapshot.site(code).is_some_and(|it| it.code.as_str() == code)
         });
+        passing.into_values().max()
     }
 }
 
-/// None for a service at a site that is down as a whole.
-fn fault(steering: &Steering, view: &SnapshotHealth<'_>, outage: &Trouble) -> Option<Fault> {
-    // The subject is `sh`, `sh 192.0.2.1`, `sh on CT` or `all on CT` for a site, and `www at sh` for a service.
-    let (first, last) = (outage.subject.split(' ').next()?, outage.subject.rsplit(' ').next()?);
-    let (code, service) = match outage.kind {
-        ServiceDown => (last, view.snapshot.services.get(first).map(|it| &it.document)),
+/// The site and the service in a subject, which is `sh`, `sh 192.0.2.1`, `sh on CT` or `all on CT` for a site, and `www at sh`
+/// for a service.
+fn failing<'a>(
+    snapshot: &'a SteeringSnapshot,
+    kind: TroubleKind,
+    subject: &'a str,
+) -> (&'a str, Option<&'a Service>) {
+    let mut words = subject.split(' ');
+    let first = words.next().unwrap_or_default();
+    match kind {
+        ServiceDown => (
+            words.next_back().unwrap_or_default(),
+            snapshot.services.get(first).map(|it| &it.document),
+        ),
         _ => (first, None),
-    };
-    let site = view.snapshot.site(code);
+    }
+}
+
+/// The failure, and its cause in few words. None for a service at a site that is down as a whole.
+fn fault(
+    steering: &Steering,
+    view: &SnapshotHealth<'_>,
+    outage: &Trouble,
+) -> Option<(Fault, Option<Message>)> {
+    let (code, service) = failing(view.snapshot, outage.kind, &outage.subject);
+    let (site, mut brief) = (view.snapshot.site(code), None);
     if outage.kind == ServiceDown && site.is_some_and(|it| view.site(it) == Health::Down) {
         return None;
     }
@@ -102,11 +145,20 @@ fn fault(steering: &Steering, view: &SnapshotHealth<'_>, outage: &Trouble) -> Op
         site.and_then(|it| steering.health.onset(it, service, view.addresses))
     {
         trouble.since_ms = Some(if up_ms > 0 { up_ms.min(detected_ms) } else { detected_ms });
-        if outage.kind == ServiceDown || first == last {
+        if outage.kind == ServiceDown || code == outage.subject {
+            brief = Some(match reason.id() {
+                Some("check-connection-refused") => {
+                    message!("incident-refuses", "{code} refuses connections")
+                }
+                Some("dial-no-answer-within-ms" | "check-connection-timed-out") => {
+                    message!("incident-silent", "{code} does not answer")
+                }
+                _ => message!("incident-fails-check", "{code} fails its check"),
+            });
             trouble.message = message!("{message}: {reason}", message = outage.message);
         }
     }
-    Some(Fault { trouble, detected_ms, place: code.to_ascii_lowercase(), shard: None })
+    Some((Fault { trouble, detected_ms, place: code.to_ascii_lowercase(), shard: None }, brief))
 }
 
 /// Whether a site fails its check here, and has no verdict of that yet.
@@ -120,13 +172,13 @@ pub(super) fn is_in_doubt(steering: &Steering, snapshot: &SteeringSnapshot, plac
     })
 }
 
-/// Whether a site is up again, and waits for its lines.
+/// Whether a site, or a service there, is up again, and waits for its lines.
 pub(super) fn is_returning(snapshot: &SteeringSnapshot, place: &str) -> bool {
     snapshot.site(place).is_some_and(|site| {
         let addresses = snapshot.addresses_at([site]);
-        matches!(
-            SnapshotHealth::new(snapshot, &addresses, now_ms()).site(site),
-            Health::Returning { .. }
-        )
+        let view = SnapshotHealth::new(snapshot, &addresses, now_ms());
+        std::iter::once(view.site(site))
+            .chain(view.of_services(site))
+            .any(|it| matches!(it, Health::Returning { .. }))
     })
 }

@@ -29,16 +29,17 @@ pub(super) async fn ask(
     trust: &Trust,
     address: IpAddr,
     check: &HttpCheck,
-) -> Result<(), ProbeFailure> {
+) -> Result<Option<u64>, ProbeFailure> {
     let request = request(address, check)?;
     let stream = connect(address, check.port).await?;
     match &check.tls {
-        None => exchange(stream, request, |it| judge(it, check)).await,
+        None => exchange(stream, request, |it| judge(it, check)).await.map(|()| None),
         Some(tls) => {
             let host = check.host.as_deref().and_then(bare_host);
             let stream =
                 trust.handshake(stream, address, tls, host.as_deref(), &[b"http/1.1"]).await?;
-            exchange(stream, request, |it| judge(it, check)).await
+            let expires_ms = super::trust::expires_ms(&stream);
+            exchange(stream, request, |it| judge(it, check)).await.map(|()| expires_ms)
         }
     }
 }

@@ -36,7 +36,7 @@ async fn why_down(prober: &Prober, given: Value) -> Option<String> {
 
 async fn why_down_within(prober: &Prober, given: Value, timeout: Duration) -> Option<String> {
     match prober.probe(HERE, &check(given), timeout).await {
-        Ok(Probed { took }) => {
+        Ok(Probed { took, .. }) => {
             assert!(took <= timeout);
             None
         }

@@ -118,6 +118,13 @@ fn server_name(address: IpAddr, name: Option<&str>) -> Result<ServerName<'static
     }
 }
 
+/// When the certificate of a connection's server expires.
+pub(super) fn expires_ms(stream: &TlsStream<TcpStream>) -> Option<u64> {
+    let (_, own) =
+        X509Certificate::from_der(stream.get_ref().1.peer_certificates()?.first()?).ok()?;
+    u64::try_from(own.validity().not_after.timestamp()).ok()?.checked_mul(1_000)
+}
+
 /// Why a handshake failed.
 fn refusal(error: &io::Error) -> Message {
     let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());

@@ -33,7 +33,7 @@ impl TargetProber for Outside {
         }
         let took = Duration::from_millis(self.latency);
         sleep(took).await;
-        Ok(Probed { took })
+        Ok(Probed::after(took))
     }
 
     fn may_overlap(&self, _: &Target) -> bool {
@@ -135,7 +135,7 @@ impl<F: Fn() -> Duration + Sync> TargetProber for Slowing<F> {
         let took = if self.0.elapsed().as_secs() < 5 { Duration::ZERO } else { self.1() };
         sleep(took.min(timeout)).await;
         if took < timeout {
-            Ok(Probed { took })
+            Ok(Probed::after(took))
         } else {
             Err(ProbeFailure::Silent(Message::default()))
         }

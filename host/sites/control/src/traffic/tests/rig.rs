@@ -75,7 +75,7 @@ impl Probes for Outside {
     async fn probe(&self, address: IpAddr, _: &Check, _: Duration) -> Result<Probed, ProbeFailure> {
         match self.dead.lock().contains(&site_of(address)) {
             true => Err(ProbeFailure::Down("no answer".into())),
-            false => Ok(Probed { took: Duration::ZERO }),
+            false => Ok(Probed::after(Duration::ZERO)),
         }
     }
 }

@@ -178,7 +178,7 @@ impl Run {
             Target::Server { address, .. } => member(from).latencies_ms[site_of(address)],
         };
         took_ms
-            .map(|ms| Probed { took: Duration::from_millis(ms) })
+            .map(|ms| Probed::after(Duration::from_millis(ms)))
             .ok_or_else(|| ProbeFailure::Down("no answer".into()))
     }
 

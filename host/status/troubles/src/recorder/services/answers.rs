@@ -14,14 +14,17 @@ use tokio::time::sleep;
 /// The pause after a zone could not be looked at.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// A service's name, its domain name, and the revision of its owners.
+/// A service's name, its domain name, and the revision at which its answer was replaced.
 type Asked = (String, DomainName, Revision);
+
+/// A time, and whether name servers have confirmed it.
+type When = (u64, bool);
 
 #[derive(Default)]
 pub(super) struct Answers {
     waiting: BTreeMap<ZoneName, Vec<Asked>>,
     /// Each returns its zone, when that was answered, those who were, and the others.
-    tasks: JoinSet<(ZoneName, u64, Vec<Asked>, Vec<Asked>)>,
+    tasks: JoinSet<(ZoneName, When, Vec<Asked>, Vec<Asked>)>,
 }
 
 impl Answers {
@@ -46,17 +49,17 @@ impl Answers {
                 };
                 let (others, right) =
                     asked.into_iter().partition(|it| answered.except.contains(&it.1));
-                (zone, answered.at_ms, right, others)
+                (zone, (answered.at_ms, answered.is_confirmed), right, others)
             });
         }
     }
 
     /// The services that were answered since the last call, each with its revision and the time.
-    pub(super) fn take(&mut self) -> Vec<(String, Revision, u64)> {
+    pub(super) fn take(&mut self) -> Vec<(String, Revision, When)> {
         let mut answered = Vec::new();
         while let Some(ended) = self.tasks.try_join_next() {
-            let Ok((zone, at_ms, right, others)) = ended else { continue };
-            answered.extend(right.into_iter().map(|(name, _, revision)| (name, revision, at_ms)));
+            let Ok((zone, when, right, others)) = ended else { continue };
+            answered.extend(right.into_iter().map(|(name, _, revision)| (name, revision, when)));
             if !others.is_empty() {
                 self.waiting.entry(zone).or_default().extend(others);
             }

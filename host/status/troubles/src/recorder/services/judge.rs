@@ -1,16 +1,17 @@
-//! Whether the addresses of a service's owners are dead.
+//! Whether the servers in an answer are dead.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
 
 use portolan_dns::LineCode;
 use portolan_health::Check;
-use portolan_lines::{Health, HealthView as _, Owners, Service, Site};
+use portolan_lines::{Health, HealthView as _, NodeRole, Owners, Service, Site, Target};
 use portolan_steering_store::SnapshotHealth;
 use portolan_timeline::{Ledger, OpenTrouble};
-use portolan_types::TroubleKind::{ServiceDown, SiteDown};
+use portolan_types::TroubleKind::{ResourceDown, ServiceDown, ShardUnwritable, SiteDown};
 use portolan_types::address::Family;
 
+use super::exposure::Servers;
 use crate::recorder::sites::is_checked;
 
 pub(super) enum Served {
@@ -26,22 +27,17 @@ pub(super) struct Cause {
     pub(super) incident: Option<u64>,
     /// The lines on which a whole site is the cause.
     pub(super) lines: BTreeSet<LineCode>,
+    /// Whether other clients get an address that is not dead.
+    pub(super) is_partial: bool,
 }
 
 impl Cause {
-    pub(super) fn of(fault: &OpenTrouble) -> Self {
-        Self { since_ms: fault.since_ms, incident: fault.incident, lines: BTreeSet::new() }
+    pub(super) fn new(since_ms: u64, incident: Option<u64>) -> Self {
+        Self { since_ms, incident, lines: BTreeSet::new(), is_partial: false }
     }
 
-    /// For an outage that began before this leader: the incident that waits for its answers.
-    pub(super) fn unseen(ledger: &Ledger) -> Self {
-        let incidents = ledger.cases().rev().filter(|it| it.is_open()).map(|it| &it.incident);
-        let waiting = incidents.filter(|it| it.services > 0).find(|it| it.answered_ms.is_none());
-        Self {
-            since_ms: ledger.now_ms(),
-            incident: waiting.map(|it| it.number),
-            lines: BTreeSet::new(),
-        }
+    pub(super) fn of(fault: &OpenTrouble) -> Self {
+        Self::new(fault.since_ms, fault.incident)
     }
 }
 
@@ -51,13 +47,64 @@ type Question<'a> = (Option<&'a Check>, Option<&'a str>, &'a str, Option<LineCod
 /// Thousands of services share a check, so each answer is kept.
 pub(super) struct Judge<'a> {
     view: SnapshotHealth<'a>,
+    /// The site resources whose plugins see them.
+    observed_resources: &'a BTreeSet<String>,
     /// The health of the site, and its dead addresses.
     known: HashMap<Question<'a>, (Health, Vec<IpAddr>)>,
 }
 
 impl<'a> Judge<'a> {
-    pub(super) fn new(view: SnapshotHealth<'a>) -> Self {
-        Self { view, known: HashMap::new() }
+    pub(super) fn new(view: SnapshotHealth<'a>, observed_resources: &'a BTreeSet<String>) -> Self {
+        Self { view, observed_resources, known: HashMap::new() }
+    }
+
+    /// None for servers of which no check can tell anything new.
+    pub(super) fn servers(
+        &mut self,
+        ledger: &Ledger,
+        service: &'a Service,
+        servers: &Servers,
+    ) -> Option<Served> {
+        match servers {
+            Servers::Sites(owners) => Some(self.served(ledger, service, owners)),
+            Servers::Database => Some(self.database(ledger, service)),
+            Servers::Unseen => {
+                let own = format!("{} at ", service.name);
+                let runs_there = |it: &&OpenTrouble| {
+                    it.subject
+                        .split(' ')
+                        .next()
+                        .and_then(|code| self.view.snapshot.site(code))
+                        .is_some_and(|site| service.runs_at(&site.code))
+                };
+                let fault = ledger
+                    .open_of(ServiceDown, &own)
+                    .next()
+                    .or_else(|| ledger.open_of(SiteDown, "").find(runs_there));
+                Some(fault.map_or(Served::Healthy, |it| Served::Dead(Cause::of(it))))
+            }
+            Servers::Lost => None,
+        }
+    }
+
+    fn database(&self, ledger: &Ledger, service: &Service) -> Served {
+        match &service.target {
+            Target::Cluster(target) if target.role == NodeRole::Master => {
+                let prefix = format!("{}/{} shard ", target.namespace, target.cluster);
+                let is_its =
+                    |index: &str| target.shard.is_none_or(|only| index == only.to_string());
+                let stall = ledger
+                    .open_of(ShardUnwritable, &prefix)
+                    .find(|it| is_its(&it.subject[prefix.len()..]));
+                stall.map_or(Served::Healthy, |it| Served::Dead(Cause::of(it)))
+            }
+            Target::Resource(target) => match ledger.open(ResourceDown, &target.resource) {
+                Some(down) => Served::Dead(Cause::of(down)),
+                None if self.observed_resources.contains(&target.resource) => Served::Healthy,
+                None => Served::Unobserved,
+            },
+            _ => Served::Unobserved,
+        }
     }
 
     pub(super) fn served(
@@ -67,15 +114,16 @@ impl<'a> Judge<'a> {
         owners: &Owners,
     ) -> Served {
         let (mut cause, mut is_observed) = (None::<Cause>, !owners.lines.is_empty());
-        let snapshot = self.view.snapshot;
+        let (snapshot, mut is_partial) = (self.view.snapshot, false);
         for (line, family, owner) in owners.each() {
             for code in &owner.sites {
                 let is_watched = |it: &&Site| is_checked(it) || service.check_at(code).is_some();
                 let Some(site) = snapshot.site(code.as_str()).filter(is_watched) else {
-                    is_observed = false;
+                    (is_observed, is_partial) = (false, true);
                     continue;
                 };
                 let (health, dead) = self.health(service, site, line, family);
+                is_partial |= *health != Health::Down;
                 if *health != Health::Down && dead.iter().all(|it| owner.left_out.contains(it)) {
                     is_observed &= health.is_alive();
                     continue;
@@ -89,14 +137,14 @@ impl<'a> Judge<'a> {
                     || dead.iter().find_map(|it| ledger.open(SiteDown, &format!("{code} {it}")));
                 let (fault, now_ms) =
                     (of_site.or_else(of_service).or_else(of_address), ledger.now_ms());
-                let unknown = || Cause { since_ms: now_ms, incident: None, lines: BTreeSet::new() };
+                let unknown = || Cause::new(now_ms, None);
                 let cause = cause.get_or_insert_with(|| fault.map_or_else(unknown, Cause::of));
                 cause.since_ms = cause.since_ms.min(fault.map_or(now_ms, |it| it.since_ms));
                 cause.lines.extend(of_site.map(|_| line.clone()));
             }
         }
         match cause {
-            Some(cause) => Served::Dead(cause),
+            Some(cause) => Served::Dead(Cause { is_partial, ..cause }),
             None if is_observed => Served::Healthy,
             None => Served::Unobserved,
         }

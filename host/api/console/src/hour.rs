@@ -1,0 +1,41 @@
+//! The samples of the last hour, as a chart to draw. Its width is the seconds that it shows, and its height 100.
+
+use minijinja::{Error, Value, context};
+use portolan_types::Sample;
+
+use crate::render::typed;
+
+const STEP_S: u64 = 30;
+/// The highest value is drawn this far above the bottom, which leaves room for the stroke.
+const HEIGHT: f32 = 88.0;
+const BOTTOM: f32 = 96.0;
+
+/// `hour_chart(samples, now_ms)` in a template. A step without a sample stays empty.
+pub(crate) fn chart(samples: &Value, now_ms: u64) -> Result<Value, Error> {
+    let samples: Vec<Sample> = typed(samples)?;
+    let age_s =
+        |it: &Sample| (now_ms / 1_000 / STEP_S * STEP_S + STEP_S).saturating_sub(it.at_ms / 1_000);
+    let width = samples.first().map_or(0, age_s).max(1).next_multiple_of(300);
+    let highest = samples.iter().map(|it| it.value).fold(0.0, f32::max);
+    let (mut path, mut end) = (String::new(), None);
+    for sample in &samples {
+        let x = width.saturating_sub(age_s(sample));
+        let y = BOTTOM - HEIGHT * (sample.value / highest.max(f32::MIN_POSITIVE));
+        let pen = if end.replace(x + STEP_S) == Some(x) { 'L' } else { 'M' };
+        path += &format!("{pen}{x} {y:.0}h{STEP_S}");
+    }
+    Ok(context! { width, highest, path })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_without_a_sample_is_a_gap_and_not_a_zero() {
+        let samples =
+            [(0, 0.0), (30_000, 4.0), (90_000, 2.0)].map(|(at_ms, value)| Sample { at_ms, value });
+        let drawn = chart(&Value::from_serialize(samples), 100_000).unwrap();
+        assert_eq!(drawn.get_attr("path").unwrap().as_str(), Some("M180 96h30L210 8h30M270 52h30"));
+    }
+}

@@ -1,0 +1,66 @@
+//! The pages of the names that clients use.
+
+use serde_json::Value;
+
+use super::clusters::clusters_of;
+use super::editors::SERVICE;
+use super::{PROVIDERS, Page, SITES, page};
+use crate::url::encode;
+
+pub(super) static PAGES: &[Page] = &[
+    Page {
+        details: uptimes,
+        ..page(
+            "/ui/services",
+            "dns/services.html",
+            &[
+                (
+                    "services",
+                    "/api/v1/dns/services?find={find}&troubled_first=true&offset={offset?}&limit=20",
+                ),
+                SITES,
+                PROVIDERS,
+            ],
+        )
+    },
+    Page {
+        details: dependencies,
+        ..page(
+            "/ui/dns/service",
+            "dns/service.html",
+            &[
+                SERVICE,
+                SITES,
+                PROVIDERS,
+                ("servers", "/api/v1/dns/services/{name}/servers"),
+                ("availability", "/api/v1/availability?kind=service&name={name}"),
+                ("incidents", "/api/v1/incidents?service={name}&limit=10"),
+                ("states", "/api/v1/dns/status"),
+            ],
+        )
+    },
+];
+
+fn uptimes(answers: &Value) -> Vec<(String, String)> {
+    let services = answers["services"]["services"].as_array().into_iter().flatten();
+    let names = services.filter_map(|it| it["name"].as_str());
+    names
+        .map(|it| (it.to_owned(), format!("/api/v1/availability?kind=service&name={}", encode(it))))
+        .collect()
+}
+
+/// The cluster or the resource that a service points to, or follows.
+fn dependencies(answers: &Value) -> Vec<(String, String)> {
+    let service = &answers["service"];
+    let cluster = [&service["target"], &service["follow"]].into_iter().find_map(|it| {
+        let (namespace, name) = it["namespace"].as_str().zip(it["cluster"].as_str())?;
+        Some((
+            "cluster".to_owned(),
+            format!("{}/{}?status=true", clusters_of(namespace), encode(name)),
+        ))
+    });
+    let resource = service["target"]["resource"].as_str().or(service["follow_resource"].as_str());
+    let resource = resource
+        .map(|it| ("resource".to_owned(), format!("/api/v1/site-resources/{}", encode(it))));
+    cluster.into_iter().chain(resource).collect()
+}

@@ -1,0 +1,44 @@
+//! How much an alert matters.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::TroubleKind;
+
+/// How much an alert or an incident matters, from least to most.
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    /// Something was planned or chosen, and nothing fails.
+    #[default]
+    Info,
+    /// Something fails, and clients are served.
+    Warning,
+    /// Clients are not served, data is lost, or Portolan cannot act.
+    Critical,
+}
+
+impl Severity {
+    /// The severity of a trouble that no incident explains.
+    pub fn of(kind: TroubleKind) -> Self {
+        use TroubleKind::*;
+        match kind {
+            NoLeader | NoQuorum | Diverged | Disk | StoreFull | ServiceUnserved | ZoneFailing
+            | WrongAnswer | DnssecBroken | WritesLost | ShardUnwritable | SitePlanFailed
+            | ResourceDown => Self::Critical,
+            SiteAtRisk | StoreNearlyFull | NotVerified => Self::Warning,
+            _ if kind.is_notice() => Self::Info,
+            _ => Self::Warning,
+        }
+    }
+}
+
+impl fmt::Display for Severity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}

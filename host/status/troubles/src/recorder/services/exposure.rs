@@ -1,0 +1,189 @@
+//! The answers that the clients of one service may hold, and the availability that follows from them.
+
+use portolan_consensus::Revision;
+use portolan_lines::{Owners, Service};
+use portolan_steering_store::SteeringSnapshot;
+use portolan_timeline::{Condition, Ledger, Subject};
+
+use super::judge::{Cause, Served};
+use super::{is_kept, subject, ttl_ms};
+use crate::recorder::shards::Stall;
+
+/// An answer is remembered for so long after it has expired, because a verdict comes later than what it reports.
+const VERDICT_MS: u64 = 30_000;
+/// A failure is dated to the last good probe, so it may have begun this much later.
+const PRECISION_MS: u64 = 2_000;
+
+/// Where an answer leads.
+#[derive(Clone)]
+pub(super) enum Servers {
+    Sites(Owners),
+    /// The master of a cluster, or the active instance of a resource.
+    Database,
+    /// Sites of the service that only an earlier leader has known.
+    Unseen,
+    /// A replaced master, or whatever a wrong answer has named. It does not recover.
+    Lost,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// Portolan wants clients to get the answer.
+    Present,
+    /// The answer was replaced at this revision and time, and the name servers may still give it.
+    Replaced(Revision, u64),
+    /// Resolvers may keep the answer until this time.
+    Expiring(u64),
+}
+
+pub(super) struct Answer {
+    pub(super) servers: Servers,
+    pub(super) phase: Phase,
+    /// Since when clients can get the answer, as far as that is known.
+    pub(super) from_ms: u64,
+    /// Set while the answer is dead.
+    pub(super) cause: Option<Cause>,
+}
+
+impl Answer {
+    pub(super) fn new(servers: Servers, phase: Phase, from_ms: u64) -> Self {
+        Self { servers, phase, from_ms, cause: None }
+    }
+
+    pub(super) fn until_ms(&self) -> u64 {
+        if let Phase::Expiring(at_ms) = self.phase { at_ms } else { u64::MAX }
+    }
+}
+
+pub(super) struct Exposure {
+    pub(super) present: Answer,
+    pub(super) former: Vec<Answer>,
+    /// Whether the checks of the present answer pass.
+    pub(super) is_healthy: bool,
+    /// Until when answers were dead that have recovered since.
+    pub(super) recovered_ms: u64,
+    /// Whether the end of an outage must be worked out again.
+    pub(super) is_changed: bool,
+}
+
+impl Exposure {
+    pub(super) fn new(servers: Servers) -> Self {
+        Self {
+            present: Answer::new(servers, Phase::Present, 0),
+            former: Vec::new(),
+            is_healthy: false,
+            recovered_ms: 0,
+            is_changed: false,
+        }
+    }
+
+    pub(super) fn dead(&self) -> impl Iterator<Item = (&Answer, &Cause)> {
+        self.former.iter().chain([&self.present]).filter_map(|it| Some((it, it.cause.as_ref()?)))
+    }
+
+    pub(super) fn awaits_name_servers(&self) -> bool {
+        self.former.iter().any(|it| matches!(it.phase, Phase::Replaced(..)))
+    }
+
+    /// Takes in the servers that are chosen now. In a watched zone, clients go on getting the first ones.
+    pub(super) fn lead_to(
+        &mut self,
+        servers: Servers,
+        replaced: Phase,
+        is_watched: bool,
+        now_ms: u64,
+    ) {
+        let stays = match (&self.present.servers, &servers) {
+            (Servers::Sites(was), Servers::Sites(is)) => is_kept(was, is),
+            (Servers::Sites(_), _) => false,
+            _ => true,
+        };
+        if stays || is_watched && self.awaits_name_servers() {
+            self.present.servers = servers;
+        } else {
+            let former =
+                std::mem::replace(&mut self.present, Answer::new(servers, Phase::Present, now_ms));
+            // A service that goes back and forth keeps each healthy answer once.
+            let is_covered = |it: &mut Answer| {
+                it.cause.is_none()
+                    && matches!((&it.servers, &former.servers), (Servers::Sites(was), Servers::Sites(is)) if is_kept(was, is))
+            };
+            let from_ms = self
+                .former
+                .extract_if(.., is_covered)
+                .map(|it| it.from_ms)
+                .fold(former.from_ms, u64::min);
+            self.former.push(Answer { phase: replaced, from_ms, ..former });
+        }
+    }
+
+    /// Adds an answer that is dead until it expires.
+    pub(super) fn lose(&mut self, cause: Cause, phase: Phase) {
+        self.former.push(Answer { cause: Some(cause), ..Answer::new(Servers::Lost, phase, 0) });
+    }
+
+    /// A service that points to a master shares its stalls. Returns when the last of them has ended.
+    pub(super) fn share_stalls(
+        &mut self,
+        ledger: &mut Ledger,
+        (service, snapshot): (&Service, &SteeringSnapshot),
+        stalls: &[Stall],
+        replaced: Phase,
+    ) -> Option<u64> {
+        let mut last_ms = None;
+        for ended in stalls.iter().filter(|it| it.concerns(service)).filter_map(|it| it.ended) {
+            let (name, mut until_ms) = (service.name.to_string(), ended.until_ms);
+            if let Some(incident) = ended.incident {
+                ledger.set(&subject(&name), ended.from_ms, Condition::Down);
+                ledger.hit(incident, &[name]);
+                if ended.has_moved {
+                    self.lose(Cause::new(ended.from_ms, Some(incident)), replaced);
+                }
+            } else if self.dead().all(|(it, _)| it.until_ms() <= ended.from_ms) {
+                ledger.set(&subject(&name), ended.from_ms, Condition::Planned);
+                until_ms += if ended.has_moved { ttl_ms(service, snapshot) } else { 0 };
+            }
+            (self.recovered_ms, self.is_changed, last_ms) = (until_ms, true, Some(ended.until_ms));
+        }
+        last_ms
+    }
+
+    /// Records the availability. `judge` returns none for servers that stay as they are. `passing_ms` is since when the
+    /// servers have passed their checks that have just been found to be up.
+    pub(super) fn record(
+        &mut self,
+        ledger: &mut Ledger,
+        subject: &Subject,
+        passing_ms: Option<u64>,
+        mut judge: impl FnMut(&Ledger, &Servers) -> Option<Served>,
+    ) {
+        let now_ms = ledger.now_ms();
+        self.former.retain(|it| it.until_ms() > now_ms.saturating_sub(VERDICT_MS));
+        for answer in self.former.iter_mut().chain([&mut self.present]) {
+            let (served, until_ms) = (judge(ledger, &answer.servers), answer.until_ms());
+            self.is_healthy = matches!(served, Some(Served::Healthy));
+            match (served, &answer.cause) {
+                (Some(Served::Dead(cause)), Some(_)) => answer.cause = Some(cause),
+                (Some(Served::Dead(cause)), None)
+                    if until_ms > now_ms.min(cause.since_ms + PRECISION_MS) =>
+                {
+                    ledger.set(subject, cause.since_ms.max(answer.from_ms), Condition::Down);
+                    (answer.cause, self.is_changed) = (Some(cause), true);
+                }
+                (Some(Served::Healthy | Served::Unobserved), Some(cause)) => {
+                    let at_ms = passing_ms.filter(|it| *it > cause.since_ms).unwrap_or(now_ms);
+                    self.recovered_ms = self.recovered_ms.max(at_ms.min(until_ms));
+                    (answer.cause, self.is_changed) = (None, true);
+                }
+                _ => {}
+            }
+        }
+        let usual = if self.is_healthy { Condition::Up } else { Condition::Unknown };
+        let is_changed = std::mem::take(&mut self.is_changed);
+        match self.dead().map(|(it, _)| it.until_ms()).fold(self.recovered_ms, u64::max) {
+            u64::MAX => {}
+            until_ms if is_changed || until_ms > now_ms => ledger.set(subject, until_ms, usual),
+            _ => ledger.keep(subject, usual),
+        }
+    }
+}
