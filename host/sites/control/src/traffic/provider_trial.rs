@@ -35,7 +35,7 @@ pub(crate) async fn run(
             Proof::Failed,
             message!(
                 "site-the-provider-would-not-move-its-lines",
-                "the provider {binding} would not move its lines: {why}"
+                "the provider {binding} would not move its names: {why}"
             ),
         )
     };

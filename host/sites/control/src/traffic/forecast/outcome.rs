@@ -67,7 +67,7 @@ impl Obstacle {
                 RiskKind::Quorum,
                 stays(&message!(
                     "site-without-quorum-only-survivor-mode",
-                    "without a quorum only survivor mode moves a line, to a healthy site with a member"
+                    "without a quorum only survivor mode moves a name, to a healthy site with a member"
                 )),
             ),
             Self::ForcedUp => (
@@ -92,7 +92,7 @@ impl Obstacle {
                 RiskKind::NoSpare,
                 stays(&message!(
                     "site-no-other-healthy-can-take",
-                    "no other healthy site can take over; give one the line or a `fallback`, or add a spare"
+                    "no other healthy site can take over; add a spare, or give another site a `fallback`"
                 )),
             ),
             Self::NoNode => (

@@ -238,7 +238,7 @@ impl<'a> Providers<'a> {
                 Message::verbatim(name),
                 message!(
                     "site-provider-not-move-lines",
-                    "the provider {name} would not move its lines: {why}"
+                    "the provider {name} would not move its names: {why}"
                 ),
             )
         };
