@@ -72,6 +72,8 @@ struct NodeHealth {
     as_master: Option<(DataReading, SlotSet)>,
     /// As a replica: the last answer before its restart, until it has another position.
     before_restart: Option<DataReading>,
+    /// Whether the position in its last reading is that from before its restart, which the server itself has forgotten.
+    has_restored_position: bool,
     /// As a replica: probes in which it did not follow a master that was well.
     apart: Streak,
     /// Its last answer. A master that was restarted keeps the one before, until its data is checked.

@@ -180,6 +180,10 @@ impl ProbeHistory {
             && self.was_replica(&node.id)
             && self.is_trusted(&node.id, probe)
             && !shard.shard.has_handed_over(old);
+        // A replica that has forgotten its position begins another history without any copy.
+        if known.sequence <= 1 || self.of(&node.id, |it| it.has_restored_position) {
+            return None;
+        }
         // Two failovers between two probes also leave no id in common, but they never go back.
         let copied_up_to = is.parent.as_ref().map_or(probe.sequence, |(_, at)| *at);
         (is_successor && was.keys > 0 && !was.is_related_to(is) && copied_up_to < known.written)
@@ -223,6 +227,7 @@ impl ProbeHistory {
         // A restart can remove the mark of a resynchronisation, as the full copy would.
         health.resync.take_if(|_| is_restarted);
         (health.is_suspect, health.read_at) = (false, Some(self.now));
+        health.has_restored_position = health.before_restart.is_some();
         health.before = health.reading.replace(probe.into()).map(|it| it.sequence);
         if health.before != Some(probe.sequence) {
             health.written_at = Some(self.now);
