@@ -62,7 +62,7 @@ def dns(api):
     eventually("the end of the test", lambda: api.send("get_test_of_provider")["passed"] is not None)
     api.all("put_record_set patch_record_set pause_record_set resume_record_set get_record_set list_record_sets")
     api.all("delete_record_set edit_desired_records put_mode_of_zone")
-    api.send("fail_back_service")
+    api.all("fail_back_service get_servers_of_service")
     api.send("report_figures")
     api.send("force_site_up_or_down", query={"to": "up"})
     api.all("get_health_checks_of_each_voter get_health_of_each_line plan_zones verify_services apply_zones_now")
@@ -143,6 +143,7 @@ def clusters(api):
     api.soon("import_cluster")
     api.soon("fail_over")
     api.soon("delete_node", id=nodes()["127.0.0.1:7001"]["id"])
+    api.send("get_lag_of_replicas_of_cluster")
     api.all("read_events_of_cluster start_automatic_rebalancing get_automatic_rebalancing stop_automatic_rebalancing")
     for port in ("7002", "7003"):
         subprocess.run(["redis-cli", "-p", port, "config", "set", "requirepass", "the-new-password"], check=True)

@@ -14,7 +14,7 @@ from test_replica_sets import old_certificate
 
 ADDRESSES = ["127.0.0.2", "127.0.0.3"]
 SERVICE = "/ui/dns/service?name=www.one.test"
-EVERYDAY = ["", "services", "dns", "incidents", "incident?number=1", "webhooks", "sites", "dns/site?name=web1", "dns/zones"]
+EVERYDAY = ["", "services", "dns", "incidents", "incident?number=1", "webhooks", "sites", "dns/site?name=web1"]
 
 
 def fail_over(page, port):
@@ -48,12 +48,13 @@ def test_a_name_is_set_up_and_followed_through_an_outage(tmp_path, keep, visit):
     expect(page.locator(".verdict h2")).to_have_text("www.one.test is down.")
     expect(page.locator(".route .badge.bad")).to_have_count(3)
     inspect(page, "service-down")
-    for path in [SERVICE, "/ui/dns/zone?zone=one.test", *(f"/ui/{it}" for it in EVERYDAY)]:
+    for path in [SERVICE, "/ui/dns/zones", "/ui/dns/zone?zone=one.test", *(f"/ui/{it}" for it in EVERYDAY)]:
         page.goto(path)
         assert re.findall(r"(?i).*\b(?:lines?|in term|clients of default)\b.*", page.inner_text("body")) == [], path
     page.goto("/ui/incident?number=1")
     time = page.locator("time.mono").first
-    expect(time).to_contain_text(f"{datetime.fromisoformat(time.get_attribute('datetime')) + timedelta(minutes=330):%H:%M:%S}")
+    in_india = datetime.fromisoformat(time.get_attribute("datetime")) + timedelta(minutes=330)
+    expect(time).to_contain_text(f"{in_india:%H:%M:%S}")
 
     chinese = visit(daemon, SERVICE, locale="zh-CN", timezone_id="Asia/Shanghai")
     expect(chinese.locator("#content")).to_contain_text("www.one.test 不可用：没有健康的服务器")
@@ -80,7 +81,8 @@ def test_a_group_with_tls_gets_its_private_network_and_its_backups_in_the_consol
     expect(page.get_by_role("alert")).to_contain_text("add 127.0.0.0/24 to “Private networks” in “Group settings”")
 
     follow(page, "Group settings")
-    fill(page, {"Private networks": "127.0.0.0/24", "Automatic backups": "schedule", "Interval": "12h", "Backups to keep": 3})
+    fill(page, {"Private networks": "127.0.0.0/24", "Automatic backups": "schedule"})
+    fill(page, {"Interval": "12h", "Backups to keep": 3})
     press(page, "Save")
     succeeded(page)
     expect(page.get_by_label("Interval")).to_have_value("12h")
