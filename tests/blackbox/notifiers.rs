@@ -278,7 +278,7 @@ async fn the_suite_finds_a_notifier_that_ignores_the_answer() {
 async fn a_new_notifier_conforms(language: &str) {
     let home = TempDir::new().unwrap();
     let (_, said) = started(home.path(), &format!("--world notifier --lang {language}")).await;
-    assert!(said.contains("chat: [resolved] This is a test"), "{said}");
+    assert!(said.contains("chat: [resolved] a test of"), "{said}");
     assert!(said.contains("passes the conformance suite"), "{said}");
 }
 
