@@ -110,7 +110,7 @@ def test_a_provider_is_granted_the_host_of_its_url_after_that_was_shown(world, v
     page = visit(world, "/ui/dns/zones", java_script_enabled=False)
     follow(page, "Add a provider")
     follow(page, "PowerDNS")
-    expect(card(page, "powerdns")).to_be_visible()
+    expect(card(page, "PowerDNS")).to_be_visible()
     fill(page, {"Name": "second", "api-key": server.KEY, "url": f"{server.url}/", "Zones": "no..zone"})
     press(page, "Create")
     expect(page.get_by_role("alert").locator("code")).to_have_text(server.url)
