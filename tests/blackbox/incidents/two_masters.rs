@@ -115,3 +115,39 @@ async fn a_master_that_has_handed_over_takes_over_again_before_it_was_ever_linke
     scene.is_master(0, 0).await;
     scene.has_lost_nothing().await;
 }
+
+/// Node 1 is like a new replica, to which gossip has not yet told the slots of its master.
+async fn with_uninformed_replica(flavour: Flavour) -> Scene {
+    let mut scene = Scene::new(&RedisOptions::new(flavour), 3, 2).await;
+    scene.write(100).await;
+    scene.is_copy(1, 0).await;
+    scene.probed().await;
+    scene
+        .until("the replica forgets the slots", async || {
+            let reply = scene.nodes[1].call(&["CLUSTER", "DELSLOTSRANGE", "0", "5000"]).await;
+            reply.error().map_or(Ok(()), |error| Err(error.to_owned()))
+        })
+        .await;
+    scene
+}
+
+#[tokio::test]
+async fn a_handover_waits_until_the_successor_knows_the_slots_of_its_master() {
+    let mut scene = with_uninformed_replica(Flavour::Valkey9).await;
+    config_set(&scene.nodes[0], "masterauth", "keeps it from its successor").await;
+    scene.hand_over(0, 1).await;
+    scene.probed().await;
+    scene.nodes[1].kill();
+    scene.is_master(0, 0).await;
+    scene.has_lost_nothing().await;
+}
+
+#[tokio::test]
+async fn a_successor_that_does_not_know_the_slots_of_its_dead_master_gets_them() {
+    for flavour in [Flavour::Valkey9, Flavour::Redis7] {
+        let mut scene = with_uninformed_replica(flavour).await;
+        scene.nodes[0].kill();
+        scene.is_master(0, 1).await;
+        scene.has_lost_nothing().await;
+    }
+}

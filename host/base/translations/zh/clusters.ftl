@@ -508,3 +508,4 @@ status-slots-are-half-moved = 槽 { $slots } 在分片 { $index } 上只迁移�
 status-stranger-awaits-adoption = { $reason }。如果该服务器属于别人，请用 `portolan node delete` 移除此节点。如果它就是此节点，请运行 `portolan node adopt { $cluster } { $addr }`：作为从节点，它随后会丢失自己的数据
 cluster-replica-copies-another = { $addr } 连接的不是其主节点，而是另一台服务器：获得全量副本之前，它不能成为主节点
 cluster-successor-copied-restarted-master = { $addr } 在接管前一刻复制了已重启的 { $old }
+node-slots-of-master-unknown = 它尚未得知其主节点拥有槽 { $slots }；请重试

@@ -13,9 +13,10 @@ use portolan_types::message;
 use redis::{Cmd, Pipeline, Value};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::topology::GOSSIP;
 use super::turns::Turn;
 use super::view::GossipView;
-use super::{REPLICATES_OPEN_SLOTS, Redis, stranger};
+use super::{LOOK_AGAIN, REPLICATES_OPEN_SLOTS, Redis, stranger};
 use crate::commands::EngineCommands;
 use crate::engine::Engine;
 use crate::link::command;
@@ -163,6 +164,7 @@ impl Redis {
         topology: Option<&Topology>,
         stall: &mut Option<Duration>,
     ) -> Result<Pushed, NodeError> {
+        self.hears_of_slots(node, old).await?;
         let successor = self.prepare_takeover(node, topology).await?;
         let view = &successor.view;
         let id = &view.me().id;
@@ -209,6 +211,26 @@ impl Redis {
         let switched = switched.await;
         *stall = Some(began.elapsed());
         switched
+    }
+
+    /// Waits until gossip has told a new replica the slots of its master. Before that, Valkey 9 would take over only the slots in
+    /// which it has keys, and the old master would delete those keys and keep the other slots.
+    async fn hears_of_slots(&self, node: &NodeAccess, old: &NodeAccess) -> Result<(), NodeError> {
+        let deadline = Instant::now() + GOSSIP;
+        loop {
+            let (ours, theirs) = tokio::try_join!(self.view(node), self.view(old))?;
+            let slots = theirs.me().slots.without(&ours.served());
+            if slots.is_empty() {
+                return Ok(());
+            }
+            if Instant::now() > deadline {
+                return Err(NodeError::Refused(message!(
+                    "node-slots-of-master-unknown",
+                    "it has not heard yet that its master has the slots {slots}; try again"
+                )));
+            }
+            sleep(LOOK_AGAIN).await;
+        }
     }
 
     /// Waits until a replica has all writes of its paused master, or has become the master. Meanwhile the nodes may

@@ -16,7 +16,7 @@ use crate::slots::SlotSet;
 use crate::topology::{Pushed, Role, Topology, TopologyNode};
 
 /// How long gossip may take to tell a node about its master.
-const GOSSIP: Duration = Duration::from_secs(5);
+pub(super) const GOSSIP: Duration = Duration::from_secs(5);
 /// A node sends a `MEET` with its next tick, of which there are ten in a second.
 const MEETS_ARRIVE: Duration = Duration::from_millis(300);
 
