@@ -15,9 +15,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_consensus::Consistency;
-use portolan_engine::{
-    ClusterState, KeySample, Lineage, NodeAccess, NodeError, Probe, Role, SampleMatch,
-};
+use portolan_engine::{ClusterState, KeySample, Lineage, NodeError, Probe, Role, SampleMatch};
 use portolan_types::message;
 use tokio::time::Instant;
 
@@ -34,6 +32,10 @@ const OWN_ENTRIES: u64 = 8;
 const TOLERANCE_PERCENT: u64 = 10;
 /// Known keys vouch for twice as many, and for so many more.
 const FEW_KEYS: u64 = 100;
+/// Two databases of one application may have this many equal keys, such as settings.
+const EQUAL_BY_CHANCE: u64 = 16;
+/// The largest number of keys at which a candidate is compared key by key.
+const COMPARED_WHOLE: u64 = 10_000;
 /// A server has just started while its uptime is at most so many seconds.
 const JUST_STARTED_S: u64 = 2;
 /// For so long after a failover, a server that has just started may have got writes from the clients of the former master.
@@ -112,7 +114,8 @@ impl<'a> Candidate<'a> {
         if nodes.known_processes.is_refuted(&node.id, probe) {
             return Ok(false);
         }
-        let mut verdict = self.compare_data(histories, remembered.as_ref().or(last.as_ref())).await;
+        let mut verdict =
+            self.compare_data(histories, remembered.as_ref().or(last.as_ref())).await?;
         if verdict.is_none() {
             verdict = self.has_sample(&stored).await?;
         }
@@ -218,20 +221,30 @@ impl<'a> Candidate<'a> {
     }
 
     /// Whether the candidate's data is the shard's; none if nothing can tell. A refutation is remembered for its process.
-    async fn compare_data(self, histories: &[String], last: Option<&DataReading>) -> Option<bool> {
-        let others = self.witnesses().filter(|it| it.id != self.node.id);
+    async fn compare_data(
+        self,
+        histories: &[String],
+        last: Option<&DataReading>,
+    ) -> Result<Option<bool>, NodeError> {
+        let others = Vec::from_iter(self.witnesses().filter(|it| it.id != self.node.id));
         let (marks, witnesses) = tokio::join!(
             join_all(histories.iter().map(|mark| self.has_logged(mark))),
-            join_all(others.map(|witness| self.shares_data_with(witness, histories, last)))
+            join_all(others.iter().map(|witness| self.shares_data_with(witness, histories, last)))
         );
         let verdict = marks.iter().chain(&witnesses).flatten().max().copied();
+        if verdict == Some(false)
+            && let Some(objector) = witnesses.iter().position(|it| *it == verdict)
+            && self.has_kept_its_keys(others[objector], last).await?
+        {
+            return Ok(Some(true));
+        }
         // A replaced master has other writes than its successor, so the marks alone do not refute it for good.
         if verdict == Some(false)
             && (self.node.role == Role::Master || witnesses.contains(&verdict))
         {
             self.nodes.known_processes.refute(&self.node.id, self.probe);
         }
-        verdict
+        Ok(verdict)
     }
 
     /// Two databases of one application may have some keys in common, so a few keys do not vouch for many.
@@ -314,30 +327,39 @@ impl<'a> Candidate<'a> {
                 (has_grown || !last.is_some_and(|it| was_far_behind(&theirs, it)))
                     .then_some(has_grown)
             }
-            Some(false) if self.shard.replaced.as_ref() == Some(&self.node.id) => {
-                Some(self.has_kept_its_keys(&witness, last).await == Some(true))
-            }
+
             verdict => verdict,
         }
     }
 
-    /// A replaced master and its successor may both have got further keys. They still share those that the node last had.
+    /// Whether the candidate is a small, replaced master to which lingering clients have added keys. It must have nearly all keys
+    /// that the node last had, they must be the majority, and its writes since its start must explain the rest.
     async fn has_kept_its_keys(
         self,
-        witness: &NodeAccess,
+        witness: &Node,
         last: Option<&DataReading>,
-    ) -> Option<bool> {
-        let Self { nodes, cluster, .. } = self;
-        let had = last?.lineage.as_ref()?.lasting_keys();
-        let (engine, candidate) = nodes.reach(cluster, self.node).ok()?;
+    ) -> Result<bool, NodeError> {
+        let Self { nodes, cluster, node, probe, shard } = self;
+        let Some((now, then)) = probe.lineage.as_ref().zip(last.and_then(|it| it.lineage.as_ref()))
+        else {
+            return Ok(false);
+        };
+        if shard.replaced.as_ref() != Some(&node.id) || now.keys > COMPARED_WHOLE {
+            return Ok(false);
+        }
+        let (engine, candidate) = nodes.reach(cluster, node)?;
+        let (_, witness) = nodes.reach(cluster, witness)?;
         let deadline = Instant::now() + nodes.options.with(&cluster.settings).probe_timeout();
-        let SampleMatch { equal, different, absent } =
-            engine.compare_keys(witness, &candidate, deadline).await.found;
-        let writes = nodes.in_time(cluster, engine.since_start(&candidate)).await.ok()?.writes;
-        let (others, tolerated) = (different + absent, equal * TOLERANCE_PERCENT / 100);
-        // A reading from before the first write gives no number to expect.
-        let has_enough = if had > 0 { equal + tolerated >= had } else { equal > others };
-        Some(has_enough && others <= writes + tolerated && self.may_have_grown_from(equal))
+        let compared = engine.compare_keys(&witness, &candidate, deadline).await;
+        if !compared.is_complete {
+            return Err(unproven());
+        }
+        let writes = nodes.in_time(cluster, engine.since_start(&candidate)).await?.writes;
+        let equal = compared.found.equal;
+        let (others, tolerated) = (now.keys.saturating_sub(equal), equal * TOLERANCE_PERCENT / 100);
+        Ok(equal > others.max(EQUAL_BY_CHANCE)
+            && equal + tolerated >= then.keys
+            && others <= writes + tolerated)
     }
 }
 

@@ -124,7 +124,11 @@ fn a_server_that_starts_empty_and_gets_a_write_is_the_former_master_only_just_af
 
 #[test]
 fn a_replaced_master_that_gets_further_keys_is_told_from_a_stranger_that_has_some_of_its_keys() {
-    for is_ours in [true, false] {
+    // The keys that the master had, how many of them a stranger has, and the further keys of the server that returns.
+    for (early, shared, late) in
+        [(40, None, 20), (40, Some(25), 20), (3, Some(3), 2), (20, Some(20), 60)]
+    {
+        let is_ours = shared.is_none();
         simulate(async {
             let setup = Setup {
                 persistence: Persistence::AppendOnly,
@@ -145,8 +149,8 @@ fn a_replaced_master_that_gets_further_keys_is_told_from_a_stranger_that_has_som
                 }
             };
             let stranger = Stranger::start(&stage, random);
-            write(master, "early", 40).await;
-            write(stranger.server, "early", 25).await;
+            write(master, "early", early).await;
+            write(stranger.server, "early", shared.unwrap_or(0)).await;
             sleep(WARM_UP).await;
 
             world.kill(master);
@@ -161,7 +165,7 @@ fn a_replaced_master_that_gets_further_keys_is_told_from_a_stranger_that_has_som
                 stranger.move_to(&stage, Some(ip));
                 stranger.server
             };
-            write(returned, "late", 20).await;
+            write(returned, "late", late).await;
             let own = world.contents(returned);
             sleep(Duration::from_secs(30)).await;
             assert_eq!(
