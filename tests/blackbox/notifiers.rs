@@ -175,9 +175,9 @@ async fn an_alarm_and_its_end_reach_wecom_through_a_plugin() {
         })
         .await
     };
-    assert_eq!(told("[firing] sh ", 2).await.mentions, ["1007"]);
+    assert_eq!(told("[firing] sh refuses connections", 2).await.mentions, ["1007"]);
     ask(&member, "dns site delete sh").await.done();
-    assert!(told("[resolved] sh ", 1).await.mentions.is_empty());
+    assert!(told("[resolved] sh refuses connections", 1).await.mentions.is_empty());
 
     // A robot that has had too much gets nothing more for now.
     robot.trouble(When::Any, Trouble::Throttled(None));

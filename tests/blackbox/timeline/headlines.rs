@@ -115,4 +115,18 @@ async fn a_failover_is_two_warnings_and_a_total_outage_is_critical_at_a_vendor_t
             .len(),
         3
     );
+    // One incident ends when its server is taken out, and the other still has the name down.
+    assert_eq!(
+        client
+            .put("/api/v1/dns/services/www.example.com", &{
+                let mut service = client.get("/api/v1/dns/services/www.example.com").await.json();
+                service["target"] = json!({"sites": ["web1"]});
+                service
+            })
+            .await
+            .status,
+        200
+    );
+    let last = told(&chat, 5).await.pop().unwrap();
+    assert!(last.starts_with("resolved") && !last.contains("back to normal"), "{last}");
 }

@@ -1,24 +1,54 @@
 //! The daemon's messages name flags of the command line as their remedy. The console names its own fields instead.
 
-use portolan_types::{Message, message};
+use portolan_types::messages::{Argument, Meaning, WORD};
+use portolan_types::{Joined as _, Message, message};
 
-/// The console's wording of a message, if it has one.
+/// The console's wording of a message, if it has one. The names in the messages around it stay, because they say what it is about.
 pub(crate) fn reworded(message: &Message) -> Option<Message> {
-    if let Some(found) = message.find("dial-network-not-allowed") {
+    let (mut meaning, mut parts) = (message.meaning()?, Vec::new());
+    loop {
+        if let Some(remedy) = remedy(meaning) {
+            parts.push(remedy);
+            return Some(parts.joined(": "));
+        }
+        let mut inner = Vec::new();
+        for argument in meaning.args.values().flat_map(|it| match it {
+            Argument::List(all) => all,
+            one => std::slice::from_ref(one),
+        }) {
+            match argument {
+                Argument::Message(it) if it.id != WORD => inner.push(&**it),
+                Argument::Text(text) | Argument::Verbatim { text }
+                    if text.contains(char::is_alphanumeric) =>
+                {
+                    parts.push(Message::verbatim(text))
+                }
+                _ => {}
+            }
+        }
+        // A list of several findings keeps the daemon's words.
+        let [only] = inner[..] else { return None };
+        meaning = only;
+    }
+}
+
+fn remedy(found: &Meaning) -> Option<Message> {
+    let has = |id: &str| found.id == id;
+    if has("dial-network-not-allowed") {
         let (address, network) = found.datum("address").zip(found.datum("network"))?;
         return Some(message!(
             "console-network-not-allowed",
             "{address} is in a private network; an administrator can add {network} to “Private networks” in “Group settings”"
         ));
     }
-    if let Some(found) = message.find("adopt-name-has-other-records") {
+    if has("adopt-name-has-other-records") {
         let (key, data) = found.datum("key").zip(found.datum("data"))?;
         return Some(message!(
             "console-name-has-other-records",
             "{key} is {data} now; nothing was changed: to replace that, tick “Replace other records of this name”"
         ));
     }
-    let has = |id| message.find(id).is_some();
+
     if has("adopt-no-server-passes") {
         Some(message!(
             "console-no-server-passes",
@@ -41,5 +71,20 @@ pub(crate) fn reworded(message: &Message) -> Option<Message> {
         ))
     } else {
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_remedy_keeps_its_subject_and_displaces_no_other_finding() {
+        let refusal =
+            Message::new("webhook-leads-private-address", "use a flag".to_owned(), &mut []);
+        let said = reworded(&message!("{name}: {refusal}", name = "ops")).unwrap();
+        assert!(said.starts_with("ops: the URL must be https"), "{said}");
+        let other = Message::new("another", "another finding".to_owned(), &mut []);
+        assert_eq!(reworded(&[refusal, other].joined("; ")), None);
     }
 }

@@ -214,6 +214,11 @@ portolan_types::display_message!(Intent);
 impl Document for Site {}
 
 impl Site {
+    /// Whether the site has a check of its own, or a member that stands for it.
+    pub fn is_checked(&self) -> bool {
+        self.check.is_some() || self.member.is_some()
+    }
+
     /// The priority with which it serves a line. None if it does not serve the line.
     pub fn priority(&self, line: &LineCode) -> Option<u32> {
         let mut lines = self.lines.iter();

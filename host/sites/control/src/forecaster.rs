@@ -42,6 +42,7 @@ impl Forecaster {
             Vec::from_iter(self.traffic.sites().await?.into_iter().map(|it| SiteView {
                 name: it.name,
                 is_healthy: it.is_healthy,
+                is_up_itself: it.is_up_itself,
                 lines: it.lines,
                 members: it.members,
                 ..SiteView::default()
@@ -112,13 +113,15 @@ impl Forecaster {
         let site = &find(&sites, &scenario.site)?.name;
         let to = scenario.to.as_ref().map(|to| find(&sites, to)).transpose();
         let to = to.map_err(|error| SitesError::invalid("to", error.to_message()))?;
-        if !sites.iter().any(|it| it.is_healthy && it.name != *site) {
+        // Failed services are risks in the forecast, which an operator may accept.
+        let can_take_over = |it: &SiteView| it.is_healthy || it.is_up_itself;
+        if !sites.iter().any(|it| can_take_over(it) && it.name != *site) {
             return Err(SitesError::Conflict(message!(
                 "site-cannot-evacuated",
                 "{site} cannot be evacuated: no other site is healthy"
             )));
         }
-        match to.filter(|it| !it.is_healthy) {
+        match to.filter(|it| !can_take_over(it)) {
             Some(to) => Err(SitesError::Conflict(message!(
                 "site-down-drained-cannot-take-over",
                 "{name} is down or drained, and cannot take over",

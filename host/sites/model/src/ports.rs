@@ -35,6 +35,8 @@ pub struct TrafficSite {
     pub name: String,
     /// Whether it is up, and no operator has drained it or forced it down. An evacuation does not count here.
     pub is_healthy: bool,
+    /// Whether it is in service and passes its own check, whatever the checks of its services say.
+    pub is_up_itself: bool,
     /// Whether its checks call it down, and no operator has drained it or forced it to be anything.
     pub is_lost: bool,
     /// The members there.

@@ -21,6 +21,9 @@ pub struct SiteView {
     pub name: String,
     /// Whether it is up, and no operator has drained it or forced it down.
     pub is_healthy: bool,
+    /// See [`TrafficSite::is_up_itself`](crate::TrafficSite::is_up_itself).
+    #[serde(skip)]
+    pub is_up_itself: bool,
     /// The lines that it serves now.
     pub lines: Vec<ServedLine>,
     /// The masters and replicas there.

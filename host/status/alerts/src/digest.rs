@@ -105,7 +105,8 @@ impl Digest {
         let subject = context.language.say(&message!("alert-several", "({count} alarms)"));
         // The first line, which is the subject of an e-mail, names the worst alarm.
         context.headline = Some(format!("{subject} {}", summary.trim_start_matches("\n- ")));
-        let condition = Condition { subject, summary, ..covers[0].condition.clone() };
+        let since_ms = covers.iter().map(|it| it.condition.since_ms).min().unwrap_or_default();
+        let condition = Condition { subject, summary, since_ms, ..covers[0].condition.clone() };
         let message = Alert { state: covers[0].state, condition, context };
         Self { message, covers }
     }

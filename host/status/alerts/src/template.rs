@@ -186,6 +186,20 @@ mod tests {
     }
 
     #[test]
+    fn the_chinese_default_has_the_state_and_the_severity() {
+        let mut message = message();
+        message.context.language = Language::Chinese;
+        for (state, word) in [(MessageState::Firing, "告警"), (MessageState::Resolved, "恢复")]
+        {
+            message.state = state;
+            assert_eq!(
+                filler(&message).text_or_default(None),
+                format!("[{word}] no \"answer\" of {{kind}}（提示，始于 2026-02-03T04:05:06Z）")
+            );
+        }
+    }
+
+    #[test]
     fn placeholders_are_filled_in_once() {
         let message = message();
         assert_eq!(

@@ -533,6 +533,14 @@ mod tests {
     }
 
     #[test]
+    fn a_webhook_of_level_4_is_read_whole() {
+        let stored = json!({"url": "https://chat.example.com/hook", "format": "generic", "min_severity": "critical"});
+        let webhook = Webhook::stored("ops", stored).unwrap();
+        assert!(webhook.minds(Severity::Critical) && !webhook.minds(Severity::Warning));
+        assert_eq!(webhook.field_after_0_3(), Some("min_severity"));
+    }
+
+    #[test]
     fn secrets_are_shown_nowhere() {
         let webhook = Webhook::parse("ops", dingtalk(), None).unwrap();
         let view = serde_json::to_value(webhook.view()).unwrap();

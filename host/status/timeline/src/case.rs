@@ -326,6 +326,9 @@ impl Case {
         if self.is_urgent && self.announcements == 0 {
             self.announce();
         }
+        if let Some(announced) = &mut self.announced {
+            announced.all_clear = self.present.0.all_clear.clone();
+        }
         self.incident.ended_ms = Some(self.recovered_ms.max(self.incident.detected_ms));
         (self.parts, self.moves) = Default::default();
     }

@@ -192,7 +192,7 @@ fn condition() -> impl Strategy<Value = Condition> {
 proptest! {
     #![proptest_config(Config { rng_seed: RngSeed::Fixed(54), failure_persistence: None, ..Config::default() })]
 
-    /// The model has one sample for each millisecond. All of its gaps are short.
+    /// The model has one sample for each 3 s. An outage lasts through a gap of at most 10 samples.
     #[test]
     fn changes_and_gaps_count_as_samples_would(
         changes in prop::collection::vec((0..260_usize, condition()), 0..30),
@@ -200,17 +200,25 @@ proptest! {
         from in 0..200_usize,
     ) {
         let (mut history, mut gaps, mut samples) = (History::default(), Gaps::default(), [Condition::Unknown; 260]);
+        let ms = |samples: usize| samples as u64 * crate::SHORT_GAP_MS / 10;
         for (at, condition) in changes {
-            history.set(at as u64, condition);
+            history.set(ms(at), condition);
             samples[at..].fill(condition);
         }
         unobserved.sort_by_key(|(at, length)| at + length);
+        let mut is_unobserved = [false; 260];
         for (at, length) in unobserved {
-            gaps.add(at as u64, (at + length) as u64);
-            samples[at..at + length].iter_mut().filter(|it| **it != Condition::Down).for_each(|it| *it = Condition::Unknown);
+            gaps.add(ms(at), ms(at + length));
+            is_unobserved[at..at + length].fill(true);
         }
-        let count = |condition| samples[from..200].iter().filter(|it| **it == condition).count() as u64;
-        let shares = Shares::of(&history.spans(&gaps, 1, 200), from as u64, 200);
+        let runs = is_unobserved.chunk_by(PartialEq::eq).flat_map(|run| run.iter().map(|it| (*it, run.len())));
+        for (sample, (is_gap, length)) in samples.iter_mut().zip(runs) {
+            if is_gap && (length > 10 || *sample != Condition::Down) {
+                *sample = Condition::Unknown;
+            }
+        }
+        let count = |condition| ms(samples[from..200].iter().filter(|it| **it == condition).count());
+        let shares = Shares::of(&history.spans(&gaps, 1, ms(200)), ms(from), ms(200));
         let expected = [Condition::Up, Condition::Down, Condition::Planned, Condition::Unknown].map(count);
         prop_assert_eq!([shares.up_ms, shares.down_ms, shares.planned_ms, shares.unknown_ms], expected);
         prop_assert_eq!(shares.percent == Some(100.0), shares.up_ms > 0 && shares.down_ms == 0);

@@ -235,10 +235,22 @@ impl Recording {
         self.services.look(ledger, &domains.steering, &snapshot, &found);
         self.services.tell_what_if(ledger, what_ifs);
         let now_ms = ledger.now_ms();
+        let stalled = ledger.faults().filter(|it| {
+            matches!(it.kind, TroubleKind::ShardUnwritable | TroubleKind::ResourceDown)
+        });
+        let unwritable =
+            &stalled.filter_map(|it| it.subject.split(' ').next().map(str::to_owned)).collect();
         ledger.settle(
             |case, faults| {
-                Situation { case, faults, services: &self.services, snapshot: &snapshot, now_ms }
-                    .effect()
+                Situation {
+                    case,
+                    faults,
+                    unwritable,
+                    services: &self.services,
+                    snapshot: &snapshot,
+                    now_ms,
+                }
+                .effect()
             },
             |place| {
                 self.shards.is_in_doubt(place)

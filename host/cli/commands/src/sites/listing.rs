@@ -76,7 +76,8 @@ async fn add_dns(session: &Session, sites: Vec<&mut Value>) -> Result<(), Client
 fn row(Listed { site, dns }: &Listed) -> [(&'static str, String); 11] {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     // Steering takes such a site for up, and leaves the rest to the checks of its services.
-    let is_unchecked = dns["state"] == "up" && dns["unchecked"] == true;
+    let has_no_check = dns["check"].is_null() && dns["member"].is_null();
+    let is_unchecked = dns["state"] == "up" && dns["unchecked"].as_bool().unwrap_or(has_no_check);
     let addresses = dns["known_addresses"].as_array().into_iter().flatten();
     let masters = site.nodes.iter().filter(|it| it.is_master).count();
     [

@@ -62,18 +62,19 @@ impl<'a> SnapshotHealth<'a> {
     /// The health of a site as people are told it. A site without a check of its own is as well as the best of the services
     /// that are checked there. None if no check has a verdict on such a site. Decisions use [`Self::site`].
     pub fn observed(&self, site: &Site) -> Option<Health> {
-        if site.check.is_some() || site.member.is_some() {
+        if site.is_checked() {
             return Some(self.site(site));
         }
-        let mut best = None::<Health>;
+        let (mut best, mut is_pending) = (None::<Health>, false);
         for health in self.of_services(site) {
             match health {
                 Health::Up => return Some(health),
-                Health::Pending | Health::Unknown => {}
+                Health::Pending => is_pending = true,
+                Health::Unknown => {}
                 _ => best = Some(best.map_or(health, |it| it.min(health))),
             }
         }
-        best
+        best.filter(|it| it.is_alive() || !is_pending)
     }
 
     /// The state that follows from [`Self::observed`] and the operator's intent.

@@ -37,8 +37,9 @@ pub struct SiteView {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub evacuated: bool,
     /// Whether no check has a verdict on the site, neither its own nor that of a service. The state `up` is then only assumed.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub unchecked: bool,
+    /// Absent for a site with a check of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unchecked: Option<bool>,
     /// Since when its check has had this verdict. Milliseconds since 1970.
     pub since_ms: Option<u64>,
     /// Its addresses, given, detected or resolved.
@@ -62,7 +63,7 @@ impl SiteView {
 
     /// Its state in a word for people, which is not `up` without evidence.
     pub fn state_word(&self) -> &'static str {
-        if self.unchecked && self.state == SiteState::Up {
+        if self.unchecked.unwrap_or(!self.site.is_checked()) && self.state == SiteState::Up {
             "unchecked"
         } else {
             self.state.as_str()
@@ -344,7 +345,7 @@ impl Sites {
         let state = health_view.state(&site);
         let mut view = SiteView {
             evacuated: health_view.is_evacuated(&site.code),
-            unchecked: health_view.observed(&site).is_none(),
+            unchecked: (!site.is_checked()).then(|| health_view.observed(&site).is_none()),
             pushed_ms: snapshot.pushed_ms(&site),
             known_addresses: Family::ALL
                 .into_iter()

@@ -98,4 +98,7 @@ fn the_evidence_of_level_4_is_read_whole() {
     let dependency: portolan_site_model::Dependency =
         serde_json::from_value(fixture["dependency"].clone()).unwrap();
     assert_eq!(json!(dependency), fixture["dependency"]);
+    let resource: portolan_site_model::ResourceState =
+        serde_json::from_value(fixture["resource"].clone()).unwrap();
+    assert_eq!(json!(resource), fixture["resource"]);
 }

@@ -93,6 +93,7 @@ pub(crate) fn all(
                 }
                 intent => intent == Intent::ForcedUp,
             },
+            is_up_itself: site.intent == Intent::Auto && health.site(site).is_alive(),
             is_lost: site.intent == Intent::Auto
                 && health.site(site) == portolan_lines::Health::Down,
             members: found.map(|(id, _)| *id).chain(named(site)).collect(),

@@ -1,10 +1,11 @@
 //! What the notifier needs to know of incidents.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
+
 use std::sync::Arc;
 
 use portolan_consensus::Revision;
+use portolan_steering_store::SteeringSnapshot;
 use portolan_timeline::{Case, Ledger, Notice};
 use portolan_types::Trouble;
 use portolan_types::TroubleKind::{
@@ -28,14 +29,26 @@ pub(crate) struct Bulletin {
     /// The troubles that are the cause of an incident, and all that belong to one, now or a moment ago.
     causes: BTreeSet<Identity>,
     explained: BTreeSet<Identity>,
-    /// The times in which those incidents have begun and changed. They explain the risks of sites during these times, and those that began then.
-    upheavals: Vec<RangeInclusive<u64>>,
+    /// The risks of sites are in flux until this time, because an incident has just begun or changed.
+    settles_ms: u64,
+    snapshot: Option<Arc<SteeringSnapshot>>,
 }
 
 impl Bulletin {
     /// Whether an incident is, or will be, announced under the kind and the subject of this trouble.
     pub(crate) fn is_cause(&self, trouble: &Trouble) -> bool {
         self.causes.contains(&(trouble.kind, trouble.subject.clone()))
+    }
+
+    /// Whether a site runs a service that has lost a server.
+    fn is_spare_of_failed_service(&self, site: &str) -> bool {
+        let Some((snapshot, site)) = self.snapshot.as_ref().zip(site.parse().ok()) else {
+            return false;
+        };
+        let failed = self.explained.iter().filter(|(kind, _)| *kind == ServiceDown);
+        let mut services =
+            failed.filter_map(|(_, subject)| snapshot.services.get(subject.split(' ').next()?));
+        services.any(|it| it.document.runs_at(&site))
     }
 
     /// Whether an incident tells of this trouble.
@@ -51,11 +64,8 @@ impl Bulletin {
                 TroubleKind::ResourceDegraded => has(TroubleKind::ResourceDown, words.next()),
                 SiteAtRisk => {
                     has(SiteAtRisk, Some(""))
-                        || trouble
-                            .since_ms
-                            .into_iter()
-                            .chain([portolan_types::now_ms()])
-                            .any(|at| self.upheavals.iter().any(|it| it.contains(&at)))
+                        || portolan_types::now_ms() < self.settles_ms
+                        || self.is_spare_of_failed_service(&trouble.subject)
                 }
                 _ => false,
             }
@@ -129,11 +139,10 @@ impl Editor {
             .cases()
             .map(|it| &it.incident)
             .filter(|it| causes.contains(&(it.kind, it.subject.clone())));
-        let upheavals = lingering.map(|it| {
-            it.began_ms..=it.steps.last().map_or(it.detected_ms, |step| step.at_ms) + LINGERS_MS
-        });
+        let changed = lingering.map(|it| it.steps.last().map_or(it.detected_ms, |step| step.at_ms));
         let bulletin = Arc::new(Bulletin {
-            upheavals: upheavals.collect(),
+            settles_ms: changed.max().map_or(0, |at_ms| at_ms + LINGERS_MS),
+            snapshot: services.seen.clone(),
             is_known: true,
             cases: cases.collect(),
             notices: notices.collect(),

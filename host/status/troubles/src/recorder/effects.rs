@@ -21,17 +21,15 @@ pub(super) fn known_as(service: &Service) -> Message {
 }
 
 pub(super) fn listed(names: &[Message]) -> Message {
-    let first = names[..names.len().min(NAMED)].joined(", ");
-    match names.len().saturating_sub(NAMED) {
-        0 => first,
-        count => message!("incident-names-and-more", "{first} and {count} more"),
-    }
+    names.first_few(NAMED, ", ")
 }
 
 /// An open incident with its present failures.
 pub(super) struct Situation<'a> {
     pub(super) case: &'a Case,
     pub(super) faults: &'a [&'a OpenTrouble],
+    /// The clusters and resources that take no writes, in any incident.
+    pub(super) unwritable: &'a BTreeSet<String>,
     pub(super) services: &'a Services,
     pub(super) snapshot: &'a SteeringSnapshot,
     pub(super) now_ms: u64,
@@ -46,16 +44,7 @@ impl Situation<'_> {
             Some(outage) => (Severity::Critical, outage),
             None => (Severity::Warning, self.disturbance(victims, cause)),
         };
-        let mut hit = self.domains(incident.service_names.iter());
-        hit.extend(self.case.databases().iter().map(Message::verbatim));
-        let all_clear = match hit.is_empty() {
-            true => cause.clone(),
-            false => message!(
-                "incident-back-to-normal",
-                "back to normal: {names}",
-                names = listed(&self.with_unnamed(hit))
-            ),
-        };
+        let all_clear = self.all_clear().unwrap_or_else(|| cause.clone());
         let (stranded, moving) = (victims.stranded.len(), victims.moving.len());
         let wrong = [
             (stranded > 0).then(|| {
@@ -69,6 +58,33 @@ impl Situation<'_> {
             }),
         ];
         Effect { severity, headline, all_clear, wrong: wrong.into_iter().flatten().collect() }
+    }
+
+    /// The headline if the incident ends now, unless no client has felt it.
+    fn all_clear(&self) -> Option<Message> {
+        let (down, served): (Vec<_>, Vec<_>) =
+            self.case.incident.service_names.iter().partition(|it| self.services.is_stranded(it));
+        let (mut down, mut served) = (self.domains(down.iter()), self.domains(served.iter()));
+        for database in self.case.databases() {
+            if self.unwritable.contains(database) { &mut down } else { &mut served }
+                .push(Message::verbatim(database));
+        }
+        let down = (!down.is_empty()).then(|| {
+            message!(
+                "incident-still-down",
+                "still DOWN for another reason: {names}",
+                names = listed(&down)
+            )
+        });
+        let served = (!served.is_empty()).then(|| {
+            message!(
+                "incident-back-to-normal",
+                "back to normal: {names}",
+                names = listed(&self.with_unnamed(served))
+            )
+        });
+        let parts = Vec::from_iter(down.into_iter().chain(served));
+        (!parts.is_empty()).then(|| parts.joined("; "))
     }
 
     fn service(&self, name: &str) -> Option<&Service> {

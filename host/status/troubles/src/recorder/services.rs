@@ -52,7 +52,7 @@ pub(super) struct Victims {
 
 #[derive(Default)]
 pub(super) struct Services {
-    seen: Option<Arc<SteeringSnapshot>>,
+    pub(super) seen: Option<Arc<SteeringSnapshot>>,
     /// It has the owners that the first look of a term compares with.
     pub(super) inherited: Option<Arc<SteeringSnapshot>>,
     /// The owners that resolvers may still know at the first look.

@@ -25,10 +25,6 @@ pub(super) fn has_same_health(one: &SteeringSnapshot, other: &SteeringSnapshot) 
         && one.evacuation.ptr_eq(&other.evacuation)
 }
 
-pub(super) fn is_checked(site: &Site) -> bool {
-    site.check.is_some() || site.member.is_some()
-}
-
 impl Sites {
     /// Returns since when the servers have passed their checks that it has just found to be up.
     pub(super) fn look(

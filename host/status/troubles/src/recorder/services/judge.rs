@@ -12,7 +12,6 @@ use portolan_types::TroubleKind::{ResourceDown, ServiceDown, ShardUnwritable, Si
 use portolan_types::address::Family;
 
 use super::exposure::Servers;
-use crate::recorder::sites::is_checked;
 
 pub(super) enum Served {
     Healthy,
@@ -117,7 +116,7 @@ impl<'a> Judge<'a> {
         let (snapshot, mut is_partial) = (self.view.snapshot, false);
         for (line, family, owner) in owners.each() {
             for code in &owner.sites {
-                let is_watched = |it: &&Site| is_checked(it) || service.check_at(code).is_some();
+                let is_watched = |it: &&Site| it.is_checked() || service.check_at(code).is_some();
                 let Some(site) = snapshot.site(code.as_str()).filter(is_watched) else {
                     (is_observed, is_partial) = (false, true);
                     continue;
