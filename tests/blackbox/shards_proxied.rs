@@ -380,3 +380,34 @@ async fn one_change_is_one_event_however_many_nodes_missed_it() {
     tokio::time::sleep(Duration::from_secs(3)).await;
     assert_eq!(stage.count_events("topology-pushed").await, 1);
 }
+
+/// A comparison that ran out of time made relayed writes count as lost.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_comparison_of_logs_does_not_chase_a_replica_that_keeps_getting_writes() {
+    use portolan_engine::{ClusterMode, EngineKind, Engines, LogComparison, NodeAccess};
+    needs_kvrocks!();
+    let (stage, proxies) = proxied(1, 2).await;
+    let (mut polls, mut master) = (0, std::net::TcpStream::connect(stage.nodes[0].addr()).unwrap());
+    proxies[1].treat(move |words| {
+        polls += usize::from(is(words, &["POLLUPDATES"]));
+        if is(words, &["POLLUPDATES"]) && polls % 2 == 1 {
+            std::io::Write::write_all(&mut master, b"SET key value\r\n").unwrap();
+            return Hold;
+        }
+        Pass
+    });
+    let [master, replica] = [0, 1].map(|it| NodeAccess {
+        addr: proxies[it].addr().parse().unwrap(),
+        username: None,
+        password: None,
+        tls: None,
+        process: None,
+        is_read_only: true,
+    });
+    let engines = Engines::new("test");
+    let compared =
+        engines.of(EngineKind::Kvrocks, ClusterMode::Sharded).compare(&master, &replica, 1).await;
+    assert_eq!(compared, Ok(Some(LogComparison::Contained)));
+    let polls = proxies[1].commands().iter().filter(|it| it.contains("POLLUPDATES")).count();
+    assert!(polls < 10, "{polls}");
+}

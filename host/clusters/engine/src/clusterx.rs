@@ -17,6 +17,8 @@ use crate::topology::{Pushed, ReplicaHistory, Role, StrayWrites, Topology};
 
 /// How long the logs of a node and its master may take to be compared. The node may be taking writes meanwhile.
 const COMPARE: Duration = Duration::from_millis(500);
+/// The same for a node that has become a replica, where a comparison that fails is reported as a loss.
+const COMPARE_AFTERWARDS: Duration = Duration::from_secs(2);
 
 /// How a node gets a topology.
 #[derive(Clone, Copy)]
@@ -116,7 +118,7 @@ pub(crate) trait Clusterx: Engine {
         if let Some(from) =
             limit.filter(|it| after.is_linked && !is_recorded && after.sequence > *it)
             && let Some(LogComparison::Diverged { missing, .. }) =
-                self.compare_with_master(node, id, topology, from).await
+                self.compare_with_master(node, id, topology, from, COMPARE).await
         {
             return Ok(Pushed::Strayed(StrayWrites {
                 writes: missing,
@@ -130,7 +132,7 @@ pub(crate) trait Clusterx: Engine {
         // A replica may have got the new master's writes through the old one.
         let is_relayed = async |from| {
             may_have_copied
-                && self.compare_with_master(node, id, topology, from).await
+                && self.compare_with_master(node, id, topology, from, COMPARE_AFTERWARDS).await
                     == Some(LogComparison::Contained)
         };
         if let Some(strayed) = beyond(limit, after.sequence)
@@ -182,7 +184,8 @@ pub(crate) trait Clusterx: Engine {
         let (mut limit, mut taken) = (history.limit(probe)?, 0);
         if history.is_in_doubt(probe, limit) {
             let from = limit.min(probe.sequence);
-            let compared = self.compare_with_master(node, &history.id, topology, from).await;
+            let compared =
+                self.compare_with_master(node, &history.id, topology, from, COMPARE).await;
             limit = refine(limit, probe, compared);
             if !compared.is_some_and(LogComparison::is_exact) {
                 taken = self.taken_outside(node, probe).await;
@@ -202,9 +205,10 @@ pub(crate) trait Clusterx: Engine {
         id: &NodeId,
         topology: &Topology,
         from: u64,
+        within: Duration,
     ) -> Option<LogComparison> {
         let master = node.to(&topology.master_of(id)?.addr);
-        timeout(COMPARE, self.compare(&master, node, from)).await.ok()?.ok()?
+        timeout(within, self.compare(&master, node, from)).await.ok()?.ok()?
     }
 
     /// [`EngineCommands::hold`]: a replica gets its own topology again, in which it follows no real master.

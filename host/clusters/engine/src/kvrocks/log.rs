@@ -77,17 +77,28 @@ impl Kvrocks {
         from: u64,
         most: &str,
     ) -> Result<Vec<WriteBatch>, NodeError> {
-        type Updates = (String, i64, String, i64, String, Vec<String>);
+        Ok(self.poll(node, from, most).await?.0)
+    }
+
+    /// Like [`Self::batches`], and also the node's latest sequence number.
+    async fn poll(
+        &self,
+        node: &NodeAccess,
+        from: u64,
+        most: &str,
+    ) -> Result<(Vec<WriteBatch>, u64), NodeError> {
+        type Updates = (String, u64, String, i64, String, Vec<String>);
         let poll = command(&["POLLUPDATES", &from.saturating_sub(1).to_string(), "MAX", most]);
-        let (.., updates) = match self.links.ask::<Updates>(node, &poll).await {
+        let (_, latest, .., updates) = match self.links.ask::<Updates>(node, &poll).await {
             Err(NodeError::Refused(reason)) if reason.contains(BEYOND_THE_END) => {
-                return Ok(vec![]);
+                return Ok((vec![], 0));
             }
             answer => answer?,
         };
         let batches: Option<Vec<WriteBatch>> =
             updates.iter().map(|hex| WriteBatch::parse(hex)).collect();
         batches
+            .map(|it| (it, latest))
             .ok_or_else(|| NodeError::InvalidReply("POLLUPDATES: a batch without a header".into()))
     }
 
@@ -137,8 +148,10 @@ impl Kvrocks {
     ) -> Result<Option<LogPage>, NodeError> {
         // The replica first: what it has from its master is in the master's log by then.
         let compared = async {
-            let ours = self.batches(replica, from, PAGE).await?;
-            Ok(LogPage::of(&ours, &self.batches(master, from, PAGE).await?))
+            let (ours, latest) = self.poll(replica, from, PAGE).await?;
+            let page = LogPage::of(&ours, &self.batches(master, from, PAGE).await?);
+            // The log of a linked replica grows as fast as it is read.
+            Ok(LogPage { next: page.next.filter(|next| *next <= latest), ..page })
         };
         match compared.await {
             Err(NodeError::Refused(_)) => Ok(None),
