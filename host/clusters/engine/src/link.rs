@@ -384,7 +384,7 @@ impl NodeConnections {
     }
 
     fn failed(&self, node: &NodeAccess, error: &RedisError) -> NodeError {
-        let text = Message::verbatim(error);
+        let text = without_arguments(&error.to_string());
         let is_password = ["NOAUTH", "WRONGPASS", "invalid password", "Invalid password"]
             .iter()
             .any(|word| text.contains(word));
@@ -401,7 +401,7 @@ impl NodeConnections {
         match error.kind() {
             ErrorKind::Server(ServerErrorKind::BusyLoading) => NodeError::Loading,
             ErrorKind::Server(_) | ErrorKind::Extension => {
-                NodeError::Refused(Message::verbatim(said(error)))
+                NodeError::Refused(without_arguments(&said(error)))
             }
             ErrorKind::UnexpectedReturnType => NodeError::InvalidReply(text),
             ErrorKind::Parse => {
@@ -414,6 +414,11 @@ impl NodeConnections {
             }
         }
     }
+}
+
+/// A server that lacks a command quotes its arguments, and cuts them at any place. They may have a password.
+fn without_arguments(error: &str) -> Message {
+    Message::verbatim(error.split(", with args beginning with").next().unwrap_or(error))
 }
 
 fn login_of(node: &NodeAccess) -> RedisConnectionInfo {

@@ -356,11 +356,15 @@ impl Inner {
         let status = response.status();
         let retry_after = retry_after(response.headers(), portolan_types::time_of_day());
         let answer = text(response).await.map_err(|error| AttemptError::broken(error, timeout))?;
-        judge(webhook.format, status, &answer).map_err(|rejection| AttemptError {
-            rejection,
-            retry_after,
-            // A server that returns an error may have delivered the message before.
-            may_have_arrived: status.is_server_error(),
+        // A rejection quotes only the beginning of the answer, and half of a secret could not be masked afterwards.
+        let judged = |answer: &str| judge(webhook.format, status, answer);
+        judged(&answer).or_else(|_| judged(&masked(&answer, webhook))).map_err(|rejection| {
+            AttemptError {
+                rejection,
+                retry_after,
+                // A server that returns an error may have delivered the message before.
+                may_have_arrived: status.is_server_error(),
+            }
         })
     }
 }

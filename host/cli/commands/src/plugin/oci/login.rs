@@ -11,6 +11,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use oci_client::secrets::RegistryAuth;
+use portolan_credentials::Mask;
 use portolan_types::text::Kind;
 use secrecy::{ExposeSecret as _, SecretString};
 use serde_json::Value;
@@ -75,10 +76,7 @@ impl Login {
     /// A registry's error without the password, which it may repeat as it was sent or decoded.
     pub(super) fn mask(&self, text: &str) -> String {
         let password = self.password.expose_secret();
-        let sent = STANDARD.encode(format!("{}:{password}", self.user));
-        let secrets = [sent.as_str(), password].into_iter();
-        let secrets = secrets.filter(|secret| !secret.is_empty());
-        secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "***"))
+        Mask::new([password.as_bytes(), format!("{}:{password}", self.user).as_bytes()]).text(text)
     }
 }
 
@@ -234,6 +232,6 @@ mod tests {
         let sent = STANDARD.encode("me:open:sesame");
         let login = in_file(&json!({"auth": sent}), "").unwrap().unwrap();
         let masked = login.mask(&format!("Basic {sent} is me with open:sesame"));
-        assert_eq!(masked, "Basic *** is me with ***");
+        assert_eq!(masked, "Basic [masked] is me with [masked]");
     }
 }
