@@ -119,7 +119,7 @@ simulate:
 	PORTOLAN_SEEDS=$(or $(SEEDS),100000) cargo test -p portolan-survivor whatever_happens_lines_have_one_owner
 
 ## Seeded faults, ten minutes for each part; the gate has short runs. In `PART=group`, members die, stand still,
-## lose their disks, hear one another badly or not at all, and users hang up or fill the store.
+## lose or fill their disks, get wrong clocks, hear one another badly or not at all, and users hang up or fill the store.
 ## In `PART=clusters`, nodes of Kvrocks, Redis and Valkey die, return with less
 ## data or are cut off, while shards and replica sets fail over and slots move.
 ## `SECONDS=3600` goes on for an hour, `SEED=7` replays. In `PART=sites`, 200 seeds (`RUNS=N`) try to fool the forecast.

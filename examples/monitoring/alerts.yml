@@ -126,6 +126,14 @@ groups:
           summary: "A certificate of a member of {{ $labels.job }} ends soon, or is refused."
           runbook: docs/runbook.md#portolancertificateending
 
+      - alert: PortolanClockSkew
+        expr: max by (job, kind) (portolan_trouble{kind="clock-skew"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of a member of {{ $labels.job }} is wrong."
+          runbook: docs/runbook.md#portolanclockskew
+
       - alert: PortolanBackupFailed
         expr: max by (job, kind) (portolan_trouble{kind="backup-failed"}) > 0
         for: 15m

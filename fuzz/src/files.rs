@@ -25,6 +25,9 @@ x TYPE65400 \# 1 0a
 /// still be tried as it is written.
 pub(crate) fn text(input: &[u8]) -> bool {
     assert!(portolan_types::text::tree_bytes(input) <= 640 * input.len());
+    if let Ok(bytes) = portolan_types::text::bounded_tree_bytes(input, &[&["*"]]) {
+        assert_eq!(bytes, portolan_types::text::tree_bytes(input));
+    }
     if let (Ok(secret), Ok(written)) = (SecretText::read_from(input), str::from_utf8(input)) {
         let written = written.trim_end_matches(['\r', '\n']);
         assert!(secret.spellings().contains(&written));

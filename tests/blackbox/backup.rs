@@ -16,6 +16,7 @@ use crate::dns::{bind, in_sync, want_accepted};
 use crate::stage::{CLUSTER, RealStage};
 
 mod new_group;
+mod plugins;
 
 /// The old key is dropped after a second.
 pub(crate) const QUICK_ROTATION: &str = "[key]\nkeep_old_ms = 1000\n";

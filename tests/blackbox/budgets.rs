@@ -7,6 +7,8 @@ use tempfile::TempDir;
 
 mod answers;
 mod disk;
+mod free_form;
+mod full_disk;
 mod inputs;
 mod readers;
 mod soak;

@@ -13,6 +13,8 @@ use tempfile::TempDir;
 use crate::plugin_group::prints;
 
 const DISK_BYTES: u64 = 96 << 20;
+/// A member has allocated the newest file of its log ahead, and ends only when that is full.
+const SHORT_FILES: &str = "[raft]\nlog_chunk_bytes = 65536\n";
 
 /// Everything below the directory that was put aside as damaged.
 fn put_aside(directory: &Path) -> String {
@@ -30,14 +32,18 @@ async fn delete(client: &Client) -> bool {
 #[tokio::test]
 async fn a_full_disk_ends_members_and_costs_nothing() {
     let disk = Disk::new(DISK_BYTES).unwrap();
-    let setup = Setup { below: Some(disk.path().to_owned()), ..Setup::default() };
+    let setup = Setup {
+        config: SHORT_FILES.into(),
+        below: Some(disk.path().to_owned()),
+        ..Setup::default()
+    };
     let mut cluster = Cluster::start_with(setup).await;
     let workload = Workload::start("client", 4, &cluster.addresses());
     workload.goes_on_for(300).await;
 
     // The members fail while they run, and at each start. Their last log lines are lost, since the log is
     // on the same disk.
-    disk.fill();
+    disk.exhaust();
     eventually("a majority has ended", async || {
         for index in 0..3 {
             let _ = delete(&cluster.client(index).waiting(Duration::from_secs(1))).await;
@@ -85,7 +91,7 @@ async fn a_disk_that_is_full_or_fails_or_is_read_only_ends_a_member_and_costs_no
     member.client().write("first", "kept").await.unwrap();
     member.client().write("second", "kept").await.unwrap();
 
-    disk.fill();
+    disk.exhaust();
     let client = member.client();
     while delete(&client).await {}
     for refusal in ["No space left", "make room"] {

@@ -1,5 +1,6 @@
 //! The timeline of one member: who may read it, what it survives, and how it reaches people.
 
+mod clocks;
 mod headlines;
 mod mail;
 
@@ -137,7 +138,7 @@ async fn a_backup_has_the_timeline() {
     member.kill9();
     new.start_ready().await;
     assert_eq!(until(&new.client(), "timeline?kind=incident", |_| true).await, began);
-    assert!(ask(&new, "incident list").await.done().contains("the site sh is down"));
+    assert!(ask(&new, "incident show 1").await.done().contains("the site sh is down"));
 }
 
 #[tokio::test]
@@ -195,4 +196,57 @@ async fn a_webhook_that_fails_is_a_trouble_until_a_message_arrives() {
     put(&client, "webhooks/ops", json!({"url": chat.url(), "allow_private": true})).await;
     ask(&member, "webhook test ops").await.done();
     until(&client, "status", |it| !is_failing(it)).await;
+}
+
+#[tokio::test]
+async fn a_request_that_changes_nothing_is_only_in_the_audit() {
+    let home = TempDir::new().unwrap();
+    let mut member = Daemon::new(home.path(), 1);
+    member.start_ready().await;
+    let client = member.client();
+    let record = json!({"name": "a", "type": "A", "ttl": 60, "values": ["192.0.2.1"]});
+    let requests = [
+        ("PUT", "dns/providers/here", json!({"plugin": "local", "zones": ["example.test"]})),
+        (
+            "PUT",
+            "dns/sites/sh",
+            json!({"lines": ["default"], "addresses": {"ipv4": ["127.0.0.1"]}}),
+        ),
+        ("PUT", "dns/services/www", json!({"zone": "example.test", "record": "www"})),
+        ("PUT", "dns/zones/example.test/records", json!({"records": [record]})),
+        (
+            "PUT",
+            "dns/zones/example.test/record-sets/b/A",
+            json!({"ttl": 60, "values": ["192.0.2.2"]}),
+        ),
+        ("POST", "dns/sites/sh/drain", Value::Null),
+        ("POST", "desired-state/apply", json!({"state": {"sites": {"bj": {}}}})),
+    ];
+    until(&client, "timeline", |it| it["entries"][0].is_object()).await;
+    for (method, path, body) in requests.iter().flat_map(|it| [it; 3]) {
+        let reply = client.send_json(method, &format!("/api/v1/{path}"), body).await;
+        assert_eq!(reply.status, 200, "{path}: {}", reply.body);
+    }
+    put(&client, "dns/sites/last", json!({})).await;
+    let changes =
+        until(&client, "timeline?kind=change", |it| it.to_string().contains("sites/last")).await;
+    assert_eq!(changes["entries"].as_array().unwrap().len(), requests.len() + 1, "{changes:#}");
+    assert_eq!(
+        until(&client, "audit", |_| true).await["entries"].as_array().unwrap().len(),
+        3 * requests.len() + 1
+    );
+}
+
+#[tokio::test]
+async fn a_secret_that_a_service_quotes_where_its_answer_is_cut_is_masked() {
+    const SECRET: &str = "q7w8e9r0t1y2u3i4o5p6a7s8d9f0";
+    let (home, chat) = (
+        TempDir::new().unwrap(),
+        Stub::new([Answer::ok(&format!("{} {SECRET}", "x".repeat(180)))]).await,
+    );
+    let mut member = Daemon::new(home.path(), 1);
+    member.start_ready().await;
+    put(&member.client(), "webhooks/ops", json!({"url": format!("{}/{SECRET}", chat.url()), "format": "slack", "allow_private": true})).await;
+    let said = ask(&member, "webhook test ops").await.stderr + &member.log();
+    assert!(said.contains("x [masked]") && !said.contains(&SECRET[..8]), "{said}");
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use portolan_tests::{
-    Client, Daemon, Disk, Rng, Switchboard, eventually, flip_bit, log_files, truncate,
+    Client, Daemon, Disk, Rng, Switchboard, WallClock, eventually, flip_bit, log_files, truncate,
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::clients::Addresses;
 use crate::plan::{Fault, PLACES};
-use crate::{crowd, users};
+use crate::{clocks, crowd, users};
 
 /// A log so short that every schedule has snapshots and purges.
 const CONFIG: &str = "
@@ -63,6 +63,7 @@ pub(crate) struct Group<'a> {
     program: Program<'a>,
     places: Vec<Place>,
     board: Switchboard,
+    clocks: [WallClock; PLACES],
     addresses: Addresses,
     next_id: u64,
     rng: Rng,
@@ -99,6 +100,7 @@ impl<'a> Group<'a> {
             program,
             places: Vec::new(),
             board: Switchboard::new(PLACES),
+            clocks: Default::default(),
             addresses: Addresses::default(),
             next_id: 1,
             rng: Rng::new(seed),
@@ -147,7 +149,8 @@ impl<'a> Group<'a> {
             None => member,
         };
         match self.program {
-            Program::Portolan => member
+            Program::Portolan => self.clocks[place]
+                .install(member)
                 .config(&format!("{CONFIG}[limits]\nmax_live_bytes = {}\n", users::STORE_BYTES)),
             Program::Unsound { binary, defect } => {
                 let member = member.program(binary);
@@ -198,7 +201,13 @@ impl<'a> Group<'a> {
                 }
             }
             Fault::PowerCut => self.cut_power(&[place]).await,
+            Fault::FullDisk if self.rng.below(2) == 0 => self.disk(place).exhaust(),
             Fault::FullDisk => self.disk(place).fill(),
+            Fault::WrongClock => {
+                let step = [-365 * 24, -8, 48, 365 * 24][self.rng.below(4) as usize];
+                self.clocks[place].set(step * 3_600);
+                clocks::is_noticed(&self.client(place)).await;
+            }
             Fault::Unheard | Fault::Deaf | Fault::Isolated | Fault::Estranged => {
                 for (from, to) in routes(fault, place) {
                     self.board.cut(from, to);
@@ -256,6 +265,7 @@ impl<'a> Group<'a> {
             }
             Fault::AllKilled | Fault::AllPowerCut => (0..PLACES).for_each(|place| self.run(place)),
             Fault::SlowUplink => self.board.uplink(place).limit(None),
+            Fault::WrongClock => self.clocks[place].set(0),
             Fault::FullStore => users::make_room(&self.client(place)).await,
             Fault::Crowd
             | Fault::HalfChanged

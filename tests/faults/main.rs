@@ -18,6 +18,7 @@
 )]
 
 mod clients;
+mod clocks;
 mod crowd;
 mod group;
 mod history;
@@ -106,6 +107,7 @@ async fn play(seed: u64, end: Instant) {
     key_watchers.check().await;
     holders.check().await;
     group.agree().await;
+    clocks::check_timeline(&group.addresses().client(0), start.elapsed()).await;
     watchers.check().await;
     if let Err(sentence) = history::check(&operations) {
         panic!("{sentence}");

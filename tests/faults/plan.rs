@@ -20,6 +20,8 @@ pub(crate) enum Fault {
     PowerCut,
     /// Its disk is full.
     FullDisk,
+    /// Its clock jumps ahead or back, by up to a year.
+    WrongClock,
     /// It receives from the others; nothing that it sends arrives.
     Unheard,
     /// What it sends arrives; it receives nothing.
@@ -56,7 +58,8 @@ pub(crate) enum Fault {
 
 impl Fault {
     /// Faults that can happen together, each at another member.
-    const OVERLAPPING: [Fault; 13] = [
+    const OVERLAPPING: [Fault; 14] = [
+        Fault::WrongClock,
         Fault::Killed,
         Fault::Stopped,
         Fault::Paused,

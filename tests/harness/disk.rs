@@ -101,7 +101,11 @@ impl Disk {
 
     /// Fills the disk.
     pub fn fill(&self) {
-        let mut ballast = File::create(self.ballast()).expect("create the ballast");
+        let mut ballast = File::options()
+            .append(true)
+            .create(true)
+            .open(self.ballast())
+            .expect("create the ballast");
         for block in [1 << 20, 4096, 1] {
             let zeros = vec![0; block];
             loop {
@@ -112,6 +116,16 @@ impl Disk {
                 }
             }
         }
+    }
+
+    /// Fills the disk, and also takes the space that the members on it have in reserve.
+    pub fn exhaust(&self) {
+        self.fill();
+        // It also fails if a member renames another file meanwhile.
+        let _ =
+            run("find", &[&self.path().to_string_lossy(), "-name", "portolan.reserve", "-delete"]);
+        self.sync();
+        self.fill();
     }
 
     /// Frees the space that [`Self::fill`] took.

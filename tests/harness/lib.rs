@@ -52,6 +52,7 @@ mod two_sites;
 mod validator;
 pub mod virtual_time;
 mod wait;
+mod wall_clock;
 mod wire;
 mod workload;
 
@@ -101,6 +102,7 @@ pub use switchboard::Switchboard;
 pub use two_sites::{Database, Patroni, Site, TwoSites, Writers};
 pub use validator::Validators;
 pub use wait::{PATIENCE, eventually, eventually_within};
+pub use wall_clock::WallClock;
 pub use wire::http2::Replies;
 pub use wire::{Connection, Endpoint};
 pub use workload::{History, Workload};

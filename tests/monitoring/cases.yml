@@ -77,6 +77,10 @@
   series:
     portolan_trouble{kind="member-certificate"}: {quiet: "0x60", firing: "1x60"}
 
+- alert: PortolanClockSkew
+  series:
+    portolan_trouble{kind="clock-skew"}: {quiet: "0x60", firing: "1x60"}
+
 - alert: PortolanBackupFailed
   series:
     portolan_trouble{kind="backup-failed"}: {quiet: "0x60", firing: "1x60"}

@@ -240,12 +240,17 @@ async fn start(
     let settings = Settings::new(member.clone(), config.access.group_settings);
     let access = Access::new(member.clone(), config.access, lets_all_in, own_data.clone())?;
     let sandbox = Sandbox::with_compiler(sandbox, &registry, plugins::compiler())?;
+    // In this order, so that old backups give way before compiled plugins do.
+    let backups = Backups::new(member.clone(), config.backup, &registry)?;
+    plugins::put_cache_under(member.lifecycle().disk_budget(), &sandbox);
     let signers =
         Signers { keys: config.plugins_keys, are_required: config.plugins_require_signature };
     let plugins = Plugins::open_signed(sandbox, config.plugins, signers).await?;
     plugins.include(portolan_included::COMPONENTS)?;
     let mode = config.plugins_trust;
     let trust = PluginTrust::new(member.clone(), plugins.clone(), mode, &own_data);
+    let attached = Arc::clone(&trust);
+    backups.attach(move |state| attached.files_for_backup(state));
     let engines = Engines::new(&format!("portolan-{}", member.id()));
     let policies = Arc::new(plugins.clone());
     let shards =
@@ -304,7 +309,7 @@ async fn start(
         steering: Arc::clone(&steering),
         shards: Arc::clone(&shards),
     }));
-    let backups = Backups::new(member.clone(), config.backup, &registry)?;
+
     let domains = Domains {
         member: member.clone(),
         plugins: Arc::clone(&trust),

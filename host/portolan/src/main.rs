@@ -155,6 +155,7 @@ fn demo(arguments: portolan_commands::demo::DemoArgs) -> anyhow::Result<()> {
 }
 
 fn serve(options: &Options) -> anyhow::Result<()> {
+    portolan_types::group_clock::start();
     let loaded = options.load()?;
     // This only fails if a provider is installed already, and none is at this point.
     let _ = rustls::crypto::ring::default_provider().install_default();

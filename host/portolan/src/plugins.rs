@@ -9,6 +9,7 @@ use clap::{Args, Subcommand};
 use portolan_authoring::{AuthorCommand, Output};
 use portolan_commands::session::Connection;
 use portolan_commands::session::terminal::print;
+use portolan_consensus::DiskBudget;
 use portolan_plugins::component_dir;
 use portolan_sandbox::{
     Compiler, Plugin, Sandbox, SandboxOptions, compile_for_parent, plugin_files,
@@ -182,6 +183,13 @@ fn line(file: &Path, plugin: &anyhow::Result<Plugin>) -> String {
 /// Has plugins compiled by this program, in processes of their own.
 pub(crate) fn compiler() -> Compiler {
     Compiler::new(THIS_PROGRAM, &["plugin", "compiler"])
+}
+
+/// Has compiled plugins take only the room that the store leaves.
+pub(crate) fn put_cache_under(budget: Arc<DiskBudget>, sandbox: &Arc<Sandbox>) {
+    let weak = Arc::downgrade(sandbox);
+    budget.may_remove(move || weak.upgrade().map(|it| it.cached_files()).unwrap_or_default());
+    sandbox.limit_cache(move |dir, bytes| budget.has_room(dir, bytes));
 }
 
 /// The directory of compiled plugins.

@@ -1,16 +1,18 @@
 //! `portolan restore`: founds a new group on a backup.
 
+use std::collections::BTreeMap;
 use std::io::{Write as _, stdout};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::Args;
 use portolan_api::check_address;
-use portolan_backup::{Summary, read_file};
+use portolan_backup::{Summary, attachment, read_file};
 use portolan_commands::session::Connection;
 use portolan_commands::session::terminal::Inert;
 use portolan_consensus::{ClusterKey, Restoration};
 use portolan_keyring::Secrets;
+use portolan_plugins::RestoredPlugins;
 use portolan_types::Message;
 use portolan_types::mode::Mode;
 use serde_json::json;
@@ -57,7 +59,7 @@ impl Restore {
         let has_old_key = old_key.is_some();
         let key = old_key.unwrap_or_else(ClusterKey::random);
 
-        let (mut restoration, summary, secrets) = read(&self.file, &key)
+        let (mut restoration, summary, secrets, plugins) = read(&self.file, &key)
             .with_context(|| format!("cannot restore {}", self.file.display()))?;
         let rows = restoration.rows();
         restoration.raise_level(&self.file)?;
@@ -66,6 +68,7 @@ impl Restore {
         portolan_sites::restore_resources_and_hooks(&mut restoration, self.mode);
         let revision = summary.header.revision;
         let group = restoration.found(&self.data, self.id, &self.advertise, revision, &key)?;
+        plugins.write(&self.data)?;
 
         let (group, authority) = (group.id, group.authority);
         if connection.json() {
@@ -77,6 +80,7 @@ impl Restore {
                 "rows": rows,
                 "revision": revision,
                 "locked_secrets": secrets,
+                "plugins": plugins,
             });
             return Ok(connection.print("", &json)?);
         }
@@ -100,6 +104,20 @@ impl Restore {
             }
         };
         writeln!(out, "{mode}")?;
+        for (names, fate) in [
+            (
+                plugins.succeeded,
+                "These plugins get the version in this program when the member starts",
+            ),
+            (
+                plugins.missing,
+                "The backup lacks these plugins; add them with `portolan plugin install`",
+            ),
+        ] {
+            if !names.is_empty() {
+                writeln!(out, "{fate}: {}", Inert::from(names.join(", ").as_str()))?;
+            }
+        }
         if !secrets.is_empty() {
             let remedy = match has_old_key {
                 true => "They were sealed with another key than the given one",
@@ -119,15 +137,21 @@ impl Restore {
     }
 }
 
-/// Reads the whole backup. Returns its rows, and the names of the secrets that the key does not open.
-fn read(file: &Path, key: &ClusterKey) -> anyhow::Result<(Restoration, Summary, Vec<Message>)> {
+/// Reads the whole backup. Returns its rows, the names of the secrets that the key does not open, and its plugins.
+fn read(
+    file: &Path,
+    key: &ClusterKey,
+) -> anyhow::Result<(Restoration, Summary, Vec<Message>, RestoredPlugins)> {
     let (mut restoration, mut secrets) = (Restoration::default(), Secrets::new(key));
-    let documents = sealed_documents();
+    let (documents, mut files) = (sealed_documents(), BTreeMap::<PathBuf, Vec<u8>>::new());
     let summary = read_file(file, |space, key, record| {
-        if Restoration::keeps(space, &key) {
+        if let Some(name) = attachment(space, &key) {
+            files.entry(name.into()).or_default().extend_from_slice(&record.value);
+        } else if Restoration::keeps(space, &key) {
             secrets.visit_row(&documents, (space, &*key), &record.value);
             restoration.add(space, key, record);
         }
     })?;
-    Ok((restoration, summary, secrets.locked))
+    let plugins = RestoredPlugins::new(restoration.state(), files, portolan_included::COMPONENTS);
+    Ok((restoration, summary, secrets.locked, plugins))
 }

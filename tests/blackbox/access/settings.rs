@@ -94,3 +94,29 @@ async fn each_member_writes_scheduled_backups_unless_its_own_file_forbids_it() {
     }
     assert!(!members[2].data().join("backups").exists());
 }
+
+#[tokio::test]
+async fn the_settings_are_exported_and_applied() {
+    let homes = [(); 2].map(|()| TempDir::new().unwrap());
+    let ((one, first), (other, second)) =
+        (founded(homes[0].path()).await, founded(homes[1].path()).await);
+    ask(&one, &first, "group set --allow-network 127.0.0.2/24 --backup-every 24h").await.done();
+    let file = homes[0].path().join("all.yaml").display().to_string();
+    std::fs::write(&file, ask(&one, &first, "export").await.done()).unwrap();
+    let operator = ask(&other, &second, "token create op --role operator --json").await.json();
+    assert_ne!(
+        ask(&other, operator["token"].as_str().unwrap(), &format!("apply {file} --only group"))
+            .await
+            .code,
+        Some(0)
+    );
+    assert!(ask(&other, &second, &format!("diff {file}")).await.stdout.contains("127.0.0.0/24"));
+    for command in ["apply", "diff"] {
+        ask(&other, &second, &format!("{command} {file}")).await.done();
+    }
+    let settings = other.client().with_token(&second).get("/api/v1/settings").await.json();
+    assert_eq!(
+        settings,
+        json!({"private_networks": ["127.0.0.0/24"], "backup": {"every_ms": 86_400_000, "keep": 7}})
+    );
+}

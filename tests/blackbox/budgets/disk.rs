@@ -131,7 +131,7 @@ async fn a_member_whose_disk_is_full_frees_its_log_and_starts() {
         assert_eq!(put(&member.client(), "large", bytes).await.status, 200);
     }
     member.stop().await;
-    disk.fill();
+    disk.exhaust();
     for _ in 0..2 {
         member.start_ready().await;
         assert_eq!(member.client().read("large").await.unwrap().len(), MIB + 19);

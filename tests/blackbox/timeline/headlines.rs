@@ -120,7 +120,8 @@ async fn a_failover_is_two_warnings_and_a_total_outage_is_critical_at_a_vendor_t
         client
             .put("/api/v1/dns/services/www.example.com", &{
                 let mut service = client.get("/api/v1/dns/services/www.example.com").await.json();
-                service["target"] = json!({"sites": ["web1"]});
+                (service["target"], service["spares"], service["overrides"]) =
+                    (json!({"sites": ["web1"]}), json!([]), json!({}));
                 service
             })
             .await

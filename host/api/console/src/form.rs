@@ -27,6 +27,7 @@ use std::collections::BTreeMap;
 use axum::body::{Body, Bytes};
 use axum::extract::Request;
 use http::{HeaderValue, header};
+use portolan_types::text::{MAX_FIELD_BYTES, tree_bytes};
 use portolan_types::{Message, message};
 use serde_json::Value;
 use tokio::sync::SemaphorePermit;
@@ -127,7 +128,28 @@ impl Form {
             }
         }
         form.pairs = pairs;
+        form.check_weight()?;
         Ok(form)
+    }
+
+    /// Refuses fields that would take much memory once they are read as JSON or as lists.
+    fn check_weight(&self) -> Result<(), Failure> {
+        let weights = self.inputs.iter().map(|input| {
+            let text = self.text(&input.name);
+            match input.parts().0 {
+                "text" | "body" => 0,
+                "list" | "numbers" | "rows" => {
+                    size_of::<Value>() * text.split([',', ' ', '\t', '\n']).count()
+                }
+                _ => tree_bytes(text.as_bytes()),
+            }
+        });
+        match weights.sum::<usize>() <= MAX_FIELD_BYTES {
+            true => Ok(()),
+            false => {
+                Err(Failure::field("form", message!("console-too-many-values", "too many values")))
+            }
+        }
     }
 
     fn add(&mut self, name: &str, value: &str, case: Option<usize>) {

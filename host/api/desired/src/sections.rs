@@ -1,6 +1,7 @@
 //! The sections of the desired state.
 
 mod clusters;
+mod group;
 mod known_sites;
 mod line_sources;
 mod plugins;
@@ -34,7 +35,8 @@ pub(crate) const ZONES: &str = "zones";
 
 /// Each comes after those that it needs. Entries are written in this order, and deleted in the opposite one.
 pub(crate) static SECTIONS: LazyLock<Vec<&dyn Section>> = LazyLock::new(|| {
-    let first: &[&dyn Section] = &[&plugins::Plugins, &LineSourceResource, &ProviderResource];
+    let first: &[&dyn Section] =
+        &[&group::Group, &plugins::Plugins, &LineSourceResource, &ProviderResource];
     let next: &[&dyn Section] =
         &[&SiteResource, &ServiceResource, &zones::Zones, &WebhookResource, &clusters::Clusters];
     // The checks of sites and services name credentials.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use portolan_access::{Access, Identity, Scope, Target, Verb};
+use portolan_access::{Access, Identity, Scope, Settings, Target, Verb};
 use portolan_api_types::desired::{
     StateChange, StateDiff, StateExport, StateProblem, StateRequest,
 };
@@ -36,6 +36,7 @@ pub(crate) const MOST_PROBLEMS: usize = 1_000;
 pub struct DesiredState {
     pub access: Arc<Access>,
     pub plugins: Arc<PluginTrust>,
+    pub settings: Settings,
     pub shards: Arc<Shards>,
     pub signing: Arc<ZoneSigning>,
     pub sites: Arc<Sites>,
@@ -111,6 +112,7 @@ impl DesiredState {
         Self {
             access: Arc::new(self.access.through(member)),
             plugins: Arc::new(self.plugins.through(member)),
+            settings: self.settings.through(member),
             shards: Arc::new(self.shards.through(member)),
             signing: Arc::new(self.signing.through(member)),
             sites: Arc::new(self.sites.through(member)),

@@ -64,6 +64,8 @@ pub(crate) struct Audited {
     pub(crate) entry: AuditEntry,
     /// Whether it reads many keys or records. Programs do that all day.
     pub(crate) is_export: bool,
+    /// Whether it has changed a row of the store, or may act outside of the store.
+    pub(crate) has_effect: bool,
     /// What the histories of zones call its changes.
     pub(crate) via: Option<Via>,
 }
@@ -80,7 +82,12 @@ impl Audited {
             ..AuditEntry::default()
         };
         let via = request.headers().get(Via::HEADER);
-        Self { entry, is_export: false, via: via.and_then(|name| Via::parse(name.as_bytes())) }
+        Self {
+            entry,
+            is_export: false,
+            has_effect: true,
+            via: via.and_then(|name| Via::parse(name.as_bytes())),
+        }
     }
 
     /// Tells the audit how the request ended.
@@ -89,9 +96,22 @@ impl Audited {
             AuditEntry { status: status.as_u16(), code: code.map(str::to_owned), ..self.entry };
         match self.is_export {
             true => access.record_export(entry),
+            false if !self.has_effect && status.is_success() && entry.changes.is_empty() => {
+                access.record_unchanged(entry)
+            }
             false => access.record(entry),
         }
     }
+}
+
+/// Whether a transaction would leave any row other than this member has it.
+pub(crate) fn changes_rows(txn: &Txn, member: &Member) -> bool {
+    txn.ops.iter().any(|op| match op {
+        Op::Put { space, key, value } => {
+            member.peek(*space, key).is_none_or(|it| it.value != *value)
+        }
+        Op::Delete { space, key } => member.peek(*space, key).is_some(),
+    })
 }
 
 /// Adds what a transaction changes in the documents that this member has.

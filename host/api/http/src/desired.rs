@@ -53,7 +53,8 @@ fn check_any(client: &Client, verb: Verb) -> Result<(), ApiError> {
 
 async fn read(client: &Client, verb: Verb, request: Request) -> Result<StateRequest, ApiError> {
     check_any(client, verb)?;
-    json::parse(&json::read(request, LIMIT).await?, "")
+    let collections = &[&["state", "*"] as &[_], &["state", "zones", "*", "records"]];
+    json::parse(&json::read_collections(request, LIMIT, collections).await?, "")
 }
 
 async fn export(State(state): Shared, client: Client) -> Result<Json<StateExport>, ApiError> {

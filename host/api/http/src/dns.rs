@@ -85,7 +85,7 @@ pub(crate) async fn put_records(
     conditions: Preconditions,
     request: Request,
 ) -> Found<RecordsView> {
-    let body = json::read(request, RECORDS_LIMIT).await?;
+    let body = json::read_collections(request, RECORDS_LIMIT, &[&["records"]]).await?;
     let (records, zone, body) = (&state.steering.catalogue.records, &zone, &body);
     let allow_empty = options.allow_empty;
     let change = |revision| async move {

@@ -274,7 +274,11 @@ impl Guard {
             Some(Download::Export) if omits_values(request.uri()) => return None,
             Some(Download::Export) => true,
         };
-        Some(Audited { is_export, ..Audited::new(request, address, identity) })
+        // Changes of the members, and commands to databases, need not write to the store.
+        let has_effect = verb != Verb::Write
+            || self.scope == Scope::Members
+            || self.scope == Scope::Shards && request.method() == Method::POST;
+        Some(Audited { is_export, has_effect, ..Audited::new(request, address, identity) })
     }
 
     /// Tells the audit how a request ended.

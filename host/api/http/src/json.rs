@@ -10,7 +10,7 @@ use axum::extract::{FromRequest, Request};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::StatusCode;
-use portolan_types::text::{Kind, decode, tree_bytes};
+use portolan_types::text::{Kind, MAX_FIELD_BYTES, bounded_tree_bytes, decode};
 use portolan_types::{Objects, message};
 use schemars::JsonSchema;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -88,7 +88,19 @@ pub(crate) fn read(
     request: Request,
     limit: usize,
 ) -> impl Future<Output = Result<Bytes, ApiError>> {
-    read_as(request, limit, true)
+    read_collections(request, limit, &[])
+}
+
+/// The paths in a body at which any number of documents may stand.
+type Collections = &'static [&'static [&'static str]];
+
+/// Like [`read`], for a body with collections.
+pub(crate) fn read_collections(
+    request: Request,
+    limit: usize,
+    collections: Collections,
+) -> impl Future<Output = Result<Bytes, ApiError>> {
+    read_as(request, limit, Some(collections))
 }
 
 /// The same byte for byte, for a body that is not JSON.
@@ -96,13 +108,13 @@ pub(crate) fn read_exactly(
     request: Request,
     limit: usize,
 ) -> impl Future<Output = Result<Bytes, ApiError>> {
-    read_as(request, limit, false)
+    read_as(request, limit, None)
 }
 
 fn read_as(
     mut request: Request,
     limit: usize,
-    is_json: bool,
+    json: Option<Collections>,
 ) -> impl Future<Output = Result<Bytes, ApiError>> {
     let client = request.extensions_mut().remove::<Client>();
     let body = request.into_body();
@@ -111,11 +123,14 @@ fn read_as(
         let supervised = supervisor.map(|supervisor| (supervisor, Instant::now()));
         let memory = client.as_ref().and_then(|it| it.memory.as_ref());
         let mut received = receive(body, limit, memory).await?;
-        if is_json {
+        if json.is_some() {
             received = as_utf8(received);
         }
-        if let Some(client) = client.as_ref().filter(|_| is_json && received.len() > UNWEIGHED) {
-            client.reserve(tree_bytes(&received)).await?;
+        if let Some(collections) = json.filter(|_| received.len() > UNWEIGHED) {
+            let bytes = bounded_tree_bytes(&received, collections).map_err(too_many_values)?;
+            if let Some(client) = &client {
+                client.reserve(bytes).await?;
+            }
         }
         // Otherwise a client could hold the end of its body back until its token is revoked.
         if let Some((supervisor, began)) = supervised
@@ -125,6 +140,17 @@ fn read_as(
         }
         Ok(received)
     }
+}
+
+fn too_many_values(mut path: Vec<String>) -> ApiError {
+    path.retain(|name| !name.is_empty());
+    let text = message!(
+        "api-field-many-values",
+        "one part of the request has so many values that reading it would take more than {mebibytes} MiB of memory",
+        mebibytes = MAX_FIELD_BYTES >> 20
+    );
+    let error = ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", text);
+    if path.is_empty() { error } else { error.at(format!("{:.300}", path.join("."))) }
 }
 
 fn as_utf8(received: Bytes) -> Bytes {

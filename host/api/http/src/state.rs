@@ -78,11 +78,11 @@ impl ApiState {
         if scope == Scope::Keys {
             return Self { member, kv, ..self.clone() };
         }
-        let DesiredState { access, plugins, shards, signing, sites, steering, webhooks } =
+        let DesiredState { settings, access, plugins, shards, signing, sites, steering, webhooks } =
             self.desired().through(&member);
         Self {
             adoption: self.adoption.over(&steering),
-            settings: self.settings.through(&member),
+            settings,
             keyring: Arc::new(self.keyring.through(&member)),
             member,
             kv,
@@ -102,6 +102,7 @@ impl ApiState {
         DesiredState {
             access: Arc::clone(&self.access),
             plugins: Arc::clone(&self.plugins),
+            settings: self.settings.clone(),
             shards: Arc::clone(&self.shards),
             signing: Arc::clone(&self.signing),
             sites: Arc::clone(&self.sites),

@@ -17,7 +17,7 @@ use portolan_consensus::{
 use tokio::time::Instant;
 
 use crate::ApiError;
-use crate::audited::{Audited, summarise};
+use crate::audited::{Audited, changes_rows, summarise};
 
 /// The supervisor of one request.
 pub(crate) struct Supervisor {
@@ -121,6 +121,7 @@ impl WriteHook for Supervisor {
             let mut earlier = None;
             self.edit(|record| {
                 earlier = Some(Box::new(record.entry.clone()));
+                record.has_effect = record.has_effect || changes_rows(&txn, next.member());
                 summarise(&mut record.entry, &txn, next.member());
             });
             let committed = match &self.clearance {

@@ -86,6 +86,7 @@ async fn apply_push(state: &ApiState, request: Request) -> Result<NodeAnswer, Ap
             let record = Audited {
                 entry: entry(&client, "/v1/updateClusterInfo"),
                 is_export: false,
+                has_effect: true,
                 via: None,
             };
             let supervisor = Supervisor::new(&state.access, None, None, Some(record));

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use portolan_types::group_clock;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, SerialNumber,
@@ -30,7 +31,7 @@ impl Authority {
     /// When the system has no randomness.
     pub fn found(common_name: &str) -> Result<Self, TlsError> {
         let key = KeyPair::generate()?;
-        let mut params = params(common_name, &[], SystemTime::now() + AUTHORITY_LIFETIME)?;
+        let mut params = params(common_name, &[], group_clock::now() + AUTHORITY_LIFETIME)?;
         // It is not issued again, so it must be valid although the founder's clock was ahead.
         params.not_before = rcgen::date_time_ymd(2020, 1, 1);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -66,7 +67,7 @@ impl Authority {
     /// # Errors
     /// When a name is not ASCII.
     pub fn issue(&self, common_name: &str, names: &[String]) -> Result<Identity, TlsError> {
-        self.issue_until(common_name, names, SystemTime::now() + MEMBER_LIFETIME)
+        self.issue_until(common_name, names, group_clock::now() + MEMBER_LIFETIME)
     }
 
     /// Issues a certificate like [`Authority::issue`], with another end of its validity.
@@ -97,7 +98,7 @@ pub(crate) fn params(
     let mut params = CertificateParams::new(names)?;
     params.distinguished_name = named(common_name);
     // The members' clocks may differ.
-    params.not_before = (SystemTime::now() - DAY).into();
+    params.not_before = (group_clock::now() - DAY).into();
     params.not_after = until.into();
     // Positive, and without leading zeros.
     let mut serial: [u8; 16] = rand::random();

@@ -18,7 +18,7 @@ pub fn for_clients(
     resolver: Arc<dyn ResolvesServerCert>,
     client_ca: &[CertificateDer<'static>],
 ) -> Result<ServerConfig, TlsError> {
-    let builder = ServerConfig::builder_with_provider(provider())
+    let builder = crate::time::server_builder()
         .with_safe_default_protocol_versions()
         .map_err(TlsError::setup)?;
     let builder = match client_ca.is_empty() {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier as _;
-use rustls::pki_types::UnixTime;
+
 use rustls::sign::CertifiedKey;
 
 use crate::members::trust;
@@ -83,7 +83,7 @@ impl Credentials {
         for id in [Some(member.id), None] {
             let name = MemberName::expected(id, &member.group)?;
             as_server
-                .verify_server_cert(own, above, &name, &[], UnixTime::now())
+                .verify_server_cert(own, above, &name, &[], crate::now())
                 .map_err(|error| unfit(error.to_string()))?;
         }
         if MemberName::of(own).as_ref() != Some(&member) {
@@ -95,7 +95,7 @@ impl Credentials {
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, SystemTime};
+    use std::time::Duration;
 
     use super::*;
     use crate::{Authority, Identity};
@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn a_certificate_that_others_would_refuse_is_told_what_it_needs() {
         let [group, operator] = ["group", "operator"].map(|it| Authority::found(it).unwrap());
-        let an_hour_ago = SystemTime::now() - Duration::from_secs(3_600);
+        let an_hour_ago = portolan_types::group_clock::now() - Duration::from_secs(3_600);
         let names = [MEMBER, GROUP].map(str::to_owned);
         let expired = operator.issue_until("member", &names, an_hour_ago).unwrap();
         for (identity, reason) in [

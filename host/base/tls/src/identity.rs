@@ -2,8 +2,9 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
+use portolan_types::group_clock;
 use rcgen::KeyPair;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
@@ -35,7 +36,7 @@ impl Identity {
     /// When a name is not ASCII.
     pub fn self_signed(common_name: &str, names: &[String]) -> Result<Self, TlsError> {
         let key = KeyPair::generate()?;
-        let until = SystemTime::now() + SELF_SIGNED_LIFETIME;
+        let until = group_clock::now() + SELF_SIGNED_LIFETIME;
         let certificate = params(common_name, names, until)?.self_signed(&key)?;
         Ok(Self::new(vec![certificate.into()], &key))
     }

@@ -9,7 +9,6 @@
 //!
 //! The crate opens no sockets, and reads no files but the operator's and the system's certificates.
 
-#![allow(clippy::disallowed_methods, reason = "rustls checks certificates by the real clock")]
 #![forbid(unsafe_code)]
 
 mod authority;
@@ -27,6 +26,7 @@ mod pinned;
 mod public;
 #[cfg(test)]
 mod testing;
+mod time;
 
 use std::sync::Arc;
 
@@ -45,6 +45,8 @@ pub use names::{ANY_MEMBER, MemberName, group_name, is_between_members};
 pub use pem_text::{read_certificates, write_certificates};
 pub use pinned::{pinned, pinned_with_name};
 pub use public::{RootsError, public_https, public_verifier};
+
+pub use time::{client_builder, now};
 
 /// The cryptography of all configurations.
 fn provider() -> Arc<CryptoProvider> {

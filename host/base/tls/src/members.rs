@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use rustls::client::Resumption;
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::CertificateDer;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
@@ -43,7 +43,7 @@ impl MemberTls {
                 .map_err(TlsError::setup)?;
         let own = identity.certified()?;
 
-        let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
+        let mut server = crate::time::server_builder()
             .with_protocol_versions(&[&TLS13])
             .map_err(TlsError::setup)?
             .with_client_cert_verifier(Arc::clone(&verifier))
@@ -53,7 +53,7 @@ impl MemberTls {
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
 
-        let mut client = ClientConfig::builder_with_provider(provider)
+        let mut client = crate::client_builder()
             .with_protocol_versions(&[&TLS13])
             .map_err(TlsError::setup)?
             .with_root_certificates(roots)
@@ -76,7 +76,7 @@ impl MemberTls {
         own: &CertificateDer<'_>,
         above: &[CertificateDer<'_>],
     ) -> Result<(), rustls::Error> {
-        let now = UnixTime::now();
+        let now = crate::now();
         self.verifier.verify_client_cert(own, above, now).map(drop)
     }
 }
@@ -98,7 +98,7 @@ pub(crate) fn trust(authorities: &[CertificateDer<'_>]) -> Result<RootCertStore,
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, SystemTime};
+    use std::time::Duration;
 
     use super::*;
     use crate::testing::shake;
@@ -145,7 +145,7 @@ mod tests {
         let foreign = member(2, &theirs, &[&ours]);
         assert!(dial(&foreign, 1, &server).is_err());
 
-        let an_hour_ago = SystemTime::now() - Duration::from_secs(3_600);
+        let an_hour_ago = portolan_types::group_clock::now() - Duration::from_secs(3_600);
         let expired = ours.issue_until("member", &names(2), an_hour_ago).unwrap();
         let expired = MemberTls::new(&expired, &[ours.certificate().clone()]).unwrap();
         let error = dial(&expired, 1, &server).unwrap_err();

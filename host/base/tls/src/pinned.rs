@@ -34,7 +34,7 @@ pub fn pinned_with_name(fingerprint: Fingerprint) -> Result<ClientConfig, TlsErr
 fn config(fingerprint: Fingerprint, checks_name: bool) -> Result<ClientConfig, TlsError> {
     let provider = provider();
     let verifier = Pinned { fingerprint, checks_name, provider: Arc::clone(&provider) };
-    let mut config = ClientConfig::builder_with_provider(provider)
+    let mut config = crate::client_builder()
         .with_safe_default_protocol_versions()
         .map_err(TlsError::setup)?
         .dangerous()

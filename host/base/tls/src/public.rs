@@ -48,8 +48,7 @@ pub fn public_verifier(
 /// # Errors
 /// When `extra_ca_file` cannot be used.
 pub fn public_https(extra_ca_file: Option<&Path>) -> Result<ClientConfig, RootsError> {
-    let builder =
-        ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
+    let builder = crate::client_builder().with_safe_default_protocol_versions()?;
     let builder = match public_verifier(extra_ca_file) {
         Ok(verifier) => builder.dangerous().with_custom_certificate_verifier(verifier),
         Err(RootsError::System(error)) => {

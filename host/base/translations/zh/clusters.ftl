@@ -509,3 +509,4 @@ status-stranger-awaits-adoption = { $reason }。如果该服务器属于别人�
 cluster-replica-copies-another = { $addr } 连接的不是其主节点，而是另一台服务器：获得全量副本之前，它不能成为主节点
 cluster-successor-copied-restarted-master = { $addr } 在接管前一刻复制了已重启的 { $old }
 node-slots-of-master-unknown = 它尚未得知其主节点拥有槽 { $slots }；请重试
+backup-skipped = 已跳过，因为{ $reason }；请扩容磁盘，或在 `backup.directory` 中指定另一块磁盘

@@ -995,3 +995,5 @@ visit-without-reference = 应答的状态码为 { $status }、标题为 `{ $titl
 dns-all-services-fail = 该站点上所有受检查的服务均不可用
 line-clients-get = 客户端得到{ $finding }
 adopt-server-fails = { $address } 未通过检查（{ $check }：{ $failure }），因此未保存任何内容
+verify-signatures-misdated = { $server } 上 { $zone } 的签名已过期或尚未生效，因此验证型解析器会拒绝其应答；请检查时钟
+import-json-many-values = 此 JSON 的某一部分所含的值远多于记录集应有的数量

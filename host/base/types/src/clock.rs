@@ -13,12 +13,11 @@ thread_local! {
     static VIRTUAL: OnceCell<Arc<VirtualClock>> = const { OnceCell::new() };
 }
 
-/// The time of day.
-#[expect(clippy::disallowed_methods, reason = "this is the clock")]
+/// The time of day, by the [group's clock](crate::group_clock).
 pub fn time_of_day() -> SystemTime {
     VIRTUAL.with(|clock| match clock.get() {
         Some(clock) => UNIX_EPOCH + Duration::from_millis(clock.now_ms.load(Ordering::Relaxed)),
-        None => SystemTime::now(),
+        None => crate::group_clock::now(),
     })
 }
 

@@ -12,6 +12,7 @@ pub mod address;
 mod clock;
 mod document;
 mod error_kind;
+pub mod group_clock;
 mod ids;
 mod invalid;
 pub mod messages;

@@ -17,7 +17,7 @@ mod read;
 mod secret;
 
 pub use growth::max_unpacked;
-pub use json::{MAX_TREE_BYTES, tree_bytes};
+pub use json::{MAX_FIELD_BYTES, MAX_TREE_BYTES, bounded_tree_bytes, tree_bytes};
 pub use kind::Kind;
 pub use read::{decode, read, read_at_most, read_bytes, read_component};
 pub use secret::SecretText;

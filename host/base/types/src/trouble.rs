@@ -93,6 +93,8 @@ kinds! {
     RaftProfile = "raft-profile",
     /// The certificate that a member presents to the others ends soon, or they refuse it.
     MemberCertificate = "member-certificate",
+    /// The clock of a member differs from the others, or has just been stepped.
+    ClockSkew = "clock-skew",
     /// A member's data directory is gone, or cannot be written.
     Disk = "disk",
     /// The store has reached 80 % of its limit.

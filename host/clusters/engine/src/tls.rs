@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use portolan_tls::{CertificateInfo, public_verifier, read_certificates};
 use portolan_types::{Message, ToMessage, message};
 use rustls::client::Resumption;
-use rustls::crypto::ring::default_provider;
+
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
@@ -195,8 +195,7 @@ impl NodeTls {
 }
 
 fn builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, rustls::Error> {
-    ClientConfig::builder_with_provider(default_provider().into())
-        .with_safe_default_protocol_versions()
+    portolan_tls::client_builder().with_safe_default_protocol_versions()
 }
 
 async fn handshake(

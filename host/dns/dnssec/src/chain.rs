@@ -41,19 +41,24 @@ impl<'a> Anchors<'a> {
                     .iter()
                     .any(|(kind, hash)| ds[3] == *kind && digest(hash, &named).as_ref() == &ds[4..])
             };
-            // RFC 4034 §3.1: the expiration, the inception and the key's tag begin at the ninth octet.
-            let is_current = |signature: &Vec<u8>| {
-                let time =
-                    |at: usize| Some(u32::from_be_bytes(*signature.get(at..)?.first_chunk()?));
-                let is_after = |later: u32, earlier: u32| later.wrapping_sub(earlier) < 1 << 31;
-                signature.get(16..18) == Some(&ds[..2])
-                    && time(8)
-                        .zip(time(12))
-                        .is_some_and(|(end, start)| is_after(end, now) && is_after(now, start))
-            };
-            keys.iter().any(is_its) && signatures.iter().any(is_current)
+            let is_its_signature =
+                |it: &Vec<u8>| it.get(16..18) == Some(&ds[..2]) && is_current(it, now);
+            keys.iter().any(is_its) && signatures.iter().any(is_its_signature)
         })
     }
+}
+
+/// RFC 4034 §3.1: the expiration, the inception and the key's tag begin at the ninth octet.
+fn is_current(signature: &[u8], now: u32) -> bool {
+    let time = |at: usize| Some(u32::from_be_bytes(*signature.get(at..)?.first_chunk()?));
+    let is_after = |later: u32, earlier: u32| later.wrapping_sub(earlier) < 1 << 31;
+    time(8).zip(time(12)).is_some_and(|(end, start)| is_after(end, now) && is_after(now, start))
+}
+
+/// Whether a response has signatures for the zone's apex, and the dates of none include `now`, in seconds since 1970.
+pub fn is_misdated(zone: &ZoneName, response: &Message, now: u32) -> bool {
+    let signatures = datas(zone, response, RecordType::RRSIG);
+    !signatures.is_empty() && !signatures.iter().any(|it| is_current(it, now))
 }
 
 fn datas(zone: &ZoneName, response: &Message, rtype: RecordType) -> Vec<Vec<u8>> {

@@ -22,7 +22,7 @@ mod steps;
 mod view;
 mod zone_keys;
 
-pub use chain::Anchors;
+pub use chain::{Anchors, is_misdated};
 pub use error::DnssecError;
 pub use key::ZoneKey;
 pub use nsec::{Denied, NXNAME, nsec};

@@ -8,15 +8,18 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_consensus::Member;
 use portolan_dns::{LineCode, ZoneName};
-use portolan_types::{MemberId, Message, ToMessage as _, message};
+use portolan_types::{MemberId, Message, ToMessage as _, message, now_ms};
 use serde::de::DeserializeOwned;
 
 use crate::clients::Client;
 use crate::query::{self, AddressQuery, PATIENCE, Reply};
 use crate::servers::{Endpoint, Problem, Server, Servers};
+use crate::zone::{misdated, signs_misdated};
 
 const CLIENTS: &str = "verify/clients";
 const ASK: &str = "verify/ask";
+/// Asks with a zone and the asking member's time whether the signatures are misdated.
+const MISDATED: &str = "verify/misdated";
 /// Enough for the round trip to another city.
 const ROUND_TRIP: Duration = Duration::from_secs(2);
 
@@ -54,7 +57,28 @@ impl Members {
             };
             portolan_types::messages::json::answer(&reply)
         });
+        member.on_ask(MISDATED, move |question| async move {
+            let is_misdated =
+                match address.zip(serde_json::from_slice::<(ZoneName, u32)>(&question).ok()) {
+                    Some((address, (zone, now))) => {
+                        signs_misdated(reachable(address), &zone, now).await
+                    }
+                    None => false,
+                };
+            is_misdated.to_string().into_bytes()
+        });
         Self { member, own }
+    }
+
+    /// A problem for each other member whose signatures are not valid by this member's time.
+    pub(crate) async fn misdated(&self, zone: &ZoneName, servers: &[Server]) -> Vec<Problem> {
+        let question = &serde_json::to_vec(&(zone, (now_ms() / 1_000) as u32)).unwrap_or_default();
+        let asked = servers.iter().map(|server| async move {
+            let Endpoint::Member(id) = server.endpoint else { return None };
+            (id != self.member.id() && self.call(id, MISDATED, question.clone()).await == Ok(true))
+                .then(|| misdated(zone, server))
+        });
+        join_all(Vec::from_iter(asked)).await.into_iter().flatten().collect()
     }
 
     /// The members that answer DNS queries. A silent member is a trouble of the group, so it counts only if no other
@@ -122,12 +146,17 @@ fn server(id: MemberId, clients: LineClients) -> Server {
 }
 
 async fn ask_own(address: Option<SocketAddr>, question: &AddressQuery) -> Result<Reply, Message> {
-    let mut address = address
+    let address = address
         .ok_or(message!("verify-no-dns-server-any-more", "it has no DNS server any more"))?;
+    query::ask(reachable(address), question).await
+}
+
+/// Where a member reaches its own server, which listens at `address`.
+fn reachable(mut address: SocketAddr) -> SocketAddr {
     match address.ip() {
         IpAddr::V4(Ipv4Addr::UNSPECIFIED) => address.set_ip(Ipv4Addr::LOCALHOST.into()),
         IpAddr::V6(Ipv6Addr::UNSPECIFIED) => address.set_ip(Ipv6Addr::LOCALHOST.into()),
         _ => {}
     }
-    query::ask(address, question).await
+    address
 }

@@ -162,6 +162,9 @@ impl NameServers for Network {
         if let Some(own) = members.next() {
             found.problems.extend(lost_server(self, &resolvers, setup, own).await);
         }
+        if setup.is_signed {
+            found.problems.extend(self.members.misdated(setup.zone, &found.servers).await);
+        }
         // A zone with servers of the operator's choice may be a private view of one that is signed in public.
         let is_public = !is_reserved(setup.zone.as_str()) && setup.verify.servers.is_empty();
         if !setup.is_signed && (is_public || configured.is_some()) {

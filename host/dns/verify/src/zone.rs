@@ -1,11 +1,13 @@
 //! What takes a whole zone from its clients although its servers answer: a DS that leads to no key, and name servers
 //! without addresses.
 
+use std::net::SocketAddr;
+
 use futures_util::future::join_all;
 use hickory_proto::op::{Message as DnsMessage, ResponseCode};
 use hickory_proto::rr::RecordType;
 use portolan_dns::{DomainName, Family, ZoneName};
-use portolan_dnssec::Anchors;
+use portolan_dnssec::{Anchors, is_misdated};
 use portolan_outbound::exchange;
 use portolan_types::{Message, message, now_ms};
 
@@ -44,22 +46,42 @@ pub(crate) async fn broken_chain(
     };
     let query = &unchecked(zone, RecordType::DNSKEY)?;
     let direct = servers.iter().filter_map(|server| match &server.endpoint {
-        Endpoint::Addresses(addresses) => addresses.first().copied(),
+        Endpoint::Addresses(addresses) => Some((server, *addresses.first()?)),
         _ => None,
     });
-    let responses = join_all(direct.map(|address| exchange(address, query, PATIENCE))).await;
+    let now = (now_ms() / 1_000) as u32;
+    let dated = direct.clone().map(|(server, address)| async move {
+        signs_misdated(address, zone, now).await.then_some(server)
+    });
+    if let Some(server) = join_all(Vec::from_iter(dated)).await.into_iter().flatten().next() {
+        return Ok(Some(misdated(zone, server)));
+    }
+    let responses = join_all(direct.map(|(_, address)| exchange(address, query, PATIENCE))).await;
     let mut responses =
         Vec::from_iter(responses.into_iter().flatten().filter(|it| it.metadata.authoritative));
     if responses.is_empty() && !setup.is_local {
         responses.push(resolvers.send(query.clone(), answered).await?);
     }
-    let now = (now_ms() / 1_000) as u32;
     let is_broken = setup.is_local || !responses.iter().all(|it| anchors.lead_to(it, now));
     Ok(is_broken.then(|| {
         let tags = anchors.tags();
         Problem::Unserved(message!("verify-parent-ds-key-zone-not", "the parent has a DS for {zone} (key {tags}), but the zone is not signed with that key, so validating \
              resolvers reject all of its answers; have the registrar remove the DS"))
     }))
+}
+
+/// Whether a server signs a zone with dates that exclude `now`, in seconds since 1970.
+pub(crate) async fn signs_misdated(server: SocketAddr, zone: &ZoneName, now: u32) -> bool {
+    let Ok(query) = unchecked(zone, RecordType::SOA) else { return false };
+    exchange(server, &query, PATIENCE).await.is_ok_and(|it| is_misdated(zone, &it, now))
+}
+
+pub(crate) fn misdated(zone: &ZoneName, server: &Server) -> Problem {
+    Problem::Unserved(message!(
+        "verify-signatures-misdated",
+        "the signatures of {zone} at {server} have expired or are not valid yet, so validating resolvers reject its answers; check the clocks",
+        server = server.name
+    ))
 }
 
 /// The first of the zone's name servers that has no address. `own` answers for the zone.

@@ -2,7 +2,7 @@
 
 use portolan_dns::{DomainName, InvalidValue, RecordType, ZoneName};
 use portolan_steering_store::records::RecordSpec;
-use portolan_types::text::{MAX_TREE_BYTES, tree_bytes};
+use portolan_types::text::{MAX_TREE_BYTES, bounded_tree_bytes, tree_bytes};
 use portolan_types::{Message, ToMessage as _, message};
 use serde_json::Value;
 
@@ -16,6 +16,13 @@ pub(crate) fn read_json(text: &str, options: ReadOptions<'_>) -> Result<FileReco
     let zone = options.zone;
     if tree_bytes(text.as_bytes()) > MAX_TREE_BYTES {
         return Err(too_many());
+    }
+    if bounded_tree_bytes(text.as_bytes(), &[&["records"], &["ResourceRecordSets"]]).is_err() {
+        return Err(message!(
+            "import-json-many-values",
+            "a part of this JSON has far more values than record sets have"
+        )
+        .into());
     }
     let document = serde_json::from_str::<Value>(text);
     let document = document.map_err(|error| message!("console-not-json", "not JSON: {error}"))?;

@@ -17,7 +17,7 @@ use crate::summary::AuditChange;
 
 /// Each entry is a key of its own below this one.
 pub const PREFIX: &str = "audit/";
-/// How the ids of refused requests end. Like the next three kinds they have a share of their own in the audit: otherwise
+/// How the ids of refused requests end. Like the next four kinds they have a share of their own in the audit: otherwise
 /// somebody who may change nothing could push out what others have changed.
 pub(crate) const REFUSED: &str = "-refused";
 /// The same for reads of many keys or records.
@@ -26,6 +26,9 @@ pub(crate) const EXPORT: &str = "-export";
 pub(crate) const DOWNLOAD: &str = "-download";
 /// The same for the addresses that routers push.
 pub(crate) const PUSH: &str = "-push";
+/// The same for requests that have succeeded without changing anything.
+pub(crate) const UNCHANGED: &str = "-unchanged";
+pub(crate) const SHARES: [&str; 5] = [REFUSED, EXPORT, DOWNLOAD, PUSH, UNCHANGED];
 
 /// One request that changed or downloaded something, or was refused. It never has a secret or the value of a key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -76,8 +79,7 @@ fn is_zero(count: &u64) -> bool {
 impl AuditEntry {
     /// Whether it tells of an operator's change that was made.
     pub fn is_change(&self) -> bool {
-        let has_own_share =
-            [REFUSED, EXPORT, DOWNLOAD, PUSH].iter().any(|it| self.id.ends_with(it));
+        let has_own_share = SHARES.iter().any(|it| self.id.ends_with(it));
         self.status < 400 && !has_own_share
     }
 

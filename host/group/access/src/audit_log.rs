@@ -11,7 +11,7 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::access::Access;
-use crate::audit::{AuditEntry, DOWNLOAD, EXPORT, PREFIX, PUSH, REFUSED};
+use crate::audit::{AuditEntry, DOWNLOAD, EXPORT, PREFIX, PUSH, REFUSED, UNCHANGED};
 use crate::role::SITE_ROLE;
 use crate::summary::{MASK, cut, without_secrets};
 use crate::token;
@@ -86,6 +86,11 @@ impl Access {
             _ => "",
         };
         self.queue(bounded(entry), share);
+    }
+
+    /// Records a request that could have changed something, and has not.
+    pub fn record_unchanged(&self, entry: AuditEntry) {
+        self.queue(bounded(entry), UNCHANGED);
     }
 
     /// Records a read of many keys or records, unless the same client has made the same one within a minute.

@@ -57,6 +57,13 @@ pub struct BackupSchedule {
 }
 
 impl GroupSettings {
+    /// The form in which the store keeps these settings.
+    #[must_use]
+    pub fn as_stored(&self) -> Self {
+        let private_networks = self.private_networks.iter().map(IpNet::trunc).collect();
+        Self { private_networks, backup: self.backup, ignored_by: Vec::new() }
+    }
+
     fn check(&self) -> Result<(), AccessError> {
         let refuse = |at: &str, message: Message| Err(AccessError::invalid(at, message));
         if self.private_networks.len() > MAX_NETWORKS {
@@ -136,10 +143,16 @@ impl Settings {
 
     /// The settings with the members that ignore them, and their revision.
     pub async fn get(&self) -> Result<(GroupSettings, Revision), AccessError> {
-        let stored = self.documents().load(KEY, Consistency::Linearizable).await?;
-        let (revision, (_, ignored_by)) = (revision_of(&stored), self.ask_members().await);
-        let settings: GroupSettings = stored.map(|it| it.document).unwrap_or_default();
+        let ((settings, revision), (_, ignored_by)) =
+            (self.stored().await?, self.ask_members().await);
         Ok((GroupSettings { ignored_by, ..settings }, revision))
+    }
+
+    /// The settings as the store has them, and their revision.
+    pub async fn stored(&self) -> Result<(GroupSettings, Revision), AccessError> {
+        let stored = self.documents().load(KEY, Consistency::Linearizable).await?;
+        let revision = revision_of(&stored);
+        Ok((stored.map(|it| it.document).unwrap_or_default(), revision))
     }
 
     /// Replaces them. It refuses what no member would follow.
@@ -155,9 +168,7 @@ impl Settings {
                 "the settings of the group need this release on all members; finish the upgrade, and try again"
             )));
         }
-        let private_networks = wanted.private_networks.iter().map(IpNet::trunc).collect();
-        let stored =
-            &GroupSettings { private_networks, backup: wanted.backup, ignored_by: Vec::new() };
+        let stored = &wanted.as_stored();
         let (followers, ignored_by) = self.ask_members().await;
         let shown = GroupSettings { ignored_by, ..stored.clone() };
         let refusal = &shown.warning().filter(|_| followers == 0);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use portolan_consensus::documents::DocumentError;
 use portolan_consensus::{Consistency, Space, Txn};
-use portolan_types::now_ms;
+use portolan_types::{group_clock, now_ms};
 use tokio::time::sleep;
 
 use crate::access::Access;
@@ -29,7 +29,9 @@ impl Access {
                 continue;
             }
             let tidied = async {
-                self.remove_expired().await?;
+                if group_clock::is_settled() {
+                    self.remove_expired().await?;
+                }
                 self.trim_audit().await
             };
             if let Err(error) = tidied.await {
@@ -59,8 +61,7 @@ impl Access {
         let (ids, _) = names.await?;
         let mut shares = BTreeMap::<_, Vec<String>>::new();
         for id in ids {
-            let ends = [audit::REFUSED, audit::EXPORT, audit::DOWNLOAD, audit::PUSH];
-            let share = ends.iter().position(|end| id.ends_with(end));
+            let share = audit::SHARES.iter().position(|end| id.ends_with(end));
             shares.entry(share).or_default().push(id);
         }
         for ids in shares.into_values() {

@@ -1,22 +1,21 @@
 //! Backups at regular intervals, in a directory of this member.
 
 use std::num::{NonZeroU64, NonZeroUsize};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
-use std::{fs, io};
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use parking_lot::Mutex;
-use portolan_consensus::files::UNFINISHED;
-use portolan_consensus::{Member, MemberId, Revision};
-use portolan_types::{Message, ToMessage as _, message, now_ms, unix_ms};
+
+use portolan_consensus::{Error, Feature, Member, State};
+use portolan_types::{Message, ToMessage as _, now_ms};
 use prometheus::{IntGauge, Registry};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::file::BackupFile;
+use crate::directory::BackupDirectory;
 use crate::write::Backup;
 
 /// The pause after a backup that failed.
@@ -24,8 +23,7 @@ const RETRY: Duration = Duration::from_secs(60);
 /// How often a member that is not ready yet is asked again.
 const NOT_READY: Duration = Duration::from_secs(1);
 
-/// The name of a backup's file ends like this.
-const ENDING: &str = ".backup";
+type Attachments = Box<dyn Fn(&State) -> Vec<PathBuf> + Send + Sync>;
 
 /// When this member writes backups, and where.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,12 +52,13 @@ impl Default for BackupOptions {
 pub struct Backups {
     member: Member,
     options: watch::Sender<BackupOptions>,
-    state: Mutex<State>,
+    state: Mutex<Outcome>,
     last_success: IntGauge,
+    attachments: OnceLock<Attachments>,
 }
 
 #[derive(Default)]
-struct State {
+struct Outcome {
     /// When the newest good backup was made. Milliseconds since 1970.
     made_ms: Option<u64>,
     failure: Option<BackupFailure>,
@@ -89,12 +88,33 @@ impl Backups {
             "When this member made its newest automatic backup; 0 without one.",
         )?;
         registry.register(Box::new(last_success.clone()))?;
+        let ((options, present), id) = (watch::channel(options), member.id());
+        member.lifecycle().disk_budget().may_remove(move || {
+            let directory = present.borrow().directory.clone();
+            directory
+                .map(|directory| BackupDirectory { directory, member: id }.expendable())
+                .unwrap_or_default()
+        });
         Ok(Arc::new(Self {
             member,
-            options: watch::Sender::new(options),
+            options,
             state: Mutex::default(),
             last_success,
+            attachments: OnceLock::new(),
         }))
+    }
+
+    /// Has each backup carry the files that `list` returns. Only the first call counts.
+    pub fn attach(&self, list: impl Fn(&State) -> Vec<PathBuf> + Send + Sync + 'static) {
+        let _ = self.attachments.set(Box::new(list));
+    }
+
+    /// Begins a backup with its attachments. It fails as [`Backup::of`] does.
+    pub async fn begin(&self) -> Result<Backup, Error> {
+        let backup = Backup::of(&self.member).await?;
+        let list = self.attachments.get().filter(|_| self.member.has_feature(Feature::Attachments));
+        let files = list.map(|list| list(backup.contents.state())).unwrap_or_default();
+        Ok(backup.with_files(files))
     }
 
     /// When the newest good backup was made, in milliseconds since 1970.
@@ -131,9 +151,8 @@ impl Backups {
         };
         let backups = &BackupDirectory { directory, member: self.member.id() };
         // If the directory cannot be read, the first backup will say so.
-        let known = backups.list().unwrap_or_default();
-        if let Some(newest) = known.last() {
-            self.succeeded(newest.at_ms);
+        if let Some(at_ms) = backups.last_ms() {
+            self.succeeded(at_ms);
         }
         loop {
             sleep(self.pause(every_ms.get())).await;
@@ -144,7 +163,7 @@ impl Backups {
                 Ok(at_ms) => self.succeeded(at_ms),
                 Err(reason) => {
                     self.failed(reason);
-                    sleep(RETRY).await;
+                    sleep(RETRY.min(Duration::from_millis(every_ms.get()))).await;
                 }
             }
         }
@@ -158,11 +177,10 @@ impl Backups {
 
     /// Writes a backup, and returns when it was made.
     async fn make(&self, backups: &BackupDirectory, keep: NonZeroUsize) -> Result<u64, Message> {
-        let backup = Backup::of(&self.member).await;
-        let backup = backup.map_err(|error| error.to_message())?;
+        let backup = self.begin().await.map_err(|error| error.to_message())?;
         let at_ms = backup.header().at_ms;
-        let backups = backups.clone();
-        let written = tokio::task::spawn_blocking(move || backups.add(backup, keep)).await;
+        let (backups, budget) = (backups.clone(), self.member.lifecycle().disk_budget());
+        let written = tokio::task::spawn_blocking(move || backups.add(backup, keep, &budget)).await;
         written.map_err(Message::verbatim)??;
         Ok(at_ms)
     }
@@ -170,7 +188,7 @@ impl Backups {
     fn succeeded(&self, at_ms: u64) {
         let seconds = i64::try_from(at_ms / 1_000).unwrap_or(i64::MAX);
         self.last_success.set(seconds);
-        *self.state.lock() = State { made_ms: Some(at_ms), failure: None };
+        *self.state.lock() = Outcome { made_ms: Some(at_ms), failure: None };
     }
 
     fn failed(&self, reason: Message) {
@@ -178,145 +196,5 @@ impl Backups {
         let mut state = self.state.lock();
         let since_ms = state.failure.as_ref().map_or_else(now_ms, |it| it.since_ms);
         state.failure = Some(BackupFailure { since_ms, reason });
-    }
-}
-
-/// The backups of one member in a directory. Others may use the same one.
-#[derive(Debug, Clone)]
-struct BackupDirectory {
-    directory: PathBuf,
-    member: MemberId,
-}
-
-/// A backup in a directory, as its name describes it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct DatedBackup {
-    at_ms: u64,
-    name: String,
-}
-
-impl BackupDirectory {
-    /// Writes a backup. Removes old ones only after that.
-    fn add(&self, backup: Backup, keep: NonZeroUsize) -> Result<(), Message> {
-        let at = |path: &Path| {
-            let path = path.display().to_string();
-            move |error: io::Error| message!("{path}: {error}")
-        };
-        fs::create_dir_all(&self.directory).map_err(at(&self.directory))?;
-        let header = backup.header();
-        let name = self.name(header.at_ms, header.revision);
-        let path = self.directory.join(&name);
-        let mut file = BackupFile::create(&path).map_err(at(&path))?;
-        for part in backup {
-            let written = part.and_then(|part| file.write(&part));
-            written.map_err(at(&path))?;
-        }
-        let finished = file.finish();
-        let summary =
-            finished.map_err(|error| message!("{path}: {error}", path = path.display()))?;
-        tracing::info!(
-            file = %path.display(), rows = summary.rows, bytes = summary.bytes,
-            "wrote a backup"
-        );
-        if let Err(error) = self.thin_out(keep) {
-            // The new one is good.
-            tracing::warn!(%error, directory = %self.directory.display(), "cannot remove old backups");
-        }
-        Ok(())
-    }
-
-    /// Removes all but the newest, and what was left unfinished when a daemon was ended.
-    fn thin_out(&self, keep: NonZeroUsize) -> io::Result<()> {
-        let is_unfinished = |name: &String| {
-            let finished = name.strip_suffix(UNFINISHED);
-            finished.is_some_and(|name| self.parse(name).is_some())
-        };
-        let unfinished = names(&self.directory)?.into_iter().filter(is_unfinished);
-        let backups = self.list()?;
-        let old = backups.len().saturating_sub(keep.get());
-        let old = backups.into_iter().take(old).map(|it| it.name);
-        for name in unfinished.chain(old) {
-            fs::remove_file(self.directory.join(name))?;
-        }
-        Ok(())
-    }
-
-    /// The backups, oldest first.
-    fn list(&self) -> io::Result<Vec<DatedBackup>> {
-        let names = names(&self.directory)?.into_iter();
-        let found = names.filter_map(|name| {
-            let at_ms = self.parse(&name)?;
-            Some(DatedBackup { at_ms, name })
-        });
-        let mut found: Vec<DatedBackup> = found.collect();
-        found.sort();
-        Ok(found)
-    }
-
-    /// `member-1-2026-11-21T20-15-34Z-r1042.backup`: a time without colons, which some file systems refuse.
-    fn name(&self, at_ms: u64, revision: Revision) -> String {
-        // The last moment of the year 9999, after which this notation ends.
-        const LAST_MS: u64 = 253_402_300_799_999;
-        let at = UNIX_EPOCH + Duration::from_millis(at_ms.min(LAST_MS));
-        let at = humantime::format_rfc3339_seconds(at).to_string();
-        let at = at.replace(':', "-");
-        format!("member-{}-{at}-r{revision}{ENDING}", self.member)
-    }
-
-    /// When the backup with this name was made; none if it is not this member's.
-    fn parse(&self, name: &str) -> Option<u64> {
-        let rest = name.strip_prefix(&format!("member-{}-", self.member))?;
-        let (at, revision) = rest.strip_suffix(ENDING)?.rsplit_once("-r")?;
-        revision.parse::<u64>().ok()?;
-        let (date, time) = at.split_once('T')?;
-        let at = format!("{date}T{}", time.replace('-', ":"));
-        humantime::parse_rfc3339(&at).ok().map(unix_ms)
-    }
-}
-
-/// The names in a directory.
-fn names(directory: &Path) -> io::Result<Vec<String>> {
-    let entries = fs::read_dir(directory)?;
-    let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
-    names.collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_name_tells_the_time_and_whose_it_is() {
-        let backups = |member| BackupDirectory { directory: PathBuf::new(), member };
-        let name = backups(1).name(1_795_292_134_999, Revision(1042));
-        assert_eq!(name, "member-1-2026-11-21T20-15-34Z-r1042.backup");
-        assert_eq!(backups(1).parse(&name), Some(1_795_292_134_000));
-        assert_eq!(backups(11).parse(&name), None);
-        for other in [
-            format!("{name}.new"),
-            name.replace("r1042", ""),
-            name.replace("21T", "41T"),
-            "notes".to_owned(),
-        ] {
-            assert_eq!(backups(1).parse(&other), None, "{other}");
-        }
-    }
-
-    #[test]
-    fn the_newest_are_kept_and_other_files_stay() {
-        let temp = tempfile::tempdir().unwrap();
-        let backups = BackupDirectory { directory: temp.path().to_owned(), member: 1 };
-        let other = BackupDirectory { member: 2, ..backups.clone() };
-        let names: Vec<String> =
-            (1..=4).map(|day| backups.name(day * 86_400_000, Revision(9 - day))).collect();
-        let others = [other.name(0, Revision(1)), "notes".to_owned()];
-        let unfinished = [format!("{}{UNFINISHED}", names[0])];
-        for name in names.iter().chain(&others).chain(&unfinished) {
-            fs::write(temp.path().join(name), "").unwrap();
-        }
-        backups.thin_out(NonZeroUsize::new(2).unwrap()).unwrap();
-        let left = backups.list().unwrap().into_iter().map(|kept| kept.name);
-        assert_eq!(left.collect::<Vec<_>>(), names[2..]);
-        assert_eq!(fs::read_dir(temp.path()).unwrap().count(), 4);
     }
 }

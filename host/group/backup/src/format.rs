@@ -17,6 +17,9 @@
 //!
 //! Rows are in the order of their spaces and keys. The values are as the store has them, so secrets are still
 //! sealed with the cluster key.
+//!
+//! From feature level 4 on, attached files follow as further rows of the space `plugins`. Each has a piece of a file, in order,
+//! under the key `attachment/NAME`.
 
 use std::collections::BTreeMap;
 
@@ -36,6 +39,13 @@ pub(crate) const LONGEST: usize = 16 << 20;
 pub(crate) const HEADER: u8 = b'h';
 pub(crate) const ROWS: u8 = b'r';
 pub(crate) const END: u8 = b'e';
+
+pub(crate) const ATTACHMENTS: &str = "attachment/";
+
+/// The name of the file of which a row is a piece, unless the row is one of the store.
+pub fn attachment(space: Space, key: &str) -> Option<&str> {
+    key.strip_prefix(ATTACHMENTS).filter(|_| space == Space::Plugins)
+}
 
 /// What a backup says about itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

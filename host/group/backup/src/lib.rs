@@ -3,13 +3,14 @@
 //! * `format`: what a backup consists of.
 //! * `write`: [`Backup`] makes one, part by part, while writes go on. `file` puts it on a disk.
 //! * `read`: [`Reader`] checks one and returns its rows.
-//! * `automatic`: [`Backups`] writes one again and again, and keeps the newest.
+//! * `automatic`: [`Backups`] writes one again and again, and `directory` keeps the newest.
 //!
 //! A new group is founded on the rows of a backup by [`portolan_consensus::Restoration`].
 
 #![forbid(unsafe_code)]
 
 mod automatic;
+mod directory;
 mod file;
 mod format;
 mod read;
@@ -17,7 +18,7 @@ mod write;
 
 pub use automatic::{BackupFailure, BackupOptions, Backups};
 pub use file::BackupFile;
-pub use format::Header;
+pub use format::{Header, attachment};
 pub use read::{BackupError, Reader, Summary, read_file};
 pub use write::Backup;
 

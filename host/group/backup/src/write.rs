@@ -1,18 +1,22 @@
 //! Making a backup.
 
-use std::io;
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{Stream, unfold};
-use portolan_consensus::{Contents, Error, Key, Member, Space};
+use portolan_consensus::{Contents, Error, Key, Member, Record, Space};
 use portolan_types::now_ms;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use crate::format::{END, FORMAT, HEADER, Header, NAME, ROWS, Trailer, begin, complete};
+use crate::format::{
+    ATTACHMENTS, END, FORMAT, HEADER, Header, NAME, ROWS, Trailer, begin, complete,
+};
 
 /// About how many bytes of rows go into one part.
 const PART_BYTES: usize = 256 << 10;
@@ -25,12 +29,14 @@ const WAITING: usize = 2;
 /// memory. Writes go on meanwhile.
 pub struct Backup {
     header: Header,
-    contents: Contents,
+    pub(crate) contents: Contents,
     next: Next,
     /// The last row so far.
     after: Option<(Space, Key)>,
     rows: u64,
     hash: Sha256,
+    /// The attachments that are still to come, with their keys.
+    files: Vec<(Key, File)>,
 }
 
 enum Next {
@@ -55,7 +61,31 @@ impl Backup {
             rows: rows.into(),
             keys: member.cluster_key().map_or_else(Vec::new, |key| key.ids()),
         };
-        Ok(Self { header, contents, next: Next::Header, after: None, rows: 0, hash: Sha256::new() })
+        Ok(Self {
+            header,
+            contents,
+            next: Next::Header,
+            after: None,
+            rows: 0,
+            hash: Sha256::new(),
+            files: Vec::new(),
+        })
+    }
+
+    /// Attaches those of these files that exist.
+    pub(crate) fn with_files(self, paths: Vec<PathBuf>) -> Self {
+        let open = |path: PathBuf| {
+            Some((
+                format!("{ATTACHMENTS}{}", path.file_name()?.display()).into(),
+                File::open(&path).ok()?,
+            ))
+        };
+        Self { files: paths.into_iter().filter_map(open).collect(), ..self }
+    }
+
+    pub(crate) fn estimated_bytes(&self) -> u64 {
+        self.contents.state().live_bytes()
+            + self.files.iter().flat_map(|it| it.1.metadata()).map(|it| it.len()).sum::<u64>()
     }
 
     /// What it says about itself.
@@ -117,9 +147,32 @@ impl Backup {
                 break;
             }
         }
-        let Some(last) = last else { return Ok(None) };
+        let Some(last) = last else { return self.piece_of_file() };
         self.after = Some(last);
         complete(ROWS, part).map(Some).ok_or_else(too_long)
+    }
+
+    fn piece_of_file(&mut self) -> io::Result<Option<Vec<u8>>> {
+        while let Some((key, file)) = self.files.last() {
+            let mut piece = Vec::new();
+            if file.take(PART_BYTES as u64).read_to_end(&mut piece)? > 0 {
+                let revision = self.header.revision;
+                let row = (
+                    Space::Plugins,
+                    key,
+                    Record { value: piece.into(), created: revision, modified: revision },
+                );
+                self.rows += 1;
+                return complete(
+                    ROWS,
+                    postcard::to_extend(&row, begin()).map_err(io::Error::other)?,
+                )
+                .map(Some)
+                .ok_or_else(too_long);
+            }
+            self.files.pop();
+        }
+        Ok(None)
     }
 
     fn end(&mut self) -> io::Result<Bytes> {

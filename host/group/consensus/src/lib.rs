@@ -11,6 +11,7 @@
 //! | `membership` | adds, moves and removes members | [`MembershipManager`], [`Invitations`] |
 //! | `lifecycle` | start, readiness, failure, shutdown | [`Lifecycle`] |
 //! | `certificates` | the group's authority, and the renewal of certificates | [`CertificateManager`], [`Tls`] |
+//! | `clock` | compares the members' clocks, and sets the time that this one goes by | |
 //! | `election` | heartbeats, eligibility, transfer of leadership | |
 //! | `history` | detects old copies of a data directory | |
 //! | `upgrade` | lets two releases work together | [`Versions`], [`Feature`] |
@@ -26,6 +27,7 @@
 #![forbid(unsafe_code)]
 
 mod certificates;
+mod clock;
 mod directory;
 pub mod documents;
 mod election;
@@ -52,6 +54,7 @@ pub use certificates::view::{AuthorityView, CertificateView, TlsView};
 pub use directory::key_file;
 pub use documents::journal::{Journal, JournalEvent, Kind};
 pub use error::{Error, StartError};
+pub use lifecycle::budget::DiskBudget;
 pub use lifecycle::disk::DiskTrouble;
 pub use lifecycle::room::DiskRoom;
 pub use lifecycle::{Lifecycle, NotReady};

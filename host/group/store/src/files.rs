@@ -5,14 +5,28 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use crate::reserve;
+
 /// What follows the name of a file that is being written.
 pub const UNFINISHED: &str = ".new";
 
 /// Replaces a file's content, with these permissions: after a crash it has either the old content or the
-/// new.
+/// new. On a full disk, a small file of a member gets room from the [`reserve`].
 pub fn write_atomically(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
+    const SMALL: u64 = 64 << 10;
+    let (bytes, dir) = (content.len() as u64, path.parent().unwrap_or(path));
+    loop {
+        match replace(path, content, mode) {
+            Err(error)
+                if reserve::is_full(&error) && bytes <= SMALL && reserve::draw(dir, bytes) => {}
+            written => return written,
+        }
+    }
+}
+
+fn replace(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     let (mut file, temporary) = create_unfinished(path, mode)?;
-    file.write_all(content)?;
+    file.write_all(content).inspect_err(|_| drop(std::fs::remove_file(&temporary)))?;
     file.sync_all()?;
     std::fs::rename(&temporary, path)?;
     sync_parent(path)

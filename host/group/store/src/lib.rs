@@ -22,6 +22,7 @@ pub mod machine;
 mod member_node;
 pub mod raft;
 mod replay;
+pub mod reserve;
 mod retention;
 mod snapshot;
 mod state;

@@ -61,7 +61,7 @@ impl State {
     }
 
     /// Keys, values and their overhead, in bytes.
-    pub(crate) fn live_bytes(&self) -> u64 {
+    pub fn live_bytes(&self) -> u64 {
         self.live.total()
     }
 

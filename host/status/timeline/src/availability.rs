@@ -97,9 +97,7 @@ impl History {
         if changes.first().is_none_or(|it| it.1 != condition) {
             changes.insert(0, (at_ms, condition));
         }
-        // A day more, because the time may lie ahead.
-        let oldest_ms = at_ms.saturating_sub((KEPT_DAYS + 1) * DAY_MS);
-        changes.truncate(MAX_CHANGES.min(changes.partition_point(|it| it.0 > oldest_ms) + 1));
+        changes.truncate(MAX_CHANGES);
         self.changes.clear();
         for (index, (at_ms, condition)) in changes.iter().enumerate() {
             let (space, count) = match index.checked_sub(1) {
@@ -157,13 +155,31 @@ pub(crate) struct Gaps {
 impl Document for Gaps {}
 
 impl Gaps {
+    pub(crate) fn around(&self, at_ms: u64) -> Option<(u64, u64)> {
+        self.spans.iter().copied().find(|it| (it.0..it.1).contains(&at_ms))
+    }
+
+    /// The time since which leaders have observed for `length_ms` in all.
+    pub(crate) fn observed_before(&self, now_ms: u64, length_ms: u64) -> u64 {
+        self.spans.iter().rev().fold(now_ms.saturating_sub(length_ms), |at_ms, gap| {
+            if gap.1 > at_ms { at_ms.saturating_sub(gap.1 - gap.0) } else { at_ms }
+        })
+    }
+
+    pub(crate) fn moved(&self, moved: impl Fn(u64) -> u64) -> Self {
+        let mut gaps = Self::default();
+        let spans = self.spans.iter().map(|it| (moved(it.0), moved(it.1)));
+        spans.filter(|it| it.0 < it.1).for_each(|it| gaps.add(it.0, it.1));
+        gaps
+    }
+
     pub(crate) fn add(&mut self, mut from_ms: u64, mut until_ms: u64) {
         let spans = &mut self.spans;
         while let Some(last) = spans.pop_if(|last| last.1 >= from_ms) {
             (from_ms, until_ms) = (from_ms.min(last.0), until_ms.max(last.1));
         }
         spans.push((from_ms, until_ms));
-        spans.retain(|it| it.1 + KEPT_DAYS * DAY_MS > until_ms);
+
         if spans.len() > MAX_GAPS
             && let Some(at) = (1..spans.len()).min_by_key(|at| spans[*at].0 - spans[at - 1].1)
         {

@@ -72,7 +72,7 @@ impl EntryKind {
             PluginFailed | PluginsDiffer | PluginHeld => Self::Plugin,
             WebhookFailing => Self::Webhook,
             NoLeader | NoQuorum | Diverged | MemberSilent | MemberBehind | MemberNotReady
-            | MemberRemoved | MemberMixUp | RaftProfile | MemberCertificate | Disk
+            | MemberRemoved | MemberMixUp | RaftProfile | MemberCertificate | ClockSkew | Disk
             | StoreNearlyFull | StoreFull | WorkerFailing | BackupFailed | Unknown | Later(_) => {
                 Self::Member
             }

@@ -4,9 +4,12 @@
 //! * `incidents`: failures, and the incidents that they make.
 //! * `troubles`: the start and the end of all other troubles.
 //! * `histories`: the changes of availability.
+//! * `time`: recorded time, when the clock is wrong. `retention`: what is deleted.
 
 mod histories;
 mod incidents;
+mod retention;
+mod time;
 mod troubles;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,11 +26,7 @@ use crate::availability::{Condition, History, Subject};
 use crate::case::Case;
 use crate::entry::Entry;
 use crate::keys::{self, SPACE};
-use crate::{DAY_MS, KEPT_DAYS};
 
-/// How many entries, and how many incidents that have ended, are kept.
-const MAX_ENTRIES: usize = 20_000;
-const MAX_INCIDENTS: usize = 1_000;
 /// For so long after an incident or a notice, a webhook that has missed it still gets it.
 const RECENT_MS: u64 = 3_600_000;
 const MAX_NOTICES: usize = 50;
@@ -48,7 +47,7 @@ pub(crate) struct Head {
     last_entry: u64,
     last_incident: u64,
     /// When anything was last recorded.
-    written_ms: u64,
+    pub(crate) written_ms: u64,
     /// The members as the timeline has last told of them, each with whether it votes.
     members: BTreeMap<MemberId, bool>,
     notices: Vec<Notice>,
@@ -70,9 +69,12 @@ impl Document for Copied {}
 pub struct Ledger {
     /// The store, without the writes that wait here.
     state: State,
+    /// The recorded time. It is never before `clock_ms`.
     now_ms: u64,
+    clock_ms: u64,
     head: Head,
-    entries: usize,
+    /// The last entry when this leader has last counted them.
+    counted_entry: u64,
     /// The incidents that are open or recent.
     cases: BTreeMap<u64, Case>,
     open: BTreeMap<(TroubleKind, String), OpenTrouble>,
@@ -85,6 +87,8 @@ pub struct Ledger {
     is_head_changed: bool,
     /// Whether all members know the effects of incidents, so that those are stored.
     pub stores_effects: bool,
+    /// Whether the clock is trusted enough to delete by it.
+    pub is_clock_settled: bool,
 }
 
 pub(crate) fn load<D: Document>(state: &State, key: &str) -> Option<D> {
@@ -96,14 +100,18 @@ fn all<'a, D: Document>(state: &'a State, prefix: &'a str) -> impl Iterator<Item
 }
 
 impl Ledger {
-    pub fn load(state: State, now_ms: u64) -> Self {
+    pub fn load(state: State, clock_ms: u64) -> Self {
+        let head: Head = load(&state, keys::HEAD).unwrap_or_default();
+        let now_ms = clock_ms.max(head.written_ms);
         let cases = all::<Case>(&state, keys::INCIDENTS).filter(|it| is_recent(it, now_ms));
         let cases = BTreeMap::from_iter(cases.map(|it| (it.incident.number, it)));
         let open = all::<OpenTrouble>(&state, keys::OPEN);
         let open = open.map(|it| ((it.kind, it.subject.clone()), it)).collect();
         let mut ledger = Self {
-            head: load(&state, keys::HEAD).unwrap_or_default(),
-            entries: state.list(SPACE, keys::ENTRIES).count(),
+            head,
+            clock_ms,
+            counted_entry: 0,
+            is_clock_settled: false,
             conditions: histories::last_changes(&state),
             state,
             now_ms,
@@ -117,11 +125,6 @@ impl Ledger {
         };
         ledger.drop_orphans();
         ledger
-    }
-
-    /// Begins a step. `state` has all writes that were taken.
-    pub fn advance(&mut self, state: State, now_ms: u64) {
-        (self.state, self.now_ms) = (state, now_ms);
     }
 
     pub fn state(&self) -> &State {
@@ -140,7 +143,7 @@ impl Ledger {
     pub fn add(&mut self, mut entry: Entry) {
         self.head.last_entry += 1;
         entry.number = self.head.last_entry;
-        self.entries += 1;
+        entry.at_ms = self.recorded(entry.at_ms);
         self.put(keys::entry(&entry), &entry);
     }
 
@@ -237,33 +240,6 @@ impl Ledger {
     /// A transaction that fails if another leader has written since this revision.
     pub fn guarded(txn: Txn, revision: Revision) -> Txn {
         txn.guard(SPACE, keys::HEAD, revision)
-    }
-
-    /// Deletes what is too old or too much. It runs only beside other writes, so an idle group has none.
-    fn prune(&mut self, has_incidents: bool) {
-        let (state, now_ms) = (&self.state, self.now_ms);
-        let oldest_ms = now_ms.saturating_sub(KEPT_DAYS * DAY_MS);
-        let (oldest, surplus) =
-            (keys::entries_at(oldest_ms), self.entries.saturating_sub(MAX_ENTRIES));
-        let entries = state.list(SPACE, keys::ENTRIES).enumerate();
-        for (_, row) in entries.take_while(|(at, row)| *at < surplus || *row.key < *oldest) {
-            self.writes.push((row.key.to_string(), None));
-            self.entries -= 1;
-        }
-        if !has_incidents {
-            return;
-        }
-        let open = self.cases.values().filter(|it| it.is_open()).count();
-        let mut surplus =
-            state.list(SPACE, keys::INCIDENTS).count().saturating_sub(MAX_INCIDENTS + open);
-        for Case { incident, .. } in all::<Case>(state, keys::INCIDENTS) {
-            let Some(ended_ms) = incident.ended_ms else { continue };
-            if surplus == 0 && ended_ms >= oldest_ms {
-                break;
-            }
-            surplus = surplus.saturating_sub(1);
-            self.writes.push((keys::incident(incident.number), None));
-        }
     }
 }
 

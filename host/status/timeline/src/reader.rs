@@ -18,7 +18,7 @@ use crate::case::Case;
 use crate::entry::{Entry, EntryKind};
 use crate::incident::Incident;
 use crate::keys::{self, SPACE};
-use crate::ledger::{OpenTrouble, load};
+use crate::ledger::{Head, OpenTrouble, load};
 
 /// Subjects are listed by their time down in so many days.
 const RANKED_DAYS: u64 = 30;
@@ -206,7 +206,9 @@ impl Timeline {
         filter: &AvailabilityFilter<'_>,
         unobserved_ms: Option<u64>,
     ) -> AvailabilityPage {
-        let (mut gaps, now_ms) = (load::<Gaps>(&self.0, keys::GAPS).unwrap_or_default(), now_ms());
+        let mut gaps = load::<Gaps>(&self.0, keys::GAPS).unwrap_or_default();
+        let now_ms =
+            load::<Head>(&self.0, keys::HEAD).map_or(0, |it| it.written_ms + 1).max(now_ms());
         if let Some(from_ms) = unobserved_ms {
             gaps.add(from_ms.min(now_ms), now_ms);
         }

@@ -169,6 +169,10 @@ async fn pages_have_each_entry_once_and_the_oldest_go_at_the_bound() {
         }
     }
     leader.step(0).await;
+    // A new leader counts the entries at its first write.
+    leader.is_replaced();
+    leader.ledger.add_gap(leader.now_ms);
+    leader.step(0).await;
     let (timeline, filter) =
         (leader.timeline().await, EntryFilter { subject: Some("SH".to_owned()), ..everything() });
     let (mut numbers, mut before) = (Vec::new(), None);
@@ -317,4 +321,48 @@ fn an_incident_of_level_4_is_kept_whole_and_has_none_of_its_new_fields_at_level_
     let case: Case = decode("incident", stored.to_string().as_bytes()).unwrap();
     assert_eq!(written(&case), stored["document"]);
     assert_eq!(written(&case.at_level_3()), read(include_str!("level_3.json"))["document"]);
+}
+
+#[tokio::test]
+async fn noise_displaces_only_itself() {
+    let mut leader = Leader::start().await;
+    let sources = [
+        (EntryKind::Site, "quiet", 5),
+        (EntryKind::Change, "admin", 5),
+        (EntryKind::Change, "noisy", 21_000),
+        (EntryKind::Database, "flapping", 21_000),
+    ];
+    for (kind, subject, count) in sources.into_iter().chain([(EntryKind::Member, "last", 1_000)]) {
+        for _ in 0..count {
+            leader.ledger.add(Entry::new(
+                leader.now_ms,
+                (kind, "event"),
+                subject,
+                Message::default(),
+            ));
+        }
+        leader.step(1).await;
+    }
+    let kept = leader.timeline().await.entries(&everything(), None, 100_000).entries;
+    assert_eq!(
+        sources.map(|it| kept.iter().filter(|entry| entry.subject == it.1).count()),
+        [5, 5, 9_995, 19_995]
+    );
+}
+
+#[tokio::test]
+async fn only_observed_time_by_a_settled_clock_ages_an_entry() {
+    for (is_settled, is_gap, kept) in [(true, false, 1), (true, true, 2), (false, false, 2)] {
+        let mut leader = Leader::start().await;
+        leader.fail(TroubleKind::SiteDown, "east", "east");
+        leader.step(365 * DAY_MS).await;
+        if is_gap {
+            leader.ledger.add_gap(leader.now_ms - 365 * DAY_MS);
+            leader.step(0).await;
+        }
+        leader.ledger.is_clock_settled = is_settled;
+        leader.fail(TroubleKind::SiteDown, "west", "west");
+        leader.step(0).await;
+        assert_eq!(leader.timeline().await.entries(&everything(), None, 10).entries.len(), kept);
+    }
 }

@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use portolan_consensus::{Consistency, Error, Feature, Member, Worker};
 use portolan_timeline::{Ledger, SHORT_GAP_MS};
-use portolan_types::{Trouble, TroubleKind, now_ms};
+use portolan_types::{Trouble, TroubleKind, group_clock, now_ms};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -143,12 +143,7 @@ impl Recorder {
             let (began, mut took) = (Instant::now(), Duration::ZERO);
             if leads_with_quorum(member) && member.has_feature(Feature::Timeline) {
                 let step = async {
-                    let state = member.state(Consistency::Stale).await?;
-                    let mut current = match recording.take() {
-                        Some(current) => current,
-                        None => self.resume(domains, Ledger::load(state.clone(), now_ms())),
-                    };
-                    current.ledger.advance(state, now_ms());
+                    let mut current = self.advance(domains, recording.take()).await?;
                     current.ledger.stores_effects = member.has_feature(Feature::Effects);
                     if let Some(takeover) = &takeover {
                         current.members.take_over(&mut current.ledger, domains, takeover).await;
@@ -156,7 +151,7 @@ impl Recorder {
                     }
                     current.look(domains, lasting()).await;
                     took = began.elapsed();
-                    let has_news = current.store(member).await?;
+                    let has_news = store(&mut current.ledger, member).await?;
                     let bulletin =
                         current.editor.bulletin(&current.ledger, &current.services, has_news);
                     self.bulletin.send_replace((began, bulletin));
@@ -174,6 +169,41 @@ impl Recorder {
             }
             sleep(INTERVAL.max(took * REST_FACTOR)).await;
         }
+    }
+
+    /// Begins a step, with the recording of the last one if that still holds.
+    async fn advance(
+        &self,
+        domains: &Domains,
+        last: Option<Recording>,
+    ) -> Result<Recording, Error> {
+        let member = &domains.member;
+        let (state, clock_ms) = (member.state(Consistency::Stale).await?, now_ms());
+        let mut ledger = match last {
+            Some(mut current) => {
+                let before_ms = current.ledger.now_ms();
+                current.ledger.advance(state, clock_ms);
+                // The clock has jumped ahead, or this process has stood still.
+                let has_gap = clock_ms > before_ms + SHORT_GAP_MS;
+                if has_gap {
+                    current.ledger.add_gap(before_ms);
+                }
+                current.ledger.is_clock_settled = group_clock::is_settled() && !has_gap;
+                if !current.ledger.rewind() {
+                    return Ok(current);
+                }
+                current.ledger
+            }
+            None => {
+                let mut ledger = Ledger::load(state, clock_ms);
+                if !ledger.rewind() {
+                    return Ok(self.resume(domains, ledger));
+                }
+                ledger
+            }
+        };
+        store(&mut ledger, member).await?;
+        Ok(self.resume(domains, Ledger::load(member.state(Consistency::Stale).await?, now_ms())))
     }
 
     fn resume(&self, domains: &Domains, mut ledger: Ledger) -> Recording {
@@ -260,14 +290,14 @@ impl Recording {
             |place| sites::is_returning(&snapshot, place),
         );
     }
+}
 
-    /// Returns whether there was anything to store.
-    async fn store(&mut self, member: &Member) -> Result<bool, Error> {
-        let (before, mut guard) = (self.ledger.revision(), None);
-        for txn in self.ledger.take_writes() {
-            let committed = member.txn(Ledger::guarded(txn, guard.unwrap_or(before))).await?;
-            guard.get_or_insert(committed.revision);
-        }
-        Ok(guard.is_some())
+/// Returns whether there was anything to store.
+async fn store(ledger: &mut Ledger, member: &Member) -> Result<bool, Error> {
+    let (before, mut guard) = (ledger.revision(), None);
+    for txn in ledger.take_writes() {
+        let committed = member.txn(Ledger::guarded(txn, guard.unwrap_or(before))).await?;
+        guard.get_or_insert(committed.revision);
     }
+    Ok(guard.is_some())
 }

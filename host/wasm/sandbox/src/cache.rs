@@ -8,6 +8,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::SystemTime;
 
 use portolan_types::{Message, ToMessage as _, message};
@@ -25,7 +26,11 @@ pub(crate) struct CodeCache {
     /// Separates the code of engines that cannot run each other's.
     engine: String,
     max_bytes: u64,
+    pub(crate) has_room: OnceLock<HasRoom>,
 }
+
+/// Says whether a directory has room for so many bytes.
+type HasRoom = Box<dyn Fn(&Path, u64) -> bool + Send + Sync>;
 
 /// Code that this program has compiled, in this process or in another one: its digest, and the code.
 pub(crate) struct OwnCode(Vec<u8>);
@@ -80,7 +85,7 @@ impl CodeCache {
         engine.precompile_compatibility_hash().hash(&mut hasher);
         DIGEST_BYTES.hash(&mut hasher);
         let engine = format!("{:016x}", hasher.finish());
-        Ok(Self { dir: dir.to_owned(), engine, max_bytes })
+        Ok(Self { dir: dir.to_owned(), engine, max_bytes, has_room: OnceLock::new() })
     }
 
     fn path(&self, digest: &str) -> PathBuf {
@@ -131,14 +136,17 @@ impl CodeCache {
     }
 
     fn write(&self, path: &Path, code: &OwnCode) -> io::Result<()> {
+        if self.has_room.get().is_some_and(|has_room| !has_room(&self.dir, code.0.len() as u64)) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         let mut file = tempfile::NamedTempFile::new_in(&self.dir)?;
         file.write_all(code.with_digest())?;
         file.persist(path).map_err(|error| error.error)?;
         Ok(())
     }
 
-    /// Removes the least recently used files until the rest fits.
-    fn evict(&self) -> io::Result<()> {
+    /// The files with their last use and their size, the least recently used first.
+    pub(crate) fn files(&self) -> io::Result<Vec<(SystemTime, u64, PathBuf)>> {
         let mut files = Vec::new();
         for entry in fs::read_dir(&self.dir)? {
             let entry = entry?;
@@ -148,6 +156,12 @@ impl CodeCache {
             }
         }
         files.sort();
+        Ok(files)
+    }
+
+    /// Removes the least recently used files until the rest fits.
+    fn evict(&self) -> io::Result<()> {
+        let files = self.files()?;
         let mut total: u64 = files.iter().map(|(_, size, _)| size).sum();
         for (_, size, path) in files {
             if total <= self.max_bytes {

@@ -44,6 +44,21 @@ impl Sandbox {
         cache.is_some_and(|cache| cache.has(plugin.digest()))
     }
 
+    /// Has the cache ask `has_room` with its directory and a size before it stores code. Only the first call counts.
+    pub fn limit_cache(
+        &self,
+        has_room: impl Fn(&std::path::Path, u64) -> bool + Send + Sync + 'static,
+    ) {
+        if let Some(cache) = &self.cache {
+            let _ = cache.has_room.set(Box::new(has_room));
+        }
+    }
+
+    /// The files of the cache, the least recently used first. Running plugins do not need them.
+    pub fn cached_files(&self) -> Vec<std::path::PathBuf> {
+        self.cache.iter().flat_map(|it| it.files()).flatten().map(|it| it.2).collect()
+    }
+
     /// Reads a component and checks it.
     pub(crate) async fn check(
         self: &Arc<Self>,

@@ -5,7 +5,7 @@
 mod older;
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use portolan_quota::QuotaAccount;
 use portolan_types::{Message, message};
@@ -276,7 +276,7 @@ fn delay(header: &str) -> Option<Duration> {
         return Some(Duration::from_secs(seconds.into()));
     }
     let until = httpdate::parse_http_date(header).ok()?;
-    until.duration_since(SystemTime::now()).ok()
+    until.duration_since(portolan_types::group_clock::now()).ok()
 }
 
 #[cfg(test)]

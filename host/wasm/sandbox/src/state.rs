@@ -114,7 +114,9 @@ impl settings::Host for State {
 
 impl clock::Host for State {
     fn now(&mut self) -> clock::Datetime {
-        let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        let since = portolan_types::group_clock::now()
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default();
         clock::Datetime { seconds: since.as_secs(), nanoseconds: since.subsec_nanos() }
     }
 

@@ -5,9 +5,11 @@ use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use portolan_consensus::DiskBudget;
 use portolan_consensus::files::write_atomically;
 use portolan_sandbox::Package;
 use portolan_types::ToMessage as _;
@@ -19,21 +21,28 @@ const EXTENSION: &str = "wasm";
 /// How much of a component is sent at once. Members use one connection for everything, and a heartbeat must not
 /// wait for long.
 const PART_BYTES: u64 = 256 << 10;
+/// A component of the size of the included ones may use the room that is left for failovers.
+const ALWAYS_KEPT: u64 = 1 << 20;
 
 /// The components that this member keeps.
 pub(crate) struct ComponentStore {
     dir: PathBuf,
     /// Two writers of one file would disturb each other.
     writing: Mutex<()>,
+    budget: Option<Arc<DiskBudget>>,
 }
 
 impl ComponentStore {
     /// The directory is created with its first file.
     pub(crate) fn new(dir: PathBuf) -> Self {
-        Self { dir, writing: Mutex::default() }
+        Self { dir, writing: Mutex::default(), budget: None }
     }
 
-    fn path(&self, digest: Digest) -> PathBuf {
+    pub(crate) fn within(self, budget: Arc<DiskBudget>) -> Self {
+        Self { budget: Some(budget), ..self }
+    }
+
+    pub(crate) fn path(&self, digest: Digest) -> PathBuf {
         self.dir.join(format!("{digest}.{EXTENSION}"))
     }
 
@@ -54,7 +63,17 @@ impl ComponentStore {
         let path = self.path(digest);
         let written = match read(&path, digest) {
             Some(_) => Ok(()),
-            None => self.write_file(&path, &package.component),
+            None => {
+                let bytes = package.component.len() as u64;
+                if let Some((budget, data)) =
+                    self.budget.as_ref().zip(self.dir.parent()).filter(|_| bytes > ALWAYS_KEPT)
+                {
+                    budget
+                        .make_room(data, bytes, 0)
+                        .map_err(|reason| PluginsError::Disk { path: path.clone(), reason })?;
+                }
+                self.write_file(&path, &package.component)
+            }
         };
         let signed = written.and_then(|()| match &package.signature {
             Some(text) => self.write_file(&Package::signature_file(&path), text.as_bytes()),

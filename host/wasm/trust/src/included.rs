@@ -26,6 +26,7 @@ impl PluginTrust {
     }
 
     /// Accepts the included versions that all members have. One that does not qualify stays held for an operator.
+    /// One whose predecessor is lost, as after a restore, can break nobody, because nothing runs in its place.
     pub(crate) async fn upgrade_included(&self) -> Result<(), PluginsError> {
         if !self.member.has_feature(Feature::RecordAttributes) {
             return Ok(());
@@ -36,9 +37,14 @@ impl PluginTrust {
                 && digest != trusted.digest.to_string()
                 && self.is_offered_by_all(&name, digest).await
                 && let Some(new) = self.plugins.prepare_version(digest).await
-                && self.plugins.get(&name).is_some_and(|old| succeeds(&new, &old, &trusted))
+                && let old = self.plugins.get(&name)
+                && match &old {
+                    Some(old) => succeeds(&new, old, &trusted),
+                    None => stands_in(&new, &trusted) && self.is_lost(trusted.digest).await,
+                }
                 && let Some(package) = self.plugins.included_package(digest)
-                && let Err(error) = self.take_in(&name, package, (BY, false), Some(&trusted)).await
+                && let Err(error) =
+                    self.take_in(&name, package, (BY, old.is_none()), Some(&trusted)).await
             {
                 tracing::debug!(plugin = name, %error, "the included version stays held");
             }
@@ -77,4 +83,11 @@ fn succeeds(new: &Plugin, old: &Plugin, trusted: &Trusted) -> bool {
         && diff.hosts.is_empty()
         && diff.uncovered_tokens.is_empty()
         && diff.credentials.iter().all(was_granted)
+}
+
+/// Whether `new` is the plugin that a record is about, as far as that shows without the component.
+fn stands_in(new: &Plugin, trusted: &Trusted) -> bool {
+    let is_known =
+        |ask: &CredentialAsk| new.manifest().credentials.iter().any(|it| it.name == ask.name);
+    new.kind() == trusted.kind && trusted.asks.credentials.iter().all(is_known)
 }

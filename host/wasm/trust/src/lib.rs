@@ -8,13 +8,14 @@
 //!   port to the users of plugins, for whom a new version is tried first.
 //! * `component_store`: the components in the data directory. `members`: how members get them from one another.
 //!   `holder`: which members have one.
-//! * `included`: the versions in the program take over after an upgrade.
+//! * `included`: the versions in the program take over after an upgrade. `backup`: the components that a backup carries.
 //! * `log`: what a plugin has logged on all members.
 //! * `follow`: every member follows the records; the leader adds those that are missing.
 
 #![forbid(unsafe_code)]
 
 mod adopter;
+mod backup;
 mod component_store;
 mod digest;
 mod error;
@@ -30,6 +31,7 @@ mod trust;
 mod users;
 
 pub use adopter::Adopter;
+pub use backup::RestoredPlugins;
 pub use digest::Digest;
 pub use error::PluginsError;
 pub use held::VersionDiff;

@@ -150,6 +150,16 @@ impl PluginTrust {
         }
     }
 
+    /// Whether each member says that it has no such component which it could run.
+    pub(crate) async fn is_lost(&self, digest: Digest) -> bool {
+        let question = serde_json::to_vec(&ChunkRequest { digest, offset: 0 }).unwrap_or_default();
+        let asked = others(&self.member)
+            .into_iter()
+            .map(|id| self.member.ask(id, PART, question.clone(), PART_WITHIN));
+        matches!(self.own(digest).await, Ok(None) | Err(PluginsError::Component(_)))
+            && join_all(asked).await.iter().all(|it| it.as_ref().is_ok_and(Vec::is_empty))
+    }
+
     /// Writes a component to the data directory, and returns it.
     pub(crate) async fn keep(
         &self,

@@ -67,10 +67,13 @@ impl PluginTrust {
     pub fn new(member: Member, plugins: Plugins, mode: TrustMode, data: &Path) -> Arc<Self> {
         let trust = Arc::new(Self {
             store: Documents::new(member.clone(), Space::Plugins),
+            components: Arc::new(
+                ComponentStore::new(component_dir(data)).within(member.lifecycle().disk_budget()),
+            ),
             member,
             plugins,
             mode,
-            components: Arc::new(ComponentStore::new(component_dir(data))),
+
             users: OnceLock::new(),
             troubles: Arc::default(),
         });

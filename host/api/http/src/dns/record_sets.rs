@@ -173,7 +173,7 @@ pub(crate) async fn edit(
     conditions: Preconditions,
     request: Request,
 ) -> Found<EditCounts> {
-    let body = json::read(request, RECORDS_LIMIT).await?;
+    let body = json::read_collections(request, RECORDS_LIMIT, &[&["edits"]]).await?;
     let (records, zone, body) = (&state.steering.catalogue.records, &zone, &body);
     let change = |revision| async move {
         let body: Value = json::parse(body, "")?;

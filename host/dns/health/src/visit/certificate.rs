@@ -3,7 +3,7 @@
 use portolan_types::now_ms;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::verify_server_name;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::ParsedCertificate;
 use sha2::{Digest as _, Sha256};
 use x509_parser::prelude::{FromDer as _, ParsedExtension, X509Certificate};
@@ -47,7 +47,7 @@ impl Certificate {
         let key = key.map(|it| format!(" #{:.8x}", Sha256::digest(it))).unwrap_or_default();
         Some(Self {
             is_trusted: verifier.is_some_and(|it| {
-                it.verify_server_cert(own, above, &name, &[], UnixTime::now()).is_ok()
+                it.verify_server_cert(own, above, &name, &[], portolan_tls::now()).is_ok()
             }),
             has_name: ParsedCertificate::try_from(own)
                 .is_ok_and(|it| verify_server_name(&it, &name).is_ok()),

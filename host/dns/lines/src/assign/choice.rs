@@ -289,7 +289,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         let standing = self.standing();
         let current = owner.filter(|_| standing.is_some_and(|it| it.by_latency));
         let current = current.unwrap_or(0);
-        let is_recent = |it: &Owner| self.now_ms < it.since_ms.saturating_add(fastest.hold_ms);
+        let is_recent = |it: &Owner| self.now_ms.abs_diff(it.since_ms) < fastest.hold_ms;
         let chosen = match owner == Some(current) && standing.is_some_and(is_recent) {
             true => current,
             false => fastest.choose(&latencies_ms, current),

@@ -8,7 +8,7 @@ use portolan_consensus::documents::{LostRace as _, decode, encode};
 use portolan_consensus::{Feature, Key, Record, Space, State, Txn, Worker};
 use portolan_dns::{ZoneName, from_key_part};
 use portolan_steering_store::{SteeringError, SteeringStore, delete_if, keys, put_if};
-use portolan_types::{Revision, now_ms};
+use portolan_types::{Revision, group_clock, now_ms};
 
 use crate::changes::bounds::{Bounds, Fate, Held, LARGE_BYTES, judge};
 use crate::changes::entry::{Start, StoredChange, parts_of, time_in};
@@ -51,7 +51,10 @@ pub async fn sweep_histories(store: &SteeringStore, worker: Worker) {
     loop {
         tokio::time::sleep(INTERVAL).await;
         if store.member.has_feature(Feature::ChangeHistory) {
-            let bounds = Bounds::of(store.member.quota().limit);
+            let mut bounds = Bounds::of(store.member.quota().limit);
+            if !group_clock::is_settled() {
+                bounds.age_ms = u64::MAX;
+            }
             match sweep(store, bounds, now_ms()).await {
                 Err(error) if error.is_lost_race() => {}
                 swept => worker.report(&swept),

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_store::log::InventoryWriter;
-use portolan_store::machine;
+use portolan_store::{machine, reserve};
 use portolan_types::{Message, ToMessage, message};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::room::{self, DiskRoom};
+use super::room;
 use crate::member::WeakMember;
 
 /// How often the directory is checked.
@@ -66,11 +66,6 @@ impl Directories {
         Ok(Self { data: data.to_path_buf(), known: known.collect::<io::Result<_>>()? })
     }
 
-    pub(crate) fn room(&self) -> io::Result<DiskRoom> {
-        let inner = self.known.iter().skip(1);
-        DiskRoom::measure(&self.data, inner.map(|(path, _)| path.as_path()))
-    }
-
     /// The trouble at this moment; blocks as long as the disk does.
     fn probe(&self) -> Option<DiskTrouble> {
         for (path, known) in &self.known {
@@ -83,7 +78,9 @@ impl Directories {
             }
         }
         let probed = machine::probe(&self.data, PROBE_BYTES);
-        probed.err().map(|error| self.unwritable(&error))
+        let can_go_on =
+            |error: &io::Error| reserve::is_full(error) && reserve::left(&self.data) > 0;
+        probed.err().filter(|it| !can_go_on(it)).map(|error| self.unwritable(&error))
     }
 
     fn unwritable(&self, error: &io::Error) -> DiskTrouble {
@@ -125,12 +122,18 @@ pub(crate) async fn follow_disk(
     trouble: watch::Sender<Option<DiskTrouble>>,
 ) {
     let mut debounce = Debounce::default();
-    while member.running().is_some() {
+    while let Some(running) = member.running() {
+        let (budget, live) = (running.lifecycle().disk_budget(), running.core().store.live_bytes());
+        let disk_is_full = running.core().log.disk_is_full();
+        drop(running);
         let (here, log) = (directories.clone(), log.clone());
         let mut probe = tokio::task::spawn_blocking(move || {
-            // The check below reports whatever keeps the inventory from being written.
-            let _ = log.write();
-            (here.probe(), here.room().ok())
+            let room = budget.settle(live).ok();
+            if !room.is_some_and(|it| it.is_full()) {
+                // The check below reports whatever keeps the inventory from being written.
+                let _ = log.write();
+            }
+            (here.probe(), room)
         });
         let (found, room) = match tokio::time::timeout(SUSTAINED, &mut probe).await {
             Ok(found) => found.unwrap_or_default(),
@@ -145,7 +148,8 @@ pub(crate) async fn follow_disk(
         if let Some((member, room)) = member.running().zip(room) {
             room::update(&member, room).await;
         }
-        tokio::time::sleep(INTERVAL).await;
+        // Users' writes must stop before they have used up the reserve.
+        let _ = tokio::time::timeout(INTERVAL, disk_is_full).await;
     }
 }
 

@@ -1,16 +1,19 @@
 //! The life of a member: its [`start`], whether it is ready to serve, its failure, and its shutdown.
 
+pub(crate) mod budget;
 pub(crate) mod compaction;
 pub(crate) mod disk;
 pub(crate) mod room;
 pub(crate) mod start;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_store::{Checkpointer, Consistency};
 use portolan_types::{Message, ToMessage, message};
 use tokio::sync::watch;
 
+use self::budget::DiskBudget;
 use self::disk::DiskTrouble;
 use self::room::{DiskRoom, Rooms};
 use crate::election::transfer;
@@ -36,6 +39,7 @@ pub(crate) struct LifecycleState {
     failure: watch::Sender<Option<String>>,
     disk: watch::Receiver<Option<DiskTrouble>>,
     rooms: Rooms,
+    budget: Arc<DiskBudget>,
 }
 
 impl Lifecycle<'_> {
@@ -109,6 +113,11 @@ impl Lifecycle<'_> {
     /// The room on its disk, as of about a second ago.
     pub fn disk_room(self) -> DiskRoom {
         self.state.rooms.own()
+    }
+
+    /// The budget that all other files of the member share with its store.
+    pub fn disk_budget(self) -> Arc<DiskBudget> {
+        Arc::clone(&self.state.budget)
     }
 
     /// Waits until the member's disk or Raft core has failed for good, and returns the reason. The daemon

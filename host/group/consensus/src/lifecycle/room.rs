@@ -4,12 +4,11 @@
 //! space. What is left is for the daemon's own writes, such as a failover.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+
 use std::time::Duration;
-use std::{fs, io};
 
 use parking_lot::Mutex;
-use portolan_store::{Checkpoint, MemberId, Op, Owner, Space, Txn, log, machine};
+use portolan_store::{Checkpoint, MemberId, Op, Owner, Space, Txn, log, machine, reserve};
 use tokio::time::{Instant, sleep};
 
 use crate::directory::DataDir;
@@ -22,7 +21,7 @@ const BELIEVED_FOR: Duration = Duration::from_secs(4);
 /// For the log's newest files, the largest transaction, and the daemon's own writes.
 const RESERVE: u64 = 16 << 20;
 /// With more free space than this, a disk is not nearly full, however large it is.
-const PLENTY: u64 = 1 << 30;
+pub(super) const PLENTY: u64 = 1 << 30;
 /// The daemon's own writes of at most this size are never refused.
 const SMALL: u64 = 64 << 10;
 /// How long a write waits for the log to be purged.
@@ -35,25 +34,21 @@ pub struct DiskRoom {
     pub total: u64,
     /// What is free.
     pub free: u64,
-    /// What the log and the checkpoint take.
+    /// What the log, the checkpoint and the reserve file take.
     pub used: u64,
+    /// What the files take that the member removes when it needs their room.
+    pub expendable: u64,
 }
 
 impl DiskRoom {
-    /// Blocks as long as the disk does. `parts` are the directories of the log and the checkpoint.
-    pub(crate) fn measure<'a>(
-        data: &Path,
-        parts: impl Iterator<Item = &'a Path>,
-    ) -> io::Result<Self> {
-        let files = parts.flat_map(fs::read_dir).flatten().flatten();
-        let used = files.flat_map(|it| it.metadata()).map(|it| it.len()).sum();
-        let (total, free) = machine::size_and_free(data)?;
-        Ok(Self { total, free, used })
+    /// Whether nothing but the reserve file is left to write to.
+    pub fn is_full(self) -> bool {
+        self.free + self.expendable < reserve::BYTES / 4
     }
 
     /// What the member can use. Its own writes do not change this.
     pub(crate) fn space(self) -> u64 {
-        self.free + self.used
+        if self.is_full() { 0 } else { self.free + self.used + self.expendable }
     }
 
     /// The live data up to which users' data may grow.
@@ -63,12 +58,18 @@ impl DiskRoom {
 
     /// Whether less than a fifth is free, or the live data has reached 80 % of the capacity.
     pub fn is_nearly_full(self, live: u64) -> bool {
-        self.free < (self.total / 5).min(PLENTY) || live >= self.capacity() / 5 * 4
+        self.free + self.expendable < (self.total / 5).min(PLENTY)
+            || live >= self.capacity() / 5 * 4
     }
 }
 
 fn capacity(space: u64) -> u64 {
     space.saturating_sub(RESERVE) / 5
+}
+
+/// The space in which so much live data can still grow a little.
+pub(super) fn space_for(live: u64) -> u64 {
+    RESERVE + 5 * (live + live / 16 + SMALL)
 }
 
 /// Whether something else has taken the room that the live data needs.
@@ -195,12 +196,8 @@ pub(crate) fn answer(member: &Member) {
 /// Checks that a member has room to start. If not, it removes the part of the log that its checkpoint covers.
 pub(crate) fn make_room(dir: &DataDir) -> Result<(), StartError> {
     let probe = || machine::probe(dir.path(), machine::MIN_FREE_BYTES);
-    let is_full = |error: &io::Error| {
-        use io::ErrorKind::{QuotaExceeded, StorageFull};
-        matches!(error.kind(), StorageFull | QuotaExceeded)
-    };
     let mut probed = probe();
-    if probed.as_ref().is_err_and(is_full)
+    if probed.as_ref().is_err_and(reserve::is_full)
         && let Some(covered) = Checkpoint::peek(&dir.state())
     {
         let freed = log::reclaim(&dir.log(), covered);
@@ -208,6 +205,11 @@ pub(crate) fn make_room(dir: &DataDir) -> Result<(), StartError> {
         if bytes > 0 {
             tracing::warn!(bytes, "the disk is full; the oldest part of the log was removed");
         }
+        probed = probe();
+    }
+    if probed.as_ref().is_err_and(reserve::is_full)
+        && reserve::draw(dir.path(), 2 * machine::MIN_FREE_BYTES as u64)
+    {
         probed = probe();
     }
     probed.map_err(StartError::io("write files in", dir.path()))

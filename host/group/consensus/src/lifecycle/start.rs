@@ -14,11 +14,13 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::certificates::renewal;
+use crate::clock::{self, ClockState};
 use crate::directory::{DataDir, Group, MemberFile};
 use crate::election::eligibility::may_campaign;
 use crate::election::heartbeats;
 use crate::error::StartError;
 use crate::history::{self, HistoryChecker, boots, match_index};
+use crate::lifecycle::budget::DiskBudget;
 use crate::lifecycle::disk::{self, Directories};
 use crate::lifecycle::room::{self, Rooms};
 use crate::lifecycle::{LifecycleState, compaction};
@@ -67,7 +69,12 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     renewal::check(&group)?;
     let directories = Directories::of(group.dir.path(), [group.dir.log(), group.dir.state()])
         .map_err(StartError::io("look at", group.dir.path()))?;
-    let room = directories.room().map_err(StartError::io("look at", group.dir.path()))?;
+    let budget = Arc::new(DiskBudget::new(
+        group.dir.path().to_owned(),
+        [group.dir.log(), group.dir.state()],
+    ));
+    let room =
+        budget.settle(state.live_bytes()).map_err(StartError::io("look at", group.dir.path()))?;
 
     let store = Store::new(state, &checkpoint, &log);
     let interval = Duration::from_millis(options.raft.checkpoint_ms);
@@ -138,11 +145,13 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
             failure: watch::Sender::new(None),
             disk,
             rooms: Rooms::new(room),
+            budget,
         },
         renewal: Default::default(),
         checker,
         match_indexes: Default::default(),
         round_trips: Default::default(),
+        clock: ClockState::new(),
         commit_times: Default::default(),
         known_level: Default::default(),
     }));
@@ -179,6 +188,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     if let Some(old) = old_address {
         tokio::spawn(moving::announce(weak.clone(), old));
     }
+    clock::start(&member).await;
     member.0.renewal.start(weak.clone(), stop.clone());
     if !group.file().joining.is_empty() {
         tokio::spawn(join::take_role(weak));

@@ -15,6 +15,11 @@ impl Contents {
         self.0.revision()
     }
 
+    /// The tables themselves.
+    pub fn state(&self) -> &State {
+        &self.0
+    }
+
     /// The number of keys in a space.
     pub fn keys(&self, space: Space) -> usize {
         self.0.keys(space)

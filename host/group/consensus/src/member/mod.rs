@@ -92,6 +92,7 @@ pub(crate) struct Inner {
     pub renewal: RenewalTask,
     pub checker: HistoryChecker,
     pub match_indexes: MatchIndexes,
+    pub clock: parking_lot::Mutex<crate::clock::ClockState>,
     pub round_trips: RoundTrips,
     pub commit_times: CommitTimes,
     pub known_level: KnownLevel,

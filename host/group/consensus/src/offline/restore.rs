@@ -87,6 +87,11 @@ impl Restoration {
         Ok(())
     }
 
+    /// The rows so far.
+    pub fn state(&self) -> &State {
+        &self.state
+    }
+
     /// The number of rows so far.
     pub fn rows(&self) -> u64 {
         self.state.rows()

@@ -123,6 +123,8 @@ pub enum Feature {
     Watching,
     /// The headline, the severity and the services of an incident, the least severity of a webhook, and the end of a resource's move.
     Effects,
+    /// The components of plugins in backups.
+    Attachments,
 }
 
 impl Feature {
@@ -155,7 +157,11 @@ impl Feature {
             | Self::Timeline
             | Self::SiteResources
             | Self::GroupSettings => 3,
-            Self::NodeIdentity | Self::RecordAttributes | Self::Watching | Self::Effects => 4,
+            Self::NodeIdentity
+            | Self::RecordAttributes
+            | Self::Watching
+            | Self::Effects
+            | Self::Attachments => 4,
         }
     }
 }

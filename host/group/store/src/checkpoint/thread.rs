@@ -13,9 +13,14 @@ use prometheus::{Histogram, IntCounter};
 use tokio::sync::{oneshot, watch};
 
 use super::{Checkpoint, CheckpointError};
+use crate::machine::MIN_FREE_BYTES;
+use crate::reserve;
 use crate::snapshot::Image;
 use crate::state::{Changes, State};
 use crate::store::Store;
+
+/// The most that a row takes in its file beside its key and its value.
+const ROW_FRAMING: u64 = 32;
 
 /// What the thread reports to Prometheus.
 #[derive(Clone)]
@@ -138,6 +143,9 @@ impl CheckpointThread {
                     reply.send(result);
                     return;
                 }
+                // sled does not recover from a failed write, and the log has all changes.
+                Err(RecvTimeoutError::Timeout)
+                    if reserve::shortfall(&self.checkpoint.root, MIN_FREE_BYTES as u64) > 0 => {}
                 Err(RecvTimeoutError::Timeout) => {
                     let (image, changes) = self.store.take_changes();
                     if let Err(error) = self.write(image, changes) {
@@ -162,15 +170,19 @@ impl CheckpointThread {
             return Ok(());
         }
         let started = Instant::now();
+        let (root, live) = (&self.checkpoint.root, image.0.live_bytes());
+        let changed = changes.rows.values().flatten().map(|it| it.value.len() as u64).sum();
+        let rewrites = self.checkpoint.is_stale(live, changed)
+            && reserve::shortfall(root, live + MIN_FREE_BYTES as u64) == 0;
+        let keys: u64 = changes.rows.keys().map(|(_, key)| key.len() as u64 + ROW_FRAMING).sum();
+        reserve::provide(root, changed + keys);
         let catalogue = &self.checkpoint.catalogue;
         let noted = match (self.may_note_void_ops)(&image.0) {
             true => catalogue.note_void_ops(changes.applied, &changes.void),
             false => Ok(()),
         };
         let written = noted.and_then(|()| {
-            let values = changes.rows.values().flatten();
-            let changed = values.map(|it| it.value.len() as u64).sum();
-            if self.checkpoint.is_stale(image.0.live_bytes(), changed) {
+            if rewrites {
                 return self.checkpoint.rewrite(&image.0);
             }
             // While an image is held, every change copies the leaf that it touches.
@@ -189,6 +201,7 @@ impl CheckpointThread {
     }
 
     fn install(&mut self, image: &Image) -> Result<(), CheckpointError> {
+        reserve::provide(&self.checkpoint.root, image.0.live_bytes());
         self.checkpoint.rewrite(&image.0)?;
         // From here on reads see the image, and later changes are relative to it.
         self.store.install(image);

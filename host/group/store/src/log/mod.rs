@@ -3,11 +3,12 @@
 //! The crate `raft-log` provides the file format, its checksums and its recovery. This module adds a group
 //! commit that turns many appends into one fsync (`flush`), a record encoding that tells a torn tail from
 //! a flipped bit (`codec`), and a recovery that knows what the log must contain (`inventory`, `open`,
-//! `tail`). `reclaim` frees a log on a full disk.
+//! `tail`). `headroom` keeps appends from meeting a full disk, and `reclaim` frees a log on one.
 
 mod codec;
 mod error;
 mod flush;
+mod headroom;
 mod inventory;
 mod open;
 mod reclaim;

@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 use super::LogError;
 use super::codec::{StoredLogId, StoredPayload, StoredVote};
 use super::flush::{FsyncWaiter, Fsyncs, SharedLog};
+use super::headroom::Headroom;
 use super::inventory::{self, InventoryWriter};
 use super::open::{self, Location};
 use crate::raft::{Entry, LogId, TypeConfig, Vote};
@@ -25,6 +26,7 @@ const MAX_BATCH_BYTES: u64 = 4 << 20;
 pub struct LogStore {
     log: Arc<SharedLog>,
     was_torn: bool,
+    headroom: Arc<Headroom>,
 }
 
 impl LogStore {
@@ -36,7 +38,18 @@ impl LogStore {
         };
         let found = end();
         let (log, writer) = open::open(at, file_bytes)?;
-        Ok(Self { log: Arc::new(SharedLog::new(log, writer, fsyncs)), was_torn: end() < found })
+        let headroom = Arc::new(Headroom::new(at.dir.clone(), file_bytes));
+        Ok(Self {
+            headroom,
+            log: Arc::new(SharedLog::new(log, writer, fsyncs)),
+            was_torn: end() < found,
+        })
+    }
+
+    /// Returns when an append has needed the [reserve](crate::reserve).
+    pub fn disk_is_full(&self) -> impl Future<Output = ()> + use<> {
+        let headroom = Arc::clone(&self.headroom);
+        async move { headroom.disk_is_full.notified().await }
     }
 
     /// Whether an incomplete record was cut off when the log was opened.
@@ -155,6 +168,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
+        self.headroom.prepare(0);
         self.log.with(|log| log.save_vote(StoredVote(*vote)))?;
         self.flush().await
     }
@@ -194,7 +208,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     {
         let records = entries
             .into_iter()
-            .map(|entry| (StoredLogId(entry.log_id), StoredPayload(entry.payload)));
+            .map(|entry| (StoredLogId(entry.log_id), StoredPayload(entry.payload)))
+            .inspect(|(_, payload)| self.headroom.prepare(payload.size()));
         // Readable as soon as this returns; durable when the callback says so.
         self.log.with(|log| log.append(records))?;
         self.log.flush(FsyncWaiter::Raft(callback));
@@ -208,6 +223,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
+        self.headroom.prepare(0);
         self.log.with(|log| log.purge(StoredLogId(log_id)))?;
         // Whole files are removed after the fsync of the purge record.
         self.flush().await

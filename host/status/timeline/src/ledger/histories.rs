@@ -31,6 +31,7 @@ impl Ledger {
 
     /// A subject has a condition from this time on, which may be past or ahead. Its first is never past.
     pub fn set(&mut self, subject: &Subject, at_ms: u64, condition: Condition) {
+        let at_ms = self.recorded(at_ms);
         let at_ms = match self.conditions.get(subject) {
             Some(last) if last.1 == condition && last.0 <= at_ms => return,
             Some(_) => at_ms,

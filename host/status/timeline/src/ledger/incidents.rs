@@ -80,6 +80,7 @@ impl Ledger {
 
     /// Records a failure, unless it is open. Returns its incident.
     pub fn begin(&mut self, fault: Fault) -> u64 {
+        let fault = self.dated(fault);
         let Fault { trouble, detected_ms, .. } = &fault;
         if let Some(number) = self.open(trouble.kind, &trouble.subject).and_then(|it| it.incident) {
             return number;
@@ -108,6 +109,12 @@ impl Ledger {
             self.add(Entry { incident: Some(number), ..entry });
         }
         number
+    }
+
+    fn dated(&self, mut fault: Fault) -> Fault {
+        fault.detected_ms = self.recorded(fault.detected_ms);
+        fault.trouble.since_ms = fault.trouble.since_ms.map(|it| self.recorded(it));
+        fault
     }
 
     fn case_for(&mut self, Fault { trouble, detected_ms, place, shard }: &Fault) -> u64 {
@@ -156,7 +163,7 @@ impl Ledger {
         else {
             return;
         };
-        let (text, now_ms) = (resolved(&message), self.now_ms);
+        let (text, now_ms, at_ms) = (resolved(&message), self.now_ms, self.recorded(at_ms));
         let stalls = || self.open_of(kind, "").any(|it| it.incident == Some(number));
         let is_writable = kind == TroubleKind::ShardUnwritable && !stalls();
         if kind == TroubleKind::MemberSilent {
@@ -174,7 +181,7 @@ impl Ledger {
 
     /// Records what was done in an incident, or what was lost.
     pub fn act(&mut self, number: u64, at_ms: u64, kind: StepKind, text: Message) {
-        let now_ms = self.now_ms;
+        let (now_ms, at_ms) = (self.now_ms, self.recorded(at_ms));
         self.change(number, |case| case.act(at_ms, kind, text, now_ms));
     }
 
@@ -187,7 +194,7 @@ impl Ledger {
 
     /// An incident for a failover or a loss that no failure was seen for.
     pub fn open_incident(&mut self, fault: &Fault) -> u64 {
-        let number = self.case_for(fault);
+        let number = self.case_for(&self.dated(fault.clone()));
         self.change(number, |case| case.parts.extend(fault.shard.iter().map(|it| it.0.clone())));
         number
     }
@@ -221,13 +228,15 @@ impl Ledger {
 
     /// A cluster or a resource has failed over in an incident, without a handover.
     pub fn fail_over(&mut self, number: u64, name: &str, at_ms: u64) {
-        let now_ms = self.now_ms;
+        let (now_ms, at_ms) = (self.now_ms, self.recorded(at_ms));
         self.change(number, |case| case.fail_over(name, at_ms, now_ms));
     }
 
     /// The providers have the new records of services that have moved in an incident. `answered_ms` is none if their name
     /// servers were not asked, and the incident then has no such time.
     pub fn note_answered(&mut self, number: u64, answered_ms: Option<u64>, expired_ms: u64) {
+        let (answered_ms, expired_ms) =
+            (answered_ms.map(|it| self.recorded(it)), self.recorded(expired_ms));
         self.change(number, |Case { incident, .. }| {
             let were_asked = answered_ms.is_some()
                 && (incident.answered_ms.is_some() || incident.expired_ms.is_none());

@@ -95,8 +95,10 @@ impl Ledger {
     /// Returns when it began.
     pub(super) fn insert(&mut self, trouble: &Trouble, incident: Option<u64>) -> u64 {
         let (kind, subject) = (trouble.kind, trouble.subject.clone());
-        let (message, since_ms) =
-            (bounded(trouble.message.clone()), trouble.since_ms.unwrap_or(self.now_ms));
+        let (message, since_ms) = (
+            bounded(trouble.message.clone()),
+            trouble.since_ms.map_or(self.now_ms, |it| self.recorded(it)),
+        );
         let open = OpenTrouble { kind, subject: subject.clone(), message, since_ms, incident };
         self.put(keys::open(kind, &subject), &open);
         self.open.insert((kind, subject), open);

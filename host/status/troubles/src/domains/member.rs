@@ -33,7 +33,9 @@ impl ConditionSource for Member {
             None => workers::failing(id, &self.workers(), now_ms()),
             Some(_) => Vec::new(),
         };
-        let troubles = mix_ups.chain(certificate::trouble(self)).chain(disk).chain(failing);
+        let skew = self.clock_skew().map(|text| Trouble::new(TroubleKind::ClockSkew, id, text));
+        let troubles =
+            mix_ups.chain(skew).chain(certificate::trouble(self)).chain(disk).chain(failing);
         Ok((not_ready, troubles.collect()))
     }
 }

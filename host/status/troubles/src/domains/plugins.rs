@@ -182,8 +182,14 @@ pub(crate) fn held(members: &BTreeMap<MemberId, &[PluginFact]>) -> Vec<Trouble> 
         }
     }
     let held = held.into_iter().map(|((name, digest), (version, ids))| {
-        let text = message!("status-version-plugin-waits-member-until", "version {version} of the plugin {name} waits on member {ids} until you accept it, and the version \
-             before it goes on: `portolan plugin show {name}`, then `portolan plugin accept {name} --digest {short_digest}`", ids = ids.join(", "), short_digest = short_digest(digest));
+        let (ids, short_digest) = (ids.join(", "), short_digest(digest));
+        let mut all = members.values().flat_map(|it| it.iter());
+        let text = match all.any(|it| it.runs_as(name) && it.error.is_none()) {
+            true => message!("status-version-plugin-waits-member-until", "version {version} of the plugin {name} waits on member {ids} until you accept it, and the version \
+             before it goes on: `portolan plugin show {name}`, then `portolan plugin accept {name} --digest {short_digest}`"),
+            false => message!("status-plugin-held-and-none-runs", "no version of the plugin {name} runs, and version {version} waits on member {ids} until you accept it: \
+             `portolan plugin accept {name} --digest {short_digest}`"),
+        };
         Trouble::new(TroubleKind::PluginHeld, name, text)
     });
     held.collect()

@@ -44,8 +44,16 @@ pub(super) fn disk(id: MemberId, room: DiskRoom, quota: Quota) -> Option<Trouble
     let text = message!(
         "status-disk-member-nearly-full",
         "the disk of member {id} is nearly full: {free} of {total} MiB are free. It has {live} MiB of live data, and \
-         users' writes are refused at {most} MiB. Make room on its file system, or delete keys"
+         users' writes are refused at {most} MiB. Enlarge the disk, or remove the files of other programs. `backup.directory` \
+         can put backups on another disk"
     );
+    let text = match room.is_full() {
+        true => message!(
+            "status-disk-member-full",
+            "the disk of member {id} is full, and the member works from its reserve of a few MiB; free space at once, and delete nothing in its data directory"
+        ),
+        false => text,
+    };
     let is_nearly_full = room.is_nearly_full(quota.used());
     is_nearly_full.then(|| Trouble::new(TroubleKind::Disk, id, text))
 }

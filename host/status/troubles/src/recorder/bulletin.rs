@@ -42,13 +42,15 @@ impl Bulletin {
 
     /// Whether a site runs a service that has lost a server.
     fn is_spare_of_failed_service(&self, site: &str) -> bool {
-        let Some((snapshot, site)) = self.snapshot.as_ref().zip(site.parse().ok()) else {
+        let Some((snapshot, site)) =
+            self.snapshot.as_ref().and_then(|it| Some((it, &it.sites.get(site)?.document.code)))
+        else {
             return false;
         };
         let failed = self.explained.iter().filter(|(kind, _)| *kind == ServiceDown);
         let mut services =
             failed.filter_map(|(_, subject)| snapshot.services.get(subject.split(' ').next()?));
-        services.any(|it| it.document.runs_at(&site))
+        services.any(|it| it.document.runs_at(site))
     }
 
     /// Whether an incident tells of this trouble.
@@ -141,7 +143,9 @@ impl Editor {
             .filter(|it| causes.contains(&(it.kind, it.subject.clone())));
         let changed = lingering.map(|it| it.steps.last().map_or(it.detected_ms, |step| step.at_ms));
         let bulletin = Arc::new(Bulletin {
-            settles_ms: changed.max().map_or(0, |at_ms| at_ms + LINGERS_MS),
+            settles_ms: changed
+                .max()
+                .map_or(0, |at_ms| (at_ms + LINGERS_MS + ledger.clock_ms()).saturating_sub(now_ms)),
             snapshot: services.seen.clone(),
             is_known: true,
             cases: cases.collect(),

@@ -158,9 +158,10 @@ fn unread(
         }
         Source::Records => {
             let sent = Vec::from(read::<History>(key, &record.value)?.entries);
-            let rounds = sent
-                .chunk_by(|one, other| one.at_ms == other.at_ms)
-                .filter(|it| is_new(it[0].at_ms));
+            let rounds = sent.chunk_by(|one, other| one.at_ms == other.at_ms);
+            // The order of the rounds counts, because the clock may have been set back between two.
+            let last = rounds.clone().position(|it| Some(it[0].at_ms) == copied);
+            let rounds = rounds.skip(last.map_or(0, |it| it + 1));
             rounds.map(|it| (it[0].at_ms, records_sent(name, it))).collect()
         }
         Source::Plans => {
@@ -186,13 +187,13 @@ fn unread(
         }
         Source::Audit => return None,
     };
-    ledger.note_copied(space, key, record.created, entries.iter().map(|it| it.0).max()?);
+    ledger.note_copied(space, key, record.created, entries.last()?.0);
     Some(entries.into_iter().map(|it| it.1).collect())
 }
 
 /// Adds a failover, a loss, or what Portolan would have done to its incident. Returns the incident that an event belongs to.
 fn tell_incident(ledger: &mut Ledger, name: &str, event: &Event) -> Option<u64> {
-    if event.at_ms + RECENT_MS < ledger.now_ms() {
+    if event.at_ms + RECENT_MS < ledger.clock_ms() {
         return None;
     }
     let index = event.text.number("index");
@@ -241,7 +242,7 @@ fn of_site(ledger: &mut Ledger, journal: &str, event: JournalEvent<SiteEvent>) -
             ledger.incident_of(name, None),
         ),
     };
-    if event.at_ms + RECENT_MS < ledger.now_ms() {
+    if event.at_ms + RECENT_MS < ledger.clock_ms() {
         incident = None;
     } else if event.kind == SiteEvent::Failover && incident.is_none() {
         let trouble = Trouble::new(TroubleKind::ResourceDown, name, text.clone());

@@ -48,7 +48,9 @@ impl Presence {
     pub(super) fn last(&self, member: &Member) -> LastLeader {
         let (last, leader) = (&mut *self.last.lock(), member.leadership().borrow().leader);
         if let Some(silence) = member.leader_silence() {
-            last.until_ms = last.until_ms.max(now_ms().saturating_sub(silence.as_millis() as u64));
+            let now_ms = now_ms();
+            last.until_ms =
+                last.until_ms.clamp(now_ms.saturating_sub(silence.as_millis() as u64), now_ms);
             last.leader = leader.filter(|it| *it != member.id()).or(last.leader);
         }
         *last

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portolan_lines::{Health, HealthView as _, Intent, Service, Site};
+use portolan_lines::{Health, HealthView as _, Intent, Service};
 use portolan_steering::Steering;
 use portolan_steering::monitor::site_outages;
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};

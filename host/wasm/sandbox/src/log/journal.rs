@@ -1,7 +1,7 @@
 //! The last lines of each plugin, for `portolan plugin log`.
 
 use std::collections::{HashMap, VecDeque};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use parking_lot::Mutex;
 use schemars::JsonSchema;
@@ -34,7 +34,7 @@ pub(crate) struct Journal(Mutex<HashMap<String, VecDeque<LogLine>>>);
 
 impl Journal {
     pub(crate) fn add(&self, at: &CallSite, level: &str, text: &str) {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let now = portolan_types::group_clock::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let mut plugins = self.0.lock();
         let lines = plugins.entry(at.plugin.clone()).or_default();
         let earliest = lines.back().map_or(0, |last| last.at_us + 1);

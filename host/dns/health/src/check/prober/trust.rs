@@ -40,7 +40,7 @@ impl Trust {
         let found = public_verifier(extra_ca_file);
         let verifier = found.as_ref().ok().cloned();
         let verified = match found {
-            Ok(verifier) => Ok(config(&provider, verifier)?),
+            Ok(verifier) => Ok(config(verifier)?),
             Err(RootsError::System(error)) => Err(Message::verbatim(error)),
             Err(error) => {
                 return Err(ProbeSetupError {
@@ -49,7 +49,7 @@ impl Trust {
                 });
             }
         };
-        let anybody = config(&provider, Arc::new(AcceptAnyCertificate(provider.clone())))?;
+        let anybody = config(Arc::new(AcceptAnyCertificate(provider)))?;
         Ok(Self { verified, anybody, verifier })
     }
 
@@ -89,15 +89,10 @@ impl Trust {
     }
 }
 
-fn config(
-    provider: &Arc<CryptoProvider>,
-    verifier: Arc<dyn ServerCertVerifier>,
-) -> Result<ClientConfig, ProbeSetupError> {
-    let builder = ClientConfig::builder_with_provider(provider.clone())
-        .with_safe_default_protocol_versions()
-        .map_err(|error| ProbeSetupError {
-            option: "tls".to_owned(),
-            reason: Message::verbatim(error),
+fn config(verifier: Arc<dyn ServerCertVerifier>) -> Result<ClientConfig, ProbeSetupError> {
+    let builder =
+        portolan_tls::client_builder().with_safe_default_protocol_versions().map_err(|error| {
+            ProbeSetupError { option: "tls".to_owned(), reason: Message::verbatim(error) }
         })?;
     let mut config =
         builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();

@@ -1,0 +1,34 @@
+//! Certificates are judged by the group's time, so that one wrong clock cuts no member off.
+
+use std::sync::Arc;
+use std::time::UNIX_EPOCH;
+
+use portolan_types::group_clock;
+use rustls::pki_types::UnixTime;
+use rustls::time_provider::TimeProvider;
+use rustls::{ClientConfig, ConfigBuilder, ServerConfig, WantsVersions};
+
+use crate::provider;
+
+#[derive(Debug)]
+struct GroupTime;
+
+impl TimeProvider for GroupTime {
+    fn current_time(&self) -> Option<UnixTime> {
+        Some(now())
+    }
+}
+
+/// The time at which a certificate must be valid.
+pub fn now() -> UnixTime {
+    UnixTime::since_unix_epoch(group_clock::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+}
+
+/// Begins the configuration of a client.
+pub fn client_builder() -> ConfigBuilder<ClientConfig, WantsVersions> {
+    ClientConfig::builder_with_details(provider(), Arc::new(GroupTime))
+}
+
+pub(crate) fn server_builder() -> ConfigBuilder<ServerConfig, WantsVersions> {
+    ServerConfig::builder_with_details(provider(), Arc::new(GroupTime))
+}

@@ -1,0 +1,59 @@
+//! The time by which a member signs, expires and records.
+//!
+//! It runs with the machine's monotonic clock, so a step of the system clock does not move it. The member sets it after it has
+//! compared its clock with the others. In a process that has never set it, it is the system clock.
+
+#![expect(clippy::disallowed_methods, reason = "this is the clock")]
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+/// An instant, and its time in microseconds since 1970.
+static ORIGIN: OnceLock<(Instant, AtomicI64)> = OnceLock::new();
+static IS_SETTLED: AtomicBool = AtomicBool::new(true);
+
+/// Detaches the time of this process from steps of the system clock.
+pub fn start() {
+    ORIGIN.get_or_init(|| (Instant::now(), micros(SystemTime::now()).into()));
+    set_settled(false);
+}
+
+pub fn is_started() -> bool {
+    ORIGIN.get().is_some()
+}
+
+/// The time for dealings with other programs. Unlike [`time_of_day`](crate::time_of_day), it is never virtual.
+pub fn now() -> SystemTime {
+    let Some((instant, at_us)) = ORIGIN.get() else { return SystemTime::now() };
+    let now_us = at_us.load(Ordering::Relaxed).saturating_add(instant.elapsed().as_micros() as i64);
+    UNIX_EPOCH + Duration::from_micros(now_us.try_into().unwrap_or(0))
+}
+
+/// By how many milliseconds the system clock is ahead of [`now`].
+pub fn system_lead_ms() -> i64 {
+    // The thread may be suspended between two readings, so the median of three counts.
+    let mut leads = [(); 3].map(|()| (micros(SystemTime::now()) - micros(now())) / 1_000);
+    leads.sort_unstable();
+    leads[1]
+}
+
+/// Moves the time forward or back.
+pub fn shift(by_ms: i64) {
+    if let Some((_, at_us)) = ORIGIN.get() {
+        at_us.fetch_add(by_ms.saturating_mul(1_000), Ordering::Relaxed);
+    }
+}
+
+/// Whether the clocks have agreed for so long that data may be deleted because of its age.
+pub fn is_settled() -> bool {
+    IS_SETTLED.load(Ordering::Relaxed)
+}
+
+pub fn set_settled(is_settled: bool) {
+    IS_SETTLED.store(is_settled, Ordering::Relaxed);
+}
+
+fn micros(time: SystemTime) -> i64 {
+    time.duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as i64
+}

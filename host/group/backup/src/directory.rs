@@ -1,0 +1,194 @@
+//! The automatic backups of one member in a directory.
+
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+use std::{fs, io};
+
+use portolan_consensus::files::UNFINISHED;
+use portolan_consensus::{DiskBudget, MemberId, Revision};
+use portolan_types::{Message, message, now_ms, unix_ms};
+
+use crate::file::BackupFile;
+use crate::write::Backup;
+
+/// The name of a backup's file ends like this.
+const ENDING: &str = ".backup";
+
+/// The backups of one member in a directory. Others may use the same one.
+#[derive(Debug, Clone)]
+pub(crate) struct BackupDirectory {
+    pub(crate) directory: PathBuf,
+    pub(crate) member: MemberId,
+}
+
+/// A backup in a directory, as its name describes it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct DatedBackup {
+    at_ms: u64,
+    name: String,
+}
+
+impl BackupDirectory {
+    /// When the last backup was made.
+    pub(crate) fn last_ms(&self) -> Option<u64> {
+        Some(self.list().ok()?.pop()?.at_ms)
+    }
+
+    /// All backups but the last, oldest first.
+    pub(crate) fn expendable(&self) -> Vec<PathBuf> {
+        let mut backups = self.list().unwrap_or_default();
+        backups.pop();
+        backups.into_iter().map(|it| self.directory.join(it.name)).collect()
+    }
+
+    /// Writes a backup, if the budget has room. The last one stays until the new one is whole.
+    pub(crate) fn add(
+        &self,
+        backup: Backup,
+        keep: NonZeroUsize,
+        budget: &DiskBudget,
+    ) -> Result<(), Message> {
+        let at = |path: &Path| {
+            let path = path.display().to_string();
+            move |error: io::Error| message!("{path}: {error}")
+        };
+        fs::create_dir_all(&self.directory).map_err(at(&self.directory))?;
+        let header = backup.header();
+        let name = self.name(header.at_ms, header.revision);
+        let path = self.directory.join(&name);
+        let last = self.thin_out(keep).and_then(|()| self.list()).unwrap_or_default().pop();
+        let replaced = last
+            .and_then(|it| fs::metadata(self.directory.join(it.name)).ok())
+            .map_or(0, |it| it.len());
+        budget.make_room(&self.directory, backup.estimated_bytes(), replaced).map_err(|reason| message!("backup-skipped", "it was skipped, because {reason}; enlarge the disk, or name another one in `backup.directory`"))?;
+        budget.expect_replacement(self.directory.join(format!("{name}{UNFINISHED}")), replaced);
+        let mut file = BackupFile::create(&path).map_err(at(&path))?;
+        for part in backup {
+            let written = part.and_then(|part| file.write(&part));
+            written.map_err(at(&path))?;
+        }
+        let finished = file.finish();
+        let summary =
+            finished.map_err(|error| message!("{path}: {error}", path = path.display()))?;
+        tracing::info!(
+            file = %path.display(), rows = summary.rows, bytes = summary.bytes,
+            "wrote a backup"
+        );
+        if let Err(error) = self.thin_out(keep) {
+            // The new one is good.
+            tracing::warn!(%error, directory = %self.directory.display(), "cannot remove old backups");
+        }
+        Ok(())
+    }
+
+    /// Removes all but the newest, and what was left unfinished when a daemon was ended.
+    fn thin_out(&self, keep: NonZeroUsize) -> io::Result<()> {
+        let is_unfinished = |name: &String| {
+            let finished = name.strip_suffix(UNFINISHED);
+            finished.is_some_and(|name| self.parse(name).is_some())
+        };
+        let unfinished = names(&self.directory)?.into_iter().filter(is_unfinished);
+        let backups = self.list()?;
+        let old = backups.len().saturating_sub(keep.get());
+        let old = backups.into_iter().take(old).map(|it| it.name);
+        for name in unfinished.chain(old) {
+            fs::remove_file(self.directory.join(name))?;
+        }
+        Ok(())
+    }
+
+    /// The backups, oldest first. One with a date in the future was made before the clock was set back, and counts as old.
+    fn list(&self) -> io::Result<Vec<DatedBackup>> {
+        let names = names(&self.directory)?.into_iter();
+        let found = names.filter_map(|name| {
+            let at_ms = self.parse(&name)?;
+            Some(DatedBackup { at_ms, name })
+        });
+        let mut found: Vec<DatedBackup> = found.collect();
+        let soon_ms = now_ms() + 60_000;
+        found.sort();
+        found.sort_by_key(|it| it.at_ms < soon_ms);
+        Ok(found)
+    }
+
+    /// `member-1-2026-11-21T20-15-34Z-r1042.backup`: a time without colons, which some file systems refuse.
+    fn name(&self, at_ms: u64, revision: Revision) -> String {
+        // The last moment of the year 9999, after which this notation ends.
+        const LAST_MS: u64 = 253_402_300_799_999;
+        let at = UNIX_EPOCH + Duration::from_millis(at_ms.min(LAST_MS));
+        let at = humantime::format_rfc3339_seconds(at).to_string();
+        let at = at.replace(':', "-");
+        format!("member-{}-{at}-r{revision}{ENDING}", self.member)
+    }
+
+    /// When the backup with this name was made; none if it is not this member's.
+    fn parse(&self, name: &str) -> Option<u64> {
+        let rest = name.strip_prefix(&format!("member-{}-", self.member))?;
+        let (at, revision) = rest.strip_suffix(ENDING)?.rsplit_once("-r")?;
+        revision.parse::<u64>().ok()?;
+        let (date, time) = at.split_once('T')?;
+        let at = format!("{date}T{}", time.replace('-', ":"));
+        humantime::parse_rfc3339(&at).ok().map(unix_ms)
+    }
+}
+
+/// The names in a directory.
+fn names(directory: &Path) -> io::Result<Vec<String>> {
+    let entries = fs::read_dir(directory)?;
+    let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+    names.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_tells_the_time_and_whose_it_is() {
+        let backups = |member| BackupDirectory { directory: PathBuf::new(), member };
+        let name = backups(1).name(1_795_292_134_999, Revision(1042));
+        assert_eq!(name, "member-1-2026-11-21T20-15-34Z-r1042.backup");
+        assert_eq!(backups(1).parse(&name), Some(1_795_292_134_000));
+        assert_eq!(backups(11).parse(&name), None);
+        for other in [
+            format!("{name}.new"),
+            name.replace("r1042", ""),
+            name.replace("21T", "41T"),
+            "notes".to_owned(),
+        ] {
+            assert_eq!(backups(1).parse(&other), None, "{other}");
+        }
+    }
+
+    #[test]
+    fn a_backup_from_the_future_does_not_displace_a_new_one() {
+        let temp = tempfile::tempdir().unwrap();
+        let backups = BackupDirectory { directory: temp.path().to_owned(), member: 1 };
+        let [future, new] = [(now_ms() + 86_400_000, 1), (now_ms(), 2)]
+            .map(|(at_ms, revision)| backups.name(at_ms, Revision(revision)));
+        for name in [&future, &new] {
+            fs::write(temp.path().join(name), "").unwrap();
+        }
+        backups.thin_out(NonZeroUsize::MIN).unwrap();
+        assert_eq!(names(temp.path()).unwrap(), [new]);
+    }
+
+    #[test]
+    fn the_newest_are_kept_and_other_files_stay() {
+        let temp = tempfile::tempdir().unwrap();
+        let backups = BackupDirectory { directory: temp.path().to_owned(), member: 1 };
+        let other = BackupDirectory { member: 2, ..backups.clone() };
+        let names: Vec<String> =
+            (1..=4).map(|day| backups.name(day * 86_400_000, Revision(9 - day))).collect();
+        let others = [other.name(0, Revision(1)), "notes".to_owned()];
+        let unfinished = [format!("{}{UNFINISHED}", names[0])];
+        for name in names.iter().chain(&others).chain(&unfinished) {
+            fs::write(temp.path().join(name), "").unwrap();
+        }
+        backups.thin_out(NonZeroUsize::new(2).unwrap()).unwrap();
+        let left = backups.list().unwrap().into_iter().map(|kept| kept.name);
+        assert_eq!(left.collect::<Vec<_>>(), names[2..]);
+        assert_eq!(fs::read_dir(temp.path()).unwrap().count(), 4);
+    }
+}

@@ -1,0 +1,138 @@
+//! Which time a member takes. Pure: all readings are in milliseconds ahead of the time that the member has now.
+
+use std::time::Duration;
+
+use portolan_store::MemberId;
+
+/// Clocks agree if they differ by no more than this.
+pub(super) const TOLERANCE_MS: u64 = 5_000;
+/// A step that no other member has taken is followed once it has lasted for this long.
+const STEP_LASTS: Duration = Duration::from_secs(60);
+
+/// The two clocks of another voter.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Reading {
+    pub(super) id: MemberId,
+    pub(super) system_ms: i64,
+    /// The time that the voter goes by, if a majority has ever confirmed it.
+    pub(super) confirmed_ms: Option<i64>,
+}
+
+/// What a member knows of all clocks.
+pub(super) struct Comparison {
+    pub(super) own_ms: i64,
+    pub(super) is_voter: bool,
+    pub(super) voters: usize,
+    pub(super) others: Vec<Reading>,
+}
+
+pub(super) fn agree(one: i64, other: i64) -> bool {
+    one.abs_diff(other) <= TOLERANCE_MS
+}
+
+impl Comparison {
+    /// A system clock that agrees with those of most voters. The member's own is preferred, because it is read without delay.
+    pub(super) fn majority_ms(&self) -> Option<i64> {
+        let others = || self.others.iter().map(|it| it.system_ms);
+        let votes = |time| {
+            others()
+                .chain(self.is_voter.then_some(self.own_ms))
+                .filter(|it| agree(*it, time))
+                .count()
+        };
+        [self.own_ms].into_iter().chain(others()).find(|time| 2 * votes(*time) > self.voters)
+    }
+}
+
+/// What a member remembers from one comparison to the next.
+#[derive(Default)]
+pub(super) struct Timekeeper {
+    /// Whether the member's time has agreed with a majority since its start.
+    pub(super) is_confirmed: bool,
+    /// A step that is not followed yet, and the member's uptime when it was first seen.
+    step: Option<(i64, Duration)>,
+}
+
+impl Timekeeper {
+    /// By how much the member moves its time.
+    pub(super) fn decide(&mut self, clocks: &Comparison, uptime: Duration) -> i64 {
+        let mut confirmed = clocks.others.iter().filter_map(|it| it.confirmed_ms);
+        let (majority, step) = (clocks.majority_ms(), self.step.take());
+        if !self.is_confirmed
+            && let Some(time) = confirmed.next().or(majority)
+        {
+            self.is_confirmed = true;
+            return if agree(time, clocks.own_ms) { clocks.own_ms } else { time };
+        }
+        let target = majority.unwrap_or(clocks.own_ms);
+        if agree(target, 0) || majority.is_some() && confirmed.any(|it| agree(it, target)) {
+            return target;
+        }
+        if majority.is_none() && self.is_confirmed {
+            return 0;
+        }
+        let since = step.filter(|(seen, _)| agree(*seen, target)).map_or(uptime, |it| it.1);
+        if uptime - since >= STEP_LASTS {
+            return target;
+        }
+        self.step = Some((target, since));
+        0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAY: i64 = 86_400_000;
+
+    /// The shifts at once and after a minute. Each of the `others` has a system clock, and the time that it goes by.
+    fn shifts(
+        is_confirmed: bool,
+        voters: usize,
+        own_ms: i64,
+        others: &[(i64, Option<i64>)],
+    ) -> [i64; 2] {
+        let others = others
+            .iter()
+            .map(|&(system_ms, confirmed_ms)| Reading { id: 2, system_ms, confirmed_ms })
+            .collect();
+        let (clocks, mut keeper) = (
+            Comparison { own_ms, is_voter: true, voters, others },
+            Timekeeper { is_confirmed, step: None },
+        );
+        match keeper.decide(&clocks, Duration::ZERO) {
+            0 => [0, keeper.decide(&clocks, STEP_LASTS)],
+            shift => [shift, 0],
+        }
+    }
+
+    #[test]
+    fn the_step_of_a_minority_moves_nobody() {
+        let right = (0, Some(0));
+        assert_eq!(shifts(true, 3, DAY, &[right, right]), [0, 0]);
+        assert_eq!(shifts(true, 3, 0, &[(DAY, Some(0)), right]), [0, 0]);
+        assert_eq!(shifts(true, 2, -DAY, &[right]), [0, 0]);
+        assert_eq!(shifts(true, 3, DAY, &[]), [0, 0], "it is cut off");
+    }
+
+    #[test]
+    fn the_step_of_a_majority_is_followed_if_it_lasts() {
+        assert_eq!(shifts(true, 1, DAY, &[]), [0, DAY]);
+        assert_eq!(shifts(true, 3, 0, &[(DAY, Some(0)), (DAY, Some(0))]), [0, DAY]);
+        assert_eq!(shifts(true, 1, 900, &[]), [900, 0], "a small correction");
+    }
+
+    #[test]
+    fn a_member_that_starts_or_wakes_up_takes_the_time_of_the_others_at_once() {
+        assert_eq!(shifts(false, 2, 0, &[(-DAY, Some(-DAY))]), [-DAY, 0]);
+        assert_eq!(shifts(false, 3, 0, &[(-DAY, None), (-DAY, None)]), [-DAY, 0]);
+        assert_eq!(shifts(true, 3, DAY, &[(DAY, Some(DAY))]), [DAY, 0]);
+        assert_eq!(shifts(false, 2, 0, &[(DAY, None)]), [0, 0], "nothing says who is right");
+        assert_eq!(
+            shifts(false, 3, DAY, &[]),
+            [0, DAY],
+            "its clock is set while TLS keeps it from the others"
+        );
+    }
+}

@@ -1,0 +1,140 @@
+//! Members compare their clocks, and go by the time of the majority. See [`group_clock`].
+
+mod decide;
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use portolan_store::MemberId;
+use portolan_types::{Message, group_clock, message, now_ms};
+use tokio::time::{Instant, sleep, timeout};
+
+use self::decide::{Comparison, Reading, Timekeeper, agree};
+use crate::certificates::clocks::span;
+use crate::member::{Member, WeakMember};
+
+/// The answer has the member's time, the lead of its system clock, and whether that time is confirmed.
+const TOPIC: &str = "clock";
+const INTERVAL: Duration = Duration::from_secs(3);
+/// A reading is wrong by at most half of this.
+const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
+/// How long the first comparison may hold up a member's start.
+const AT_START: Duration = Duration::from_millis(500);
+/// After a start, a step or a disagreement, nothing is deleted for its age for this long.
+const SETTLES: Duration = Duration::from_secs(24 * 3_600);
+/// Smaller differences from the member's own system clock, and from another's, are errors of measurement. Milliseconds.
+const NOISE_MS: (u64, u64) = (5, 1_000);
+
+pub(crate) struct ClockState {
+    keeper: Timekeeper,
+    started: Instant,
+    doubted: Instant,
+    skew: Option<Message>,
+}
+
+impl ClockState {
+    pub(crate) fn new() -> Mutex<Self> {
+        Mutex::new(Self {
+            keeper: Timekeeper::default(),
+            started: Instant::now(),
+            doubted: Instant::now(),
+            skew: None,
+        })
+    }
+}
+
+impl Member {
+    /// What is wrong with this member's system clock, if anything.
+    pub fn clock_skew(&self) -> Option<Message> {
+        self.0.clock.lock().skew.clone()
+    }
+}
+
+/// Compares the clocks before the member signs or records anything, and from then on in the background.
+pub(crate) async fn start(member: &Member) {
+    if !group_clock::is_started() {
+        return;
+    }
+    member.answer_with(TOPIC, |member, _| {
+        let clock = member.0.clock.lock();
+        postcard::to_stdvec(&(now_ms(), group_clock::system_lead_ms(), clock.keeper.is_confirmed))
+            .unwrap_or_default()
+    });
+    adjust(member, AT_START).await;
+    tokio::spawn(follow(member.downgrade()));
+}
+
+async fn follow(member: WeakMember) {
+    while let Some(member) = member.running() {
+        member.core().stop.run_until_cancelled(adjust(&member, ANSWERS_WITHIN)).await;
+        let pause = if member.0.clock.lock().keeper.is_confirmed { INTERVAL } else { AT_START };
+        drop(member);
+        sleep(pause).await;
+    }
+}
+
+async fn read(member: &Member, id: MemberId, within: Duration) -> Option<Reading> {
+    let (asked, asked_ms) = (Instant::now(), now_ms());
+    let answer =
+        timeout(within, member.ask(id, TOPIC, Vec::new(), ANSWERS_WITHIN)).await.ok()?.ok()?;
+    // This process may have stood still with the answer in its socket.
+    let took = Some(asked.elapsed()).filter(|it| *it <= within)?;
+    let (time_ms, lead_ms, is_confirmed): (u64, i64, bool) = postcard::from_bytes(&answer).ok()?;
+    let ahead_ms = time_ms.checked_signed_diff(asked_ms + took.as_millis() as u64 / 2)?;
+    Some(Reading {
+        id,
+        system_ms: ahead_ms.checked_add(lead_ms)?,
+        confirmed_ms: is_confirmed.then_some(ahead_ms),
+    })
+}
+
+async fn adjust(member: &Member, within: Duration) {
+    let (id, voters) =
+        (member.id(), Vec::from_iter(member.core().effective_membership().voter_ids()));
+    let asked = voters.iter().filter(|it| **it != id).map(|it| read(member, *it, within));
+    let others = join_all(asked).await.into_iter().flatten().collect();
+    let clocks = Comparison {
+        own_ms: group_clock::system_lead_ms(),
+        is_voter: voters.contains(&id),
+        voters: voters.len(),
+        others,
+    };
+    let state = &mut *member.0.clock.lock();
+    let shift_ms = state.keeper.decide(&clocks, state.started.elapsed());
+    if shift_ms.unsigned_abs() > if shift_ms == clocks.own_ms { NOISE_MS.0 } else { NOISE_MS.1 } {
+        group_clock::shift(shift_ms);
+    }
+    if !agree(shift_ms, 0) {
+        tracing::warn!(shift_ms, "this member has set the time that it goes by");
+    }
+    let readings = clocks.others.iter().map(|it| it.system_ms).chain([clocks.own_ms, shift_ms]);
+    if !state.keeper.is_confirmed || readings.into_iter().any(|it| !agree(it, 0)) {
+        state.doubted = Instant::now();
+    }
+    group_clock::set_settled(state.doubted.elapsed() >= SETTLES);
+    state.skew = skew(id, &clocks, shift_ms);
+}
+
+/// `time_ms` is the reading that the member goes by.
+fn skew(id: MemberId, clocks: &Comparison, time_ms: i64) -> Option<Message> {
+    let from = |other_ms: i64| span(clocks.own_ms.abs_diff(other_ms) / 1_000);
+    if !agree(clocks.own_ms, time_ms) {
+        let span = from(time_ms);
+        return Some(match clocks.own_ms > time_ms {
+            true => message!(
+                "group-clock-ahead",
+                "the clock of member {id} is {span} ahead of the group's time, which the member goes by; check its time service"
+            ),
+            false => message!(
+                "group-clock-behind",
+                "the clock of member {id} is {span} behind the group's time, which the member goes by; check its time service"
+            ),
+        });
+    }
+    // A member that goes by this time reports its own clock.
+    let other = clocks.others.iter().find(|it| {
+        !agree(it.confirmed_ms.unwrap_or(it.system_ms), time_ms) && !agree(it.system_ms, time_ms)
+    })?;
+    clocks.majority_ms().is_none().then(|| message!("group-clocks-differ", "the clocks of the members {id} and {other} differ by {span}, and no majority says which is right; check their time services", other = other.id, span = from(other.system_ms)))
+}

@@ -1,0 +1,63 @@
+//! A file in the data directory whose space the member uses when another program has filled the disk.
+//!
+//! The member gives up only what it is about to write, because that program would take the rest.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use rustix::fs::{FallocateFlags, fallocate};
+
+use crate::machine::size_and_free;
+
+const NAME: &str = "portolan.reserve";
+/// The size of a whole reserve.
+pub const BYTES: u64 = 8 << 20;
+/// What a file system may need for itself with each write.
+const OVERHEAD: u64 = 64 << 10;
+
+/// Whether an error says that there is no room.
+pub fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
+}
+
+/// How much is left of the reserve in a data directory.
+pub fn left(data: &Path) -> u64 {
+    fs::metadata(data.join(NAME)).map_or(0, |it| it.len())
+}
+
+/// Makes the reserve whole, if as much stays free. A file system that cannot allocate ahead has none.
+pub fn refill(data: &Path) -> io::Result<()> {
+    let missing = BYTES.saturating_sub(left(data));
+    if missing > 0 && size_and_free(data)?.1 >= missing + BYTES {
+        let file =
+            File::options().write(true).create(true).truncate(false).open(data.join(NAME))?;
+        fallocate(file, FallocateFlags::empty(), 0, BYTES)?;
+    }
+    Ok(())
+}
+
+/// Gives up room for `bytes` in `dir`, which is a data directory or directly in one. Returns whether any was left.
+pub fn draw(dir: &Path, bytes: u64) -> bool {
+    let Some(data) = dir.ancestors().take(2).find(|it| left(it) > 0) else { return false };
+    let rest = left(data).saturating_sub(bytes + OVERHEAD);
+    // Freed blocks can be used again only once that is on the disk.
+    let drawn = File::options()
+        .write(true)
+        .open(data.join(NAME))
+        .and_then(|file| file.set_len(rest).and(file.sync_all()));
+    tracing::warn!(left = rest, "the disk is full; this member uses its reserve");
+    drawn.is_ok()
+}
+
+/// By how many bytes the free space in `dir` falls short of what a write needs.
+pub fn shortfall(dir: &Path, bytes: u64) -> u64 {
+    size_and_free(dir).map_or(0, |(_, free)| (bytes + OVERHEAD).saturating_sub(free))
+}
+
+/// Draws on the reserve before a write that must not fail, if the disk lacks room for it.
+pub fn provide(dir: &Path, bytes: u64) {
+    if let missing @ 1.. = shortfall(dir, bytes) {
+        draw(dir, missing);
+    }
+}

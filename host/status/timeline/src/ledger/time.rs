@@ -1,0 +1,126 @@
+//! Recorded time, which never runs backwards.
+//!
+//! While the clock is behind the last record, recorded time passes only when something happens. So outages have their true
+//! lengths, and the clock catches up in between. Records that the clock has wrongly put into the future are moved back.
+
+use bytes::Bytes;
+use portolan_consensus::State;
+use portolan_consensus::documents::decode;
+use serde_json::Value;
+
+use super::{Ledger, all, load};
+use crate::DAY_MS;
+use crate::availability::{Gaps, History};
+use crate::case::Case;
+use crate::entry::Entry;
+use crate::keys::{self, SPACE};
+
+/// The clocks of two leaders may differ by this much, and a step may take this long.
+const SLACK_MS: u64 = 10_000;
+/// Recorded time passes for this long after each record, so that the waits of alerts end.
+const AFTERMATH_MS: u64 = 120_000;
+/// Other domains report their events within this time, and most answers expire within it.
+const NEAR_MS: u64 = 3_600_000;
+/// No TTL puts the end of an outage further ahead.
+const HORIZON_MS: u64 = 7 * DAY_MS;
+
+impl Ledger {
+    /// Begins a step. `state` has all writes that were taken.
+    pub fn advance(&mut self, state: State, clock_ms: u64) {
+        if self.lead_ms() > SLACK_MS
+            && (self.now_ms < self.head.written_ms + AFTERMATH_MS
+                || self.cases.values().any(Case::is_open))
+        {
+            self.now_ms += clock_ms.saturating_sub(self.clock_ms).min(SLACK_MS);
+        }
+        (self.state, self.clock_ms, self.now_ms) = (state, clock_ms, self.now_ms.max(clock_ms));
+    }
+
+    /// The time of this step as other domains have it.
+    pub fn clock_ms(&self) -> u64 {
+        self.clock_ms
+    }
+
+    fn lead_ms(&self) -> u64 {
+        self.now_ms - self.clock_ms
+    }
+
+    /// The recorded time for a time that another domain reports.
+    pub(super) fn recorded(&self, at_ms: u64) -> u64 {
+        match self.lead_ms() {
+            _ if at_ms > self.now_ms + HORIZON_MS => self.now_ms,
+            ..=SLACK_MS => at_ms,
+            lead_ms if at_ms.abs_diff(self.clock_ms) < NEAR_MS.min(lead_ms / 2) => at_ms + lead_ms,
+            _ => at_ms.max(self.now_ms),
+        }
+    }
+
+    /// Moves the records of the future back, if the clock was wrong when they were made: it has returned into the gap that it
+    /// had jumped over, or it is settled and still a day behind. Returns true then. The ledger must be stored and loaded again.
+    pub fn rewind(&mut self) -> bool {
+        if self.lead_ms() <= SLACK_MS {
+            return false;
+        }
+        let (state, clock_ms) = (self.state.clone(), self.clock_ms);
+        let gaps: Gaps = load(&state, keys::GAPS).unwrap_or_default();
+        let (floor_ms, by_ms) = match gaps.around(clock_ms) {
+            Some((from_ms, until_ms)) if until_ms - from_ms + SLACK_MS >= self.lead_ms() => {
+                (from_ms, until_ms - from_ms)
+            }
+            _ if self.is_clock_settled && self.lead_ms() > DAY_MS => (0, self.lead_ms()),
+            _ => return false,
+        };
+        let moved = |at_ms: u64| {
+            if at_ms > clock_ms {
+                at_ms.saturating_sub(by_ms).clamp(floor_ms, clock_ms)
+            } else {
+                at_ms
+            }
+        };
+        for mut entry in all::<Entry>(&state, keys::ENTRIES).filter(|it| it.at_ms > clock_ms) {
+            let old_key = keys::entry(&entry);
+            entry.at_ms = moved(entry.at_ms);
+            self.put(keys::entry(&entry), &entry);
+            self.writes.push((old_key, None));
+        }
+        for (key, record) in
+            state.range(SPACE, keys::INCIDENTS, "").chain(state.range(SPACE, keys::OPEN, ""))
+        {
+            let mut document = serde_json::from_slice(&record.value).unwrap_or_default();
+            if move_times(&mut document, &moved) {
+                self.writes.push((key.to_string(), Some(Bytes::from(document.to_string()))));
+            }
+        }
+        for (key, record) in state.range(SPACE, keys::AVAILABILITY, "") {
+            let Ok(mut history) = decode::<History>(&key, &record.value) else { continue };
+            let future = Vec::from_iter(history.changes().take_while(|it| it.0 > clock_ms));
+            future
+                .iter()
+                .rev()
+                .for_each(|(at_ms, condition)| history.set(moved(*at_ms), *condition));
+            if !future.is_empty() {
+                self.put(key.to_string(), &history);
+            }
+        }
+        self.put(keys::GAPS.to_owned(), &gaps.moved(moved));
+        self.head.notices.iter_mut().for_each(|it| it.at_ms = moved(it.at_ms));
+        self.now_ms = moved(self.now_ms);
+        (self.clock_ms, self.is_clock_settled) = (self.now_ms, false);
+        true
+    }
+}
+
+/// Moves each time in a stored document. Returns whether any has changed.
+fn move_times(document: &mut Value, moved: &impl Fn(u64) -> u64) -> bool {
+    let mut is_changed = false;
+    for item in document.as_array_mut().into_iter().flatten() {
+        is_changed |= move_times(item, moved);
+    }
+    for (name, value) in document.as_object_mut().into_iter().flatten() {
+        is_changed |= match value.as_u64().filter(|_| name.ends_with("_ms")) {
+            Some(at_ms) => std::mem::replace(value, moved(at_ms).into()) != *value,
+            None => move_times(value, moved),
+        };
+    }
+    is_changed
+}
