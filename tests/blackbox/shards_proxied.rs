@@ -387,6 +387,11 @@ async fn a_comparison_of_logs_does_not_chase_a_replica_that_keeps_getting_writes
     use portolan_engine::{ClusterMode, EngineKind, Engines, LogComparison, NodeAccess};
     needs_kvrocks!();
     let (stage, proxies) = proxied(1, 2).await;
+    // Three pages of the log.
+    for _ in 0..600 {
+        stage.nodes[0].call(&["SET", "key", "value"]).await;
+    }
+    stage.nodes[1].caught_up_with(&stage.nodes[0]).await;
     let (mut polls, mut master) = (0, std::net::TcpStream::connect(stage.nodes[0].addr()).unwrap());
     proxies[1].treat(move |words| {
         polls += usize::from(is(words, &["POLLUPDATES"]));
@@ -409,5 +414,5 @@ async fn a_comparison_of_logs_does_not_chase_a_replica_that_keeps_getting_writes
         engines.of(EngineKind::Kvrocks, ClusterMode::Sharded).compare(&master, &replica, 1).await;
     assert_eq!(compared, Ok(Some(LogComparison::Contained)));
     let polls = proxies[1].commands().iter().filter(|it| it.contains("POLLUPDATES")).count();
-    assert!(polls < 10, "{polls}");
+    assert!((3..10).contains(&polls), "{polls}");
 }

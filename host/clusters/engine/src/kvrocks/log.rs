@@ -87,9 +87,10 @@ impl Kvrocks {
         from: u64,
         most: &str,
     ) -> Result<(Vec<WriteBatch>, u64), NodeError> {
-        type Updates = (String, u64, String, i64, String, Vec<String>);
+        // `next_sequence`, `latest_sequence` and `updates`, each after its name.
+        type Updates = (String, i64, String, u64, String, Vec<String>);
         let poll = command(&["POLLUPDATES", &from.saturating_sub(1).to_string(), "MAX", most]);
-        let (_, latest, .., updates) = match self.links.ask::<Updates>(node, &poll).await {
+        let (.., latest, _, updates) = match self.links.ask::<Updates>(node, &poll).await {
             Err(NodeError::Refused(reason)) if reason.contains(BEYOND_THE_END) => {
                 return Ok((vec![], 0));
             }
