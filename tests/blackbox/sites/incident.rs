@@ -110,7 +110,10 @@ async fn a_dead_site_with_services_masters_and_the_leader_is_one_incident_with_t
     }
     let report = portolan(&sites.portolan.group, "incident show 1 --markdown").await;
     for words in [
-        &format!("# Incident 1: {}\n", incident["headline"].as_str().unwrap()),
+        &format!(
+            "# Incident 1: {}\n",
+            incident["headline"].as_str().unwrap().replace("www.", r"www\.")
+        ),
         "the site east is down",
         "May have lost writes: ns/",
         "took over the leadership from member 1",

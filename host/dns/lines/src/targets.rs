@@ -159,6 +159,8 @@ pub fn all<'a>(
 pub fn health(target: &Target, verdict: &Verdict, now_ms: u64) -> Health {
     match verdict.returns_at_ms(&target.pace()) {
         None => Health::Down,
+        // The clock was set back since the verdict, so its age is unknown.
+        Some(_) if verdict.since_ms > now_ms.saturating_add(60_000) => Health::Up,
         Some(at_ms) if now_ms < at_ms => Health::Returning { at_ms },
         Some(_) => Health::Up,
     }

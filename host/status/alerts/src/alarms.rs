@@ -182,7 +182,8 @@ impl Alarm {
     }
 
     fn due(&self, options: &AlarmOptions, now_ms: u64) -> Option<MessageState> {
-        let passed = |since_ms: u64| now_ms.saturating_sub(since_ms);
+        // A clock that was set back must not hold an alarm back.
+        let passed = |since_ms: u64| now_ms.abs_diff(since_ms);
         let fires = match (self.open, self.told) {
             (false, _) => return Some(MessageState::Resolved),
             (true, Reported::Yes) => {

@@ -30,9 +30,8 @@ pub(crate) async fn read(sites: &Sites) -> Option<Vec<SiteAlarm>> {
 }
 
 fn due(status: &SitesStatus, plans: &[(Plan, Revision)], now_ms: u64) -> Vec<SiteAlarm> {
-    let is_younger = |trouble: &Trouble, ms| {
-        trouble.since_ms.is_some_and(|since| now_ms.saturating_sub(since) < ms)
-    };
+    let is_younger =
+        |trouble: &Trouble, ms| trouble.since_ms.is_some_and(|since| now_ms.abs_diff(since) < ms);
     let ended =
         plans.iter().filter(|(it, _)| it.state == PlanState::Done || it.undone_by.is_some());
     let mut due = Vec::new();

@@ -104,13 +104,14 @@ mod tests {
     #[test]
     fn a_site_that_is_not_simply_up_has_a_row() {
         let given = json!([
-            {"code": "sh", "state": "up", "reason": ""},
+            {"code": "sh", "state": "up", "reason": "", "unchecked": false},
+            {"code": "old", "state": "up", "reason": ""},
             {"code": "bj", "state": "down", "since_ms": 1000, "reason": "no answer"},
             {"code": "gz", "state": "draining", "reason": "an operator drains it"}
         ]);
         let views: Vec<SiteView> = with(given, json!({"known_addresses": []}));
         let expected = "\
-Sites: 1 up, 1 down, 1 draining
+Sites: 1 up, 1 unchecked, 1 down, 1 draining
 SITE  STATE     SINCE                     REASON
 bj    down      1970-01-01T00:00:01.000Z  no answer
 gz    draining                            an operator drains it";
