@@ -84,7 +84,7 @@ pub struct SiteSpec {
     #[serde(default, rename = "evacuated")]
     _evacuated: bool,
     #[serde(default, rename = "unchecked")]
-    _unchecked: bool,
+    _unchecked: Option<bool>,
     #[serde(default, rename = "since_ms")]
     _since_ms: Option<u64>,
     #[serde(default, rename = "known_addresses")]
