@@ -43,8 +43,9 @@ async fn a_full_disk_ends_members_and_costs_nothing() {
 
     // The members fail while they run, and at each start. Their last log lines are lost, since the log is
     // on the same disk.
-    disk.exhaust();
     eventually("a majority has ended", async || {
+        // Members free the old files of their logs, and one may take the room of the others' reserves.
+        disk.exhaust();
         for index in 0..3 {
             let _ = delete(&cluster.client(index).waiting(Duration::from_secs(1))).await;
         }
@@ -67,6 +68,7 @@ async fn a_full_disk_ends_members_and_costs_nothing() {
     let history = workload.stop().await;
     for _ in 0..2 {
         for member in &mut cluster.members {
+            disk.exhaust();
             let (status, _) = member.start_and_fail().await;
             assert_eq!(status.code(), Some(1), "{status}");
         }
