@@ -391,7 +391,11 @@ async fn a_comparison_of_logs_does_not_chase_a_replica_that_keeps_getting_writes
     for _ in 0..600 {
         stage.nodes[0].call(&["SET", "key", "value"]).await;
     }
-    stage.nodes[1].caught_up_with(&stage.nodes[0]).await;
+    eventually("the replica has them", async || {
+        let has = stage.nodes[1].offset().await;
+        (has >= 600).then_some(()).ok_or(has)
+    })
+    .await;
     let (mut polls, mut master) = (0, std::net::TcpStream::connect(stage.nodes[0].addr()).unwrap());
     proxies[1].treat(move |words| {
         polls += usize::from(is(words, &["POLLUPDATES"]));
