@@ -1,7 +1,6 @@
 //! Certificates are judged by the group's time, so that one wrong clock cuts no member off.
 
 use std::sync::Arc;
-use std::time::UNIX_EPOCH;
 
 use portolan_types::group_clock;
 use rustls::pki_types::UnixTime;
@@ -21,7 +20,7 @@ impl TimeProvider for GroupTime {
 
 /// The time at which a certificate must be valid.
 pub fn now() -> UnixTime {
-    UnixTime::since_unix_epoch(group_clock::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+    UnixTime::since_unix_epoch(group_clock::since_epoch())
 }
 
 /// Begins the configuration of a client.

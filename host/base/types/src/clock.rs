@@ -32,6 +32,17 @@ pub fn unix_ms(time: SystemTime) -> u64 {
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// How long ago a stored time was. If it lies in the future, the clock has been set back since, and the age counts as endless so
+/// that nothing waits for the old time to come again.
+pub fn age_ms(since_ms: u64, now_ms: u64) -> u64 {
+    // Another member may have stored the time, with a clock that is a little ahead.
+    const SKEW_MS: u64 = 60_000;
+    match since_ms > now_ms.saturating_add(SKEW_MS) {
+        true => u64::MAX,
+        false => now_ms.saturating_sub(since_ms),
+    }
+}
+
 /// A clock that only moves when a test advances it.
 #[derive(Debug)]
 pub struct VirtualClock {
@@ -95,6 +106,11 @@ mod tests {
     use std::thread;
 
     use super::*;
+
+    #[test]
+    fn a_time_from_before_a_step_back_is_old_and_one_from_a_fast_clock_is_new() {
+        assert_eq!([400, 3_000, 3_600_000].map(|it| age_ms(it, 1_000)), [600, 0, u64::MAX]);
+    }
 
     #[test]
     fn a_virtual_clock_moves_only_by_ticks_and_waits_for_a_hold() {

@@ -30,6 +30,11 @@ pub fn now() -> SystemTime {
     UNIX_EPOCH + Duration::from_micros(now_us.try_into().unwrap_or(0))
 }
 
+/// [`now`] as the time since 1970.
+pub fn since_epoch() -> Duration {
+    now().duration_since(UNIX_EPOCH).unwrap_or_default()
+}
+
 /// By how many milliseconds the system clock is ahead of [`now`].
 pub fn system_lead_ms() -> i64 {
     // The thread may be suspended between two readings, so the median of three counts.

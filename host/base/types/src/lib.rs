@@ -25,7 +25,7 @@ pub mod text;
 mod trouble;
 mod word;
 
-pub use clock::{ClockHold, VirtualClock, now_ms, time_of_day, unix_ms};
+pub use clock::{ClockHold, VirtualClock, age_ms, now_ms, time_of_day, unix_ms};
 pub use document::Document;
 pub use error_kind::ErrorKind;
 pub use ids::{MemberId, Revision};

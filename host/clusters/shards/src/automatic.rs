@@ -1,6 +1,6 @@
 //! Automatic balancing of a cluster: when, with which policy, and how much at a time.
 
-use portolan_types::{Message, message};
+use portolan_types::{Message, age_ms, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -104,7 +104,7 @@ impl Automatic {
             let (from, to) = (u64::from(from), u64::from(to));
             if from < to { (from..to).contains(&hour) } else { hour >= from || hour < to }
         });
-        within && now_ms.saturating_sub(last_ms) >= self.interval_s.saturating_mul(1_000)
+        within && age_ms(last_ms, now_ms) >= self.interval_s.saturating_mul(1_000)
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use portolan_consensus::documents::Document;
 use portolan_engine::{Arrival, NodeId, SlotRange};
-use portolan_types::{Message, message, now_ms};
+use portolan_types::{Message, age_ms, message, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -136,6 +136,17 @@ impl Job {
         self.state.is_under_way() && now_ms.saturating_sub(since) > SLOW_MS
     }
 
+    fn backoff_ms(&self) -> u64 {
+        BACKOFF_MS << self.attempts.min(10)
+    }
+
+    /// Whether the job is queued, and its pause is over or began before the clock was set back.
+    fn is_due(&self, now_ms: u64) -> bool {
+        let paused_ms = self.not_before_ms.saturating_sub(self.backoff_ms());
+        self.state == JobState::Queued
+            && age_ms(paused_ms, now_ms) >= self.not_before_ms - paused_ms
+    }
+
     /// The indexes of the shards between which its keys are moving; none once the slots have their new owner.
     pub fn ends(&self, cluster: &Cluster) -> Option<(usize, usize)> {
         let to = cluster.index_of(self.target)?;
@@ -163,7 +174,7 @@ impl Job {
         self.reason = Some(reason);
         if self.attempts < MAX_ATTEMPTS {
             self.state = JobState::Queued;
-            self.not_before_ms = now_ms + (BACKOFF_MS << self.attempts.min(10));
+            self.not_before_ms = now_ms + self.backoff_ms();
         } else {
             self.state = JobState::Failed;
         }
@@ -225,9 +236,9 @@ impl Migrations {
     /// The job whose turn it is: the one that is running, otherwise the first that may begin.
     pub(crate) fn current(&self, now_ms: u64) -> Option<&Job> {
         let mut jobs = self.jobs.iter();
-        jobs.clone().find(|job| job.state.is_under_way()).or_else(|| {
-            jobs.find(|job| job.state == JobState::Queued && job.not_before_ms <= now_ms)
-        })
+        jobs.clone()
+            .find(|job| job.state.is_under_way())
+            .or_else(|| jobs.find(|job| job.is_due(now_ms)))
     }
 
     /// The jobs that take turns: the current one, and the slow ones. A job that is not running yet passes
@@ -240,11 +251,7 @@ impl Migrations {
         let is_free = |job: &Job| !shards(job).iter().flatten().any(|shard| busy.contains(shard));
         let mut jobs = self.jobs.iter().filter(|job| !job.is_slow(now_ms));
         let current = jobs.clone().find(|job| job.state.is_under_way());
-        let current = current.or_else(|| {
-            jobs.find(|job| {
-                job.state == JobState::Queued && job.not_before_ms <= now_ms && is_free(job)
-            })
-        });
+        let current = current.or_else(|| jobs.find(|job| job.is_due(now_ms) && is_free(job)));
         due.extend(current);
         due
     }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use portolan_dns::Family;
 use portolan_health::{Check, Pace, Verdict};
-use portolan_types::{MemberId, Message, ToMessage, message};
+use portolan_types::{MemberId, Message, ToMessage, age_ms, message};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
@@ -159,9 +159,9 @@ pub fn all<'a>(
 pub fn health(target: &Target, verdict: &Verdict, now_ms: u64) -> Health {
     match verdict.returns_at_ms(&target.pace()) {
         None => Health::Down,
-        // The clock was set back since the verdict, so its age is unknown.
-        Some(_) if verdict.since_ms > now_ms.saturating_add(60_000) => Health::Up,
-        Some(at_ms) if now_ms < at_ms => Health::Returning { at_ms },
+        Some(at_ms) if now_ms < at_ms && age_ms(verdict.since_ms, now_ms) < u64::MAX => {
+            Health::Returning { at_ms }
+        }
         Some(_) => Health::Up,
     }
 }

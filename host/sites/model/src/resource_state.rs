@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use portolan_types::{Document, Joined as _, Message, message};
+use portolan_types::{Document, Joined as _, Message, age_ms, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -229,7 +229,8 @@ impl ResourceState {
 
     /// Whether Portolan has asked for a move so lately that it explains what happens now. A move that has ended explains nothing.
     pub fn is_moving(&self, now_ms: u64) -> bool {
-        self.moved_ms.is_some_and(|it| now_ms < it + MOVE_TAKES_MS && self.switched_ms < Some(it))
+        self.moved_ms
+            .is_some_and(|it| age_ms(it, now_ms) < MOVE_TAKES_MS && self.switched_ms < Some(it))
     }
 
     /// The same after an observation.
@@ -312,7 +313,7 @@ impl ResourceState {
     pub fn outage(&self, name: &str, rule: LossRule, now_ms: u64) -> Option<Alarm> {
         let since_ms = self.inactive_since_ms?;
         let was_asked_for = self.is_moving(since_ms) && self.moved_ms <= Some(since_ms);
-        if now_ms < since_ms + if was_asked_for { MOVE_TAKES_MS } else { DOWN_AFTER_MS } {
+        if age_ms(since_ms, now_ms) < if was_asked_for { MOVE_TAKES_MS } else { DOWN_AFTER_MS } {
             return None;
         }
         let next = match (&self.failure, rule) {

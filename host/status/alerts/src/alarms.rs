@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use portolan_types::age_ms;
 use serde::{Deserialize, Serialize};
 
 use crate::message::{Alert, Condition, MessageState};
@@ -85,7 +86,10 @@ impl Alarms {
         self.take_in(open);
         let due = self.alarms.values().filter_map(|alarm| {
             let state = alarm.due(options, now_ms)?;
-            (alarm.not_before_ms <= now_ms).then(|| Alert::new(state, alarm.condition.clone()))
+            // A pause can only be longer than the longest if the clock has been set back.
+            let is_pausing =
+                (1..=2 * PAUSE_MAX_MS).contains(&alarm.not_before_ms.saturating_sub(now_ms));
+            (!is_pausing).then(|| Alert::new(state, alarm.condition.clone()))
         });
         due.collect()
     }
@@ -183,7 +187,7 @@ impl Alarm {
 
     fn due(&self, options: &AlarmOptions, now_ms: u64) -> Option<MessageState> {
         // A clock that was set back must not hold an alarm back.
-        let passed = |since_ms: u64| now_ms.abs_diff(since_ms);
+        let passed = |since_ms: u64| age_ms(since_ms, now_ms);
         let fires = match (self.open, self.told) {
             (false, _) => return Some(MessageState::Resolved),
             (true, Reported::Yes) => {

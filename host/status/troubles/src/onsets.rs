@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use portolan_steering::TROUBLES;
-use portolan_types::{Trouble, TroubleKind, message};
+use portolan_types::{Trouble, TroubleKind, age_ms, message};
 
 use crate::domains::sites;
 
@@ -34,7 +34,7 @@ impl Onsets {
         recorded: impl Fn(&Trouble) -> Option<u64>,
         now_ms: u64,
     ) {
-        self.0.retain(|_, (_, last_ms)| now_ms.abs_diff(*last_ms) <= REMEMBERED_MS);
+        self.0.retain(|_, (_, last_ms)| age_ms(*last_ms, now_ms) <= REMEMBERED_MS);
         for trouble in troubles {
             let seen =
                 self.0.entry((trouble.kind, trouble.subject.clone())).or_insert((now_ms, now_ms));
@@ -53,7 +53,7 @@ impl Onsets {
 /// The troubles that have lasted long enough, one for each kind and subject.
 pub(crate) fn lasting(troubles: &[Trouble], now_ms: u64) -> Vec<Trouble> {
     let has_lasted =
-        |it: &&Trouble| it.since_ms.is_some_and(|since| now_ms.saturating_sub(since) >= LASTS_MS);
+        |it: &&Trouble| it.since_ms.is_some_and(|since| age_ms(since, now_ms) >= LASTS_MS);
     let mut lasting = BTreeMap::<_, Trouble>::new();
     for trouble in troubles.iter().filter(has_lasted) {
         let join = |it: &mut Trouble| {

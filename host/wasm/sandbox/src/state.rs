@@ -5,7 +5,7 @@ mod messages;
 mod requests;
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use portolan_types::Message;
 use wasmtime::component::ResourceTable;
@@ -114,9 +114,7 @@ impl settings::Host for State {
 
 impl clock::Host for State {
     fn now(&mut self) -> clock::Datetime {
-        let since = portolan_types::group_clock::now()
-            .duration_since(SystemTime::UNIX_EPOCH)
-            .unwrap_or_default();
+        let since = portolan_types::group_clock::since_epoch();
         clock::Datetime { seconds: since.as_secs(), nanoseconds: since.subsec_nanos() }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use portolan_engine::{NodeError, NodeId, Probe, SlotSet};
-use portolan_types::{Message, message};
+use portolan_types::{Message, age_ms, message};
 
 use super::PlannedMove;
 use crate::migration::Migrations;
@@ -71,7 +71,7 @@ impl MoveChecks<'_> {
             job.slots.overlaps(planned.slots)
                 && job
                     .ended_at_ms
-                    .is_some_and(|ended| self.now_ms.saturating_sub(ended) < self.cool_down_ms)
+                    .is_some_and(|ended| age_ms(ended, self.now_ms) < self.cool_down_ms)
         });
         match recent.next() {
             Some(job) => Err(message!(

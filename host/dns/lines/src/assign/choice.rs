@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use portolan_dns::{Family, LineCode, SiteCode};
-use portolan_types::{Message, message};
+use portolan_types::{Message, age_ms, message};
 
 use crate::health::{Health, HealthView};
 use crate::left_out::left_out;
@@ -289,7 +289,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         let standing = self.standing();
         let current = owner.filter(|_| standing.is_some_and(|it| it.by_latency));
         let current = current.unwrap_or(0);
-        let is_recent = |it: &Owner| self.now_ms.abs_diff(it.since_ms) < fastest.hold_ms;
+        let is_recent = |it: &Owner| age_ms(it.since_ms, self.now_ms) < fastest.hold_ms;
         let chosen = match owner == Some(current) && standing.is_some_and(is_recent) {
             true => current,
             false => fastest.choose(&latencies_ms, current),

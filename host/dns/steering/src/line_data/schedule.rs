@@ -39,7 +39,7 @@ impl LineData {
         let current = self.current();
         for (name, stored) in &current.sources {
             let source = &stored.document;
-            let is_due = source.next_download_ms().is_some_and(|due_ms| due_ms <= now_ms());
+            let is_due = source.needs_download(now_ms());
             if let Some(subscription) = source.subscription.as_ref().filter(|_| is_due) {
                 self.download(downloader, name, subscription).await?;
                 self.refresh(Consistency::Linearizable).await?;

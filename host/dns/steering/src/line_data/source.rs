@@ -9,7 +9,7 @@ use portolan_consensus::Space;
 use portolan_dns::LineCode;
 use portolan_keyring::{Sealed, SealedDocuments, Secrets};
 use portolan_networks::{LineFormat, PackedNetworks};
-use portolan_types::{Document, Message, Trouble, TroubleKind, message};
+use portolan_types::{Document, Message, Trouble, TroubleKind, age_ms, message};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -201,6 +201,12 @@ impl Source {
             attempt.failure.as_ref().map(|it| attempt.at_ms.saturating_sub(it.since_ms));
         let pause_ms = failing_ms.map_or(interval_ms, |it| it.max(RETRY_MS).min(interval_ms));
         Some(attempt.at_ms + pause_ms)
+    }
+
+    pub(crate) fn needs_download(&self, now_ms: u64) -> bool {
+        let tried_ms = self.attempt.as_ref().map_or(0, |it| it.at_ms);
+        self.next_download_ms()
+            .is_some_and(|due_ms| age_ms(tried_ms, now_ms) >= due_ms.saturating_sub(tried_ms))
     }
 
     pub(crate) fn failure(&self) -> Option<&Failure> {

@@ -7,7 +7,7 @@ use portolan_site_model::{
     Dependency, Direction, Effort, LineMove, Phase, Plan, Proof, Services, SitesError, Step,
     StepKind,
 };
-use portolan_types::{Message, ToMessage as _, message, now_ms};
+use portolan_types::{Message, ToMessage as _, age_ms, message, now_ms};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -179,7 +179,9 @@ impl<'a> StepRun<'a> {
         self.check_successor().await?;
         let shown = sites.store.forecast(plan.id).await?;
         let is_fresh = shown.as_ref().is_some_and(|it| {
-            it.risks.is_empty() && it.unproven().next().is_none() && now_ms() < it.at_ms + FRESH_MS
+            it.risks.is_empty()
+                && it.unproven().next().is_none()
+                && age_ms(it.at_ms, now_ms()) < FRESH_MS
         });
         let forecast = sites.forecaster.one(&plan.scenario, effort_of(!is_fresh)).await?;
         self.note_unproven(forecast.unproven());

@@ -12,7 +12,7 @@ use portolan_site_model::{
     Effort, Instance, InstanceRole, LossRule, MoveOrder, ResourceState, SiteEvent, SitesError,
     Trial,
 };
-use portolan_types::{Message, ToMessage as _, message, now_ms};
+use portolan_types::{Message, ToMessage as _, age_ms, message, now_ms};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::forecast::choose;
@@ -103,7 +103,7 @@ async fn observe(sites: &Sites, name: &str) -> Result<Duration, SitesError> {
     let mut after = before.observed(observation.await.map_err(|it| it.to_message()), now_ms());
     after.switched_ms.take_if(|_| !store.member.has_feature(Feature::Effects));
     let now_ms = after.observed_ms;
-    let has_new_figures = now_ms.abs_diff(before.observed_ms) >= FIGURES_EVERY_MS
+    let has_new_figures = age_ms(before.observed_ms, now_ms) >= FIGURES_EVERY_MS
         && (&after.instances, &after.error) != (&before.instances, &before.error);
     if has_new_figures || after.is_news_after(&before) {
         let events = after.events_after(&before);
@@ -113,7 +113,7 @@ async fn observe(sites: &Sites, name: &str) -> Result<Duration, SitesError> {
         }
     }
     let is_alert = after.is_moving(now_ms)
-        || after.inactive_since_ms.is_some_and(|it| now_ms < it + ALERT_FOR_MS);
+        || after.inactive_since_ms.is_some_and(|it| age_ms(it, now_ms) < ALERT_FOR_MS);
     Ok(if is_alert && after.error.is_none() { ALERT } else { CALM })
 }
 
@@ -126,7 +126,7 @@ async fn act(sites: &Sites, name: &str, rested: &mut Instant) -> Result<(), Site
         return conclude(sites, name, order, result).await;
     }
     let has_lasted =
-        state.inactive_since_ms.is_some_and(|it| now_ms() >= it + millis(AUTOMATIC_AFTER));
+        state.inactive_since_ms.is_some_and(|it| age_ms(it, now_ms()) >= millis(AUTOMATIC_AFTER));
     let lost = state
         .last_active()
         .filter(|it| has_lasted && it.role == InstanceRole::Unknown && state.error.is_none());
@@ -189,7 +189,7 @@ async fn carry_out(
     loop {
         let (_, state) = states::load(&sites.store.member, name).await?;
         let is_under_way = progress.target.is_some() || state.moved_ms >= Some(order.at_ms);
-        let is_late = |within_ms| now_ms() > order.at_ms + within_ms;
+        let is_late = |within_ms| age_ms(order.at_ms, now_ms()) > within_ms;
         if state.order.as_ref() != Some(order) || is_late(MOVED_WITHIN_MS + millis(AUTOMATIC_AFTER))
         {
             return Err(SitesError::Unavailable(message!(

@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use portolan_consensus::MemberId;
 use portolan_plugins::PluginTrust;
 use portolan_sandbox::{PluginState, PluginStatus};
-use portolan_types::{Joined as _, Message, Trouble, TroubleKind, message, now_ms};
+use portolan_types::{Joined as _, Message, Trouble, TroubleKind, age_ms, message, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -24,7 +24,7 @@ impl ConditionSource for PluginTrust {
 
     async fn conditions(&self, member: MemberId) -> Result<(Self::View, Conditions), Self::Error> {
         let is_new = |name: &str| {
-            self.record(name).is_some_and(|it| now_ms().abs_diff(it.at_ms) < SPREADS_MS)
+            self.record(name).is_some_and(|it| age_ms(it.at_ms, now_ms()) < SPREADS_MS)
         };
         let facts = self.list().await.into_iter().map(|status| PluginFact {
             is_spare: self.is_spare(&status),

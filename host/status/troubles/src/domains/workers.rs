@@ -1,7 +1,7 @@
 //! The leader's workers that keep failing.
 
 use portolan_consensus::{MemberId, WorkerView};
-use portolan_types::{Trouble, TroubleKind, message};
+use portolan_types::{Trouble, TroubleKind, age_ms, message};
 
 /// How long a worker must fail: it retries, and many errors end by themselves.
 const LASTS_MS: u64 = 30_000;
@@ -10,7 +10,7 @@ const LASTS_MS: u64 = 30_000;
 pub(crate) fn failing(member: MemberId, workers: &[WorkerView], now_ms: u64) -> Vec<Trouble> {
     let failing = workers.iter().filter_map(|worker| {
         let (name, error) = (&worker.name, worker.error.as_ref()?);
-        if now_ms.saturating_sub(error.since_ms) < LASTS_MS {
+        if age_ms(error.since_ms, now_ms) < LASTS_MS {
             return None;
         }
         let text = message!(

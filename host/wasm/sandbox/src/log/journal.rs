@@ -1,7 +1,6 @@
 //! The last lines of each plugin, for `portolan plugin log`.
 
 use std::collections::{HashMap, VecDeque};
-use std::time::UNIX_EPOCH;
 
 use parking_lot::Mutex;
 use schemars::JsonSchema;
@@ -34,7 +33,7 @@ pub(crate) struct Journal(Mutex<HashMap<String, VecDeque<LogLine>>>);
 
 impl Journal {
     pub(crate) fn add(&self, at: &CallSite, level: &str, text: &str) {
-        let now = portolan_types::group_clock::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let now = portolan_types::group_clock::since_epoch();
         let mut plugins = self.0.lock();
         let lines = plugins.entry(at.plugin.clone()).or_default();
         let earliest = lines.back().map_or(0, |last| last.at_us + 1);

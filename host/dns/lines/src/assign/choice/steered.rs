@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use portolan_dns::SiteCode;
-use portolan_types::{Message, message};
+use portolan_types::{Message, age_ms, message};
 
 use super::{Candidate, Choice, Fitness};
 use crate::assign::offer::{FULL_WEIGHT, Offer, OfferedSite, Shares};
@@ -122,7 +122,7 @@ impl<S: HealthView> Choice<'_, S> {
     fn is_recent(&self) -> bool {
         let moved_ms = self.standing().and_then(|it| it.steered.as_ref()?.moved_ms);
         let both = moved_ms.zip(self.service.policy.as_ref());
-        both.is_some_and(|(moved_ms, policy)| self.now_ms.abs_diff(moved_ms) < policy.hold_ms)
+        both.is_some_and(|(moved_ms, policy)| age_ms(moved_ms, self.now_ms) < policy.hold_ms)
     }
 
     /// The weights that the built-in rule gives these sites, scaled to the range of a policy's.

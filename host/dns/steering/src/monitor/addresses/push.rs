@@ -11,7 +11,7 @@ use portolan_health::{DyndnsUpdate, settle};
 use portolan_lines::Site;
 use portolan_lines::uplinks::pushed_families;
 use portolan_steering_store::{DetectedAddresses, SteeringError, keys, put_if, revision_of};
-use portolan_types::now_ms;
+use portolan_types::{age_ms, now_ms};
 
 use super::{AddressTracker, change_events};
 
@@ -97,7 +97,7 @@ fn with_pushed(
     let mut after = before.clone();
     for (family, addresses) in pushed {
         let mut known = settle(after.known.remove(family), Ok(addresses.clone()), 1, now_ms);
-        let is_recent = |at_ms: &u64| now_ms.saturating_sub(*at_ms) < PUSH_NOTED_MS;
+        let is_recent = |at_ms: &u64| age_ms(*at_ms, now_ms) < PUSH_NOTED_MS;
         let noted_ms = known.pushed_ms.filter(is_recent);
         let noted_ms = noted_ms.filter(|_| before.addresses(*family) == addresses);
         known.pushed_ms = noted_ms.or(Some(now_ms));
