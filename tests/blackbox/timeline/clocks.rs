@@ -145,6 +145,9 @@ async fn a_member_with_a_wrong_clock_signs_connects_and_expires_by_the_time_of_t
         (YEAR, "member 3 is 365 days ahead", 0),
         (-YEAR, "member 3 is 365 days behind", 0),
         (49 * HOUR, "member 3 is 2 days ahead", 2),
+        (YEAR, "member 3 is 365 days ahead", 2),
+        (-YEAR, "member 3 is 365 days behind", 2),
+        (70 * 24 * HOUR, "member 3 is 70 days ahead", 2),
     ] {
         clock.set(seconds);
         tells(&group.client(1), Some(words)).await;

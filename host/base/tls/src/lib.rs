@@ -43,9 +43,8 @@ pub use identity::Identity;
 pub use members::{MEMBER_ALPN, MemberTls};
 pub use names::{ANY_MEMBER, MemberName, group_name, is_between_members};
 pub use pem_text::{read_certificates, write_certificates};
-pub use pinned::{pinned, pinned_with_name};
+pub use pinned::{pinned, pinned_at_any_time, pinned_with_name};
 pub use public::{RootsError, public_https, public_verifier};
-
 pub use time::{client_builder, now};
 
 /// The cryptography of all configurations.

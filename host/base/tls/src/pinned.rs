@@ -1,6 +1,7 @@
 //! Trust in a single certificate, for those who do not know the group yet.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
@@ -11,7 +12,7 @@ use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
 };
 
-use crate::{Fingerprint, TlsError, provider};
+use crate::{CertificateInfo, Fingerprint, TlsError, provider};
 
 /// Trusts a server that presents the certificate with this fingerprint, or one that it has issued. The
 /// server's name does not matter: an authority of a group certifies its members alone.
@@ -19,7 +20,7 @@ use crate::{Fingerprint, TlsError, provider};
 /// # Errors
 /// When rustls refuses the configuration.
 pub fn pinned(fingerprint: Fingerprint) -> Result<ClientConfig, TlsError> {
-    config(fingerprint, false)
+    config(fingerprint, Checks::Dates)
 }
 
 /// Like [`pinned`], but the server's certificate must also have the name that was dialled: the authority may be an
@@ -28,12 +29,28 @@ pub fn pinned(fingerprint: Fingerprint) -> Result<ClientConfig, TlsError> {
 /// # Errors
 /// When rustls refuses the configuration.
 pub fn pinned_with_name(fingerprint: Fingerprint) -> Result<ClientConfig, TlsError> {
-    config(fingerprint, true)
+    config(fingerprint, Checks::NameAndDates)
 }
 
-fn config(fingerprint: Fingerprint, checks_name: bool) -> Result<ClientConfig, TlsError> {
+/// Like [`pinned_with_name`], for a caller that does not know the time. The certificate may have expired, so no secret may be sent.
+///
+/// # Errors
+/// When rustls refuses the configuration.
+pub fn pinned_at_any_time(fingerprint: Fingerprint) -> Result<ClientConfig, TlsError> {
+    config(fingerprint, Checks::Name)
+}
+
+/// What is checked besides the issuer.
+#[derive(Debug, PartialEq, Eq)]
+enum Checks {
+    Dates,
+    Name,
+    NameAndDates,
+}
+
+fn config(fingerprint: Fingerprint, checks: Checks) -> Result<ClientConfig, TlsError> {
     let provider = provider();
-    let verifier = Pinned { fingerprint, checks_name, provider: Arc::clone(&provider) };
+    let verifier = Pinned { fingerprint, checks, provider: Arc::clone(&provider) };
     let mut config = crate::client_builder()
         .with_safe_default_protocol_versions()
         .map_err(TlsError::setup)?
@@ -47,7 +64,7 @@ fn config(fingerprint: Fingerprint, checks_name: bool) -> Result<ClientConfig, T
 #[derive(Debug)]
 struct Pinned {
     fingerprint: Fingerprint,
-    checks_name: bool,
+    checks: Checks,
     provider: Arc<CryptoProvider>,
 }
 
@@ -60,6 +77,12 @@ impl ServerCertVerifier for Pinned {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
+        let now = match CertificateInfo::of(end_entity) {
+            Ok(info) if self.checks == Checks::Name => {
+                UnixTime::since_unix_epoch(Duration::from_millis(info.begins_ms))
+            }
+            _ => now,
+        };
         let is_pinned = |it: &CertificateDer<'_>| Fingerprint::of(it) == self.fingerprint;
         let parsed = || ParsedCertificate::try_from(end_entity);
         if !is_pinned(end_entity) {
@@ -75,7 +98,7 @@ impl ServerCertVerifier for Pinned {
                 self.provider.signature_verification_algorithms.all,
             )?;
         }
-        if self.checks_name {
+        if self.checks != Checks::Dates {
             verify_server_name(&parsed()?, server_name)?;
         }
         Ok(ServerCertVerified::assertion())

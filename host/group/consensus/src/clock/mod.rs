@@ -1,5 +1,6 @@
 //! Members compare their clocks, and go by the time of the majority. See [`group_clock`].
 
+mod date;
 mod decide;
 
 use std::time::Duration;
@@ -75,6 +76,18 @@ async fn follow(member: WeakMember) {
 }
 
 async fn read(member: &Member, id: MemberId, within: Duration) -> Option<Reading> {
+    if member.0.clock.lock().keeper.is_confirmed {
+        return ask(member, id, within).await;
+    }
+    let by_date = async {
+        let date_ms = timeout(within, date::read(member, id)).await.ok()??;
+        Some(Reading { id, system_ms: date_ms.checked_signed_diff(now_ms())?, confirmed_ms: None })
+    };
+    let (asked, by_date) = tokio::join!(ask(member, id, within), by_date);
+    asked.or(by_date)
+}
+
+async fn ask(member: &Member, id: MemberId, within: Duration) -> Option<Reading> {
     let (asked, asked_ms) = (Instant::now(), now_ms());
     let answer =
         timeout(within, member.ask(id, TOPIC, Vec::new(), ANSWERS_WITHIN)).await.ok()?.ok()?;
