@@ -67,8 +67,9 @@ impl Restore {
         portolan_steering_store::restore_zones(&mut restoration, self.mode);
         portolan_sites::restore_resources_and_hooks(&mut restoration, self.mode);
         let revision = summary.header.revision;
-        let group = restoration.found(&self.data, self.id, &self.advertise, revision, &key)?;
-        plugins.write(&self.data)?;
+        let add_plugins = || plugins.write(&self.data).map_err(std::io::Error::other);
+        let group =
+            restoration.found(&self.data, self.id, &self.advertise, revision, &key, add_plugins)?;
 
         let (group, authority) = (group.id, group.authority);
         if connection.json() {

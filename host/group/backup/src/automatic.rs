@@ -6,7 +6,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-
 use portolan_consensus::{Error, Feature, Member, State};
 use portolan_types::{Message, ToMessage as _, now_ms};
 use prometheus::{IntGauge, Registry};

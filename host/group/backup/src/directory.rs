@@ -7,7 +7,7 @@ use std::{fs, io};
 
 use portolan_consensus::files::UNFINISHED;
 use portolan_consensus::{DiskBudget, MemberId, Revision};
-use portolan_types::{Message, message, now_ms, unix_ms};
+use portolan_types::{Message, age_ms, message, now_ms, unix_ms};
 
 use crate::file::BackupFile;
 use crate::write::Backup;
@@ -26,6 +26,7 @@ pub(crate) struct BackupDirectory {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct DatedBackup {
     at_ms: u64,
+    revision: u64,
     name: String,
 }
 
@@ -57,7 +58,7 @@ impl BackupDirectory {
         let header = backup.header();
         let name = self.name(header.at_ms, header.revision);
         let path = self.directory.join(&name);
-        let last = self.thin_out(keep).and_then(|()| self.list()).unwrap_or_default().pop();
+        let last = self.thin_out(keep, &name).unwrap_or_default().pop();
         let replaced = last
             .and_then(|it| fs::metadata(self.directory.join(it.name)).ok())
             .map_or(0, |it| it.len());
@@ -75,40 +76,41 @@ impl BackupDirectory {
             file = %path.display(), rows = summary.rows, bytes = summary.bytes,
             "wrote a backup"
         );
-        if let Err(error) = self.thin_out(keep) {
+        if let Err(error) = self.thin_out(keep, &name) {
             // The new one is good.
             tracing::warn!(%error, directory = %self.directory.display(), "cannot remove old backups");
         }
         Ok(())
     }
 
-    /// Removes all but the newest, and what was left unfinished when a daemon was ended.
-    fn thin_out(&self, keep: NonZeroUsize) -> io::Result<()> {
+    /// Removes all but the newest, and what was left unfinished when a daemon was ended. Returns those that stay. The
+    /// backup `latest` is the newest, whatever the names of the others say.
+    fn thin_out(&self, keep: NonZeroUsize, latest: &str) -> io::Result<Vec<DatedBackup>> {
         let is_unfinished = |name: &String| {
             let finished = name.strip_suffix(UNFINISHED);
             finished.is_some_and(|name| self.parse(name).is_some())
         };
         let unfinished = names(&self.directory)?.into_iter().filter(is_unfinished);
-        let backups = self.list()?;
+        let mut backups = self.list()?;
+        backups.sort_by_key(|it| it.name == latest);
         let old = backups.len().saturating_sub(keep.get());
-        let old = backups.into_iter().take(old).map(|it| it.name);
+        let old = backups.drain(..old).map(|it| it.name);
         for name in unfinished.chain(old) {
             fs::remove_file(self.directory.join(name))?;
         }
-        Ok(())
+        Ok(backups)
     }
 
-    /// The backups, oldest first. One with a date in the future was made before the clock was set back, and counts as old.
+    /// The backups, oldest first. One with a date in the future was made before the clock was set back. It counts as old once
+    /// another has all its data.
     fn list(&self) -> io::Result<Vec<DatedBackup>> {
-        let names = names(&self.directory)?.into_iter();
-        let found = names.filter_map(|name| {
-            let at_ms = self.parse(&name)?;
-            Some(DatedBackup { at_ms, name })
-        });
-        let mut found: Vec<DatedBackup> = found.collect();
-        let soon_ms = now_ms() + 60_000;
+        let mut found =
+            Vec::from_iter(names(&self.directory)?.iter().filter_map(|it| self.parse(it)));
+        let now_ms = now_ms();
+        let is_past = |it: &DatedBackup| age_ms(it.at_ms, now_ms) < u64::MAX;
         found.sort();
-        found.sort_by_key(|it| it.at_ms < soon_ms);
+        let saved = found.iter().rfind(|it| is_past(it)).map(|it| it.revision);
+        found.sort_by_key(|it| is_past(it) || Some(it.revision) > saved);
         Ok(found)
     }
 
@@ -122,14 +124,15 @@ impl BackupDirectory {
         format!("member-{}-{at}-r{revision}{ENDING}", self.member)
     }
 
-    /// When the backup with this name was made; none if it is not this member's.
-    fn parse(&self, name: &str) -> Option<u64> {
+    /// The backup with this name; none if it is not this member's.
+    fn parse(&self, name: &str) -> Option<DatedBackup> {
         let rest = name.strip_prefix(&format!("member-{}-", self.member))?;
         let (at, revision) = rest.strip_suffix(ENDING)?.rsplit_once("-r")?;
-        revision.parse::<u64>().ok()?;
+        let revision = revision.parse().ok()?;
         let (date, time) = at.split_once('T')?;
         let at = format!("{date}T{}", time.replace('-', ":"));
-        humantime::parse_rfc3339(&at).ok().map(unix_ms)
+        let at_ms = unix_ms(humantime::parse_rfc3339(&at).ok()?);
+        Some(DatedBackup { at_ms, revision, name: name.to_owned() })
     }
 }
 
@@ -149,7 +152,7 @@ mod tests {
         let backups = |member| BackupDirectory { directory: PathBuf::new(), member };
         let name = backups(1).name(1_795_292_134_999, Revision(1042));
         assert_eq!(name, "member-1-2026-11-21T20-15-34Z-r1042.backup");
-        assert_eq!(backups(1).parse(&name), Some(1_795_292_134_000));
+        assert_eq!(backups(1).parse(&name).unwrap().at_ms, 1_795_292_134_000);
         assert_eq!(backups(11).parse(&name), None);
         for other in [
             format!("{name}.new"),
@@ -170,8 +173,21 @@ mod tests {
         for name in [&future, &new] {
             fs::write(temp.path().join(name), "").unwrap();
         }
-        backups.thin_out(NonZeroUsize::MIN).unwrap();
+        backups.thin_out(NonZeroUsize::MIN, "").unwrap();
         assert_eq!(names(temp.path()).unwrap(), [new]);
+    }
+
+    #[test]
+    fn a_clock_that_goes_back_does_not_make_the_last_backup_expendable() {
+        let temp = tempfile::tempdir().unwrap();
+        let backups = BackupDirectory { directory: temp.path().to_owned(), member: 1 };
+        let [old, _last] =
+            [(now_ms() - 86_400_000, 1), (now_ms() + 86_400_000, 2)].map(|(at_ms, revision)| {
+                let path = temp.path().join(backups.name(at_ms, Revision(revision)));
+                fs::write(&path, "").unwrap();
+                path
+            });
+        assert_eq!(backups.expendable(), [old]);
     }
 
     #[test]
@@ -186,7 +202,7 @@ mod tests {
         for name in names.iter().chain(&others).chain(&unfinished) {
             fs::write(temp.path().join(name), "").unwrap();
         }
-        backups.thin_out(NonZeroUsize::new(2).unwrap()).unwrap();
+        backups.thin_out(NonZeroUsize::new(2).unwrap(), &names[3]).unwrap();
         let left = backups.list().unwrap().into_iter().map(|kept| kept.name);
         assert_eq!(left.collect::<Vec<_>>(), names[2..]);
         assert_eq!(fs::read_dir(temp.path()).unwrap().count(), 4);

@@ -126,3 +126,19 @@ async fn a_reader_that_goes_away_ends_its_backup() {
     drop(stream);
     member.lifecycle().shutdown().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_with_an_attachment_has_fixtures() {
+    let fixture = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/level-4.backup");
+    if std::env::var_os("PORTOLAN_FIXTURES").is_some() && !fixture.exists() {
+        let (data, files) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (member, file) = (start_ready(data.path()).await, files.path().join("own.wasm"));
+        fs::write(&file, "a component").unwrap();
+        fs::write(&fixture, bytes(Backup::of(&member).await.unwrap().with_files(vec![file])))
+            .unwrap();
+        member.lifecycle().shutdown().await.unwrap();
+    }
+    let (space, key, record) = read(&fs::read(fixture).unwrap(), 1_000).unwrap().1.pop().unwrap();
+    assert_eq!(crate::attachment(space, &key), Some("own.wasm"));
+    assert_eq!(record.value, "a component");
+}

@@ -72,13 +72,13 @@ impl Backup {
         })
     }
 
-    /// Attaches those of these files that exist.
+    /// Attaches those of these files that can be read. A backup without one is better than none, and `restore` names what it lacks.
     pub(crate) fn with_files(self, paths: Vec<PathBuf>) -> Self {
         let open = |path: PathBuf| {
-            Some((
-                format!("{ATTACHMENTS}{}", path.file_name()?.display()).into(),
-                File::open(&path).ok()?,
-            ))
+            let file = File::open(&path).inspect_err(|error| if error.kind() != io::ErrorKind::NotFound {
+ tracing::warn!(%error, file = %path.display(), "the backup lacks a file that cannot be read");
+});
+            Some((format!("{ATTACHMENTS}{}", path.file_name()?.display()).into(), file.ok()?))
         };
         Self { files: paths.into_iter().filter_map(open).collect(), ..self }
     }

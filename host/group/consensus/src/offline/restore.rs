@@ -117,7 +117,7 @@ impl Restoration {
     }
 
     /// Founds the group: `data` becomes the directory of its only member, which is reached at `advertise`.
-    /// `revision` is that of the data.
+    /// `revision` is that of the data. `add_files` writes whatever else the member needs.
     ///
     /// # Errors
     /// When the directory is not empty or cannot be written. What was begun must be removed before the next
@@ -129,6 +129,7 @@ impl Restoration {
         advertise: &str,
         revision: Revision,
         key: &ClusterKey,
+        add_files: impl FnOnce() -> std::io::Result<()>,
     ) -> Result<NewGroup, StartError> {
         Self::check_empty(data)?;
         let dir = DataDir::open(data)?;
@@ -139,6 +140,7 @@ impl Restoration {
         dir.write_key(key)?;
         let cluster = ClusterId::random();
         let group = NewGroup::found(&dir, cluster, key)?;
+        add_files().map_err(StartError::io("write", data))?;
         // Last: without this file the directory belongs to no member.
         dir.write_member(&MemberFile::new(id, incarnation, Some(cluster)))?;
         Ok(group)
@@ -170,7 +172,8 @@ mod tests {
         let new = tempfile::tempdir().unwrap();
         let key = ClusterKey::random();
         let (data, revision) = (new.path(), contents.revision());
-        let group = restoration.found(data, 1, "127.0.0.1:21001", revision, &key).unwrap();
+        let group =
+            restoration.found(data, 1, "127.0.0.1:21001", revision, &key, || Ok(())).unwrap();
         // The member keeps everything over a restart, with whatever its log holds by then.
         for round in 0..2 {
             let member = start_ready(data).await;
@@ -209,7 +212,7 @@ mod tests {
         let member = start(data.path()).await;
         let found = |data: &Path| {
             let key = ClusterKey::random();
-            Restoration::default().found(data, 1, "a:1", Revision(1), &key)
+            Restoration::default().found(data, 1, "a:1", Revision(1), &key, || Ok(()))
         };
         let refused = found(data.path()).unwrap_err();
         assert!(matches!(refused, StartError::NotEmpty { .. }), "{refused}");
