@@ -16,6 +16,8 @@ const DINGTALK_TRANSIENT: [i64; 4] = [-1, 130_101, 410_100, 660_026];
 /// the status 400.
 const FEISHU_TRANSIENT: [i64; 2] = [9_499, 11_232];
 
+type Masker<'a> = &'a dyn Fn(&str) -> String;
+
 /// Why a service rejected a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Rejection {
@@ -25,35 +27,40 @@ pub(crate) enum Rejection {
     Permanent(Message),
 }
 
-/// Whether the service accepted the message.
+/// Whether the service accepted the message. A rejection quotes only the beginning of the answer, in which half of a secret could
+/// not be recognised, so `mask` is applied first.
 pub(crate) fn judge(
     format: WebhookFormat,
     status: StatusCode,
     body: &str,
+    mask: Masker<'_>,
 ) -> Result<(), Rejection> {
     let by_body = match format {
         WebhookFormat::Generic | WebhookFormat::Email | WebhookFormat::Heartbeat => Ok(()),
-        WebhookFormat::Slack => judge_slack(body),
-        WebhookFormat::Dingtalk => judge_code(body, &["errcode"], "errmsg", &DINGTALK_TRANSIENT),
+        WebhookFormat::Slack => judge_slack(body, mask),
+        WebhookFormat::Dingtalk => {
+            judge_code(body, &["errcode"], "errmsg", &DINGTALK_TRANSIENT, mask)
+        }
         // Bots returned `StatusCode` before 2022, and some still do.
         WebhookFormat::Feishu => {
-            judge_code(body, &["code", "StatusCode"], "msg", &FEISHU_TRANSIENT)
+            judge_code(body, &["code", "StatusCode"], "msg", &FEISHU_TRANSIENT, mask)
         }
     };
     if status.is_success() || matches!(by_body, Err(Rejection::Transient(_))) {
         return by_body;
     }
-    Err(judge_status(status, body))
+    Err(judge_status(status, body, mask))
 }
 
-fn judge_status(status: StatusCode, body: &str) -> Rejection {
+fn judge_status(status: StatusCode, body: &str, mask: Masker<'_>) -> Rejection {
     if status.is_redirection() {
         return Rejection::Permanent(message!(
             "check-answers-redirects-not-followed-give",
             "it answers {status}; redirects are not followed, give the URL that it leads to"
         ));
     }
-    let reason = message!("webhook-it-answers", "it answers {status}{body}", body = shown(body));
+    let reason =
+        message!("webhook-it-answers", "it answers {status}{body}", body = shown(body, mask));
     let transient = status.is_server_error()
         || status == StatusCode::TOO_MANY_REQUESTS
         || status == StatusCode::REQUEST_TIMEOUT;
@@ -62,7 +69,7 @@ fn judge_status(status: StatusCode, body: &str) -> Rejection {
 
 /// Slack returns `ok`, and errors with another status. In a JSON answer, the field `ok` says whether it
 /// succeeded.
-fn judge_slack(body: &str) -> Result<(), Rejection> {
+fn judge_slack(body: &str, mask: Masker<'_>) -> Result<(), Rejection> {
     let json: Option<Value> = serde_json::from_str(body).ok();
     let is_ok = match json.as_ref().and_then(|json| json.get("ok")) {
         Some(ok) => ok == &Value::Bool(true),
@@ -74,7 +81,7 @@ fn judge_slack(body: &str) -> Result<(), Rejection> {
         Err(Rejection::Permanent(message!(
             "webhook-not-answer-ok",
             "it does not answer `ok`{body}",
-            body = shown(body)
+            body = shown(body, mask)
         )))
     }
 }
@@ -85,6 +92,7 @@ fn judge_code(
     fields: &[&str],
     message: &str,
     transient: &[i64],
+    mask: Masker<'_>,
 ) -> Result<(), Rejection> {
     let json: Value = serde_json::from_str(body).unwrap_or_default();
     let code = fields.iter().find_map(|field| json.get(field)?.as_i64());
@@ -92,7 +100,7 @@ fn judge_code(
         return Err(Rejection::Permanent(message!(
             "webhook-not-answer-like-such-bot",
             "it does not answer like such a bot; check url and format{body}",
-            body = shown(body)
+            body = shown(body, mask)
         )));
     };
     if code == 0 {
@@ -102,7 +110,7 @@ fn judge_code(
     let reason = message!(
         "webhook-it-answers-with-error",
         "it answers with error {code}{message}",
-        message = shown(message)
+        message = shown(message, mask)
     );
     Err(if transient.contains(&code) {
         Rejection::Transient(reason)
@@ -111,14 +119,31 @@ fn judge_code(
     })
 }
 
-fn shown(text: &str) -> String {
-    let text: String = text.trim().chars().take(SHOWN).collect();
+fn shown(text: &str, mask: Masker<'_>) -> String {
+    let text: String = mask(text).trim().chars().take(SHOWN).collect();
     if text.is_empty() { text } else { format!(": {text}") }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn judge(format: WebhookFormat, status: StatusCode, body: &str) -> Result<(), Rejection> {
+        super::judge(format, status, body, &|text| text.replace("31000", "***"))
+    }
+
+    #[test]
+    fn masking_changes_the_quote_and_not_the_verdict() {
+        let judged = judge(
+            WebhookFormat::Dingtalk,
+            StatusCode::OK,
+            r#"{"errcode":310000,"errmsg":"bad 31000"}"#,
+        );
+        assert!(
+            matches!(&judged, Err(Rejection::Permanent(why)) if why.ends_with("error 310000: bad ***")),
+            "{judged:?}"
+        );
+    }
 
     #[test]
     fn errors_are_seen_behind_a_200() {

@@ -356,9 +356,7 @@ impl Inner {
         let status = response.status();
         let retry_after = retry_after(response.headers(), portolan_types::time_of_day());
         let answer = text(response).await.map_err(|error| AttemptError::broken(error, timeout))?;
-        // A rejection quotes only the beginning of the answer, and half of a secret could not be masked afterwards.
-        let judged = |answer: &str| judge(webhook.format, status, answer);
-        judged(&answer).or_else(|_| judged(&masked(&answer, webhook))).map_err(|rejection| {
+        judge(webhook.format, status, &answer, &|text| masked(text, webhook)).map_err(|rejection| {
             AttemptError {
                 rejection,
                 retry_after,
