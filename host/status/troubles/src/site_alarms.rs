@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use portolan_site_model::{Direction, Plan, PlanState, SitesStatus};
+use portolan_site_model::{Direction, Plan, PlanState, Risk, SitesStatus};
 use portolan_sites::Sites;
-use portolan_types::{Revision, Trouble, TroubleKind, now_ms};
+use portolan_types::{Revision, Trouble, TroubleKind, age_ms, now_ms};
 use tokio::time::timeout;
 
 use crate::domains::sites::{evacuated, moving, troubles};
@@ -15,8 +15,13 @@ const SHORTEST_PLAN_MS: u64 = 10_000;
 /// The alarms of other domains wait no longer for those of sites.
 const READ_WITHIN: Duration = Duration::from_secs(1);
 
-/// A trouble, and the last revision at which it held. A webhook that was added later does not hear of it.
-pub(crate) type SiteAlarm = (Trouble, Revision);
+pub(crate) struct SiteAlarm {
+    pub(crate) trouble: Trouble,
+    /// The last revision at which the trouble held. A webhook that was added later does not hear of it.
+    pub(crate) until: Revision,
+    /// The risks of the site that the trouble is about.
+    pub(crate) risks: Vec<Risk>,
+}
 
 /// The troubles and notices that webhooks should know of now; none if they cannot be read.
 pub(crate) async fn read(sites: &Sites) -> Option<Vec<SiteAlarm>> {
@@ -31,7 +36,7 @@ pub(crate) async fn read(sites: &Sites) -> Option<Vec<SiteAlarm>> {
 
 fn due(status: &SitesStatus, plans: &[(Plan, Revision)], now_ms: u64) -> Vec<SiteAlarm> {
     let is_younger =
-        |trouble: &Trouble, ms| trouble.since_ms.is_some_and(|since| now_ms.abs_diff(since) < ms);
+        |trouble: &Trouble, ms| trouble.since_ms.is_some_and(|since| age_ms(since, now_ms) < ms);
     let ended =
         plans.iter().filter(|(it, _)| it.state == PlanState::Done || it.undone_by.is_some());
     let mut due = Vec::new();
@@ -49,12 +54,16 @@ fn due(status: &SitesStatus, plans: &[(Plan, Revision)], now_ms: u64) -> Vec<Sit
             .filter(|it| it.kind != TroubleKind::SiteAtRisk || !is_younger(it, LASTS_MS))
             .map(|it| (it, Revision::LATEST)),
     );
-    due
+    let alarm = |(trouble, until): (Trouble, Revision)| {
+        let site = status.at_risk.iter().find(|it| it.site == trouble.subject);
+        SiteAlarm { trouble, until, risks: site.map(|it| it.risks.clone()).unwrap_or_default() }
+    };
+    due.into_iter().map(alarm).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use portolan_site_model::{Readiness, Risk, RiskKind};
+    use portolan_site_model::{Readiness, RiskKind};
 
     use super::*;
     use crate::domains::sites::fixtures::plan;
@@ -67,7 +76,7 @@ mod tests {
         let plans =
             [plan(PlanState::Done), plan(PlanState::Refused)].map(|it| (it, Revision::ZERO));
         let kinds = |now_ms| {
-            Vec::from_iter(due(&status, &plans, now_ms).iter().map(|(it, _)| it.kind.name()))
+            Vec::from_iter(due(&status, &plans, now_ms).iter().map(|it| it.trouble.kind.name()))
         };
         assert_eq!(kinds(3_000), ["site-evacuated", "site-moving"]);
         assert_eq!(kinds(1_000 + LASTS_MS), ["site-at-risk"]);

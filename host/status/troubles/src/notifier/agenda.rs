@@ -189,10 +189,14 @@ impl<'a> Agenda<'a> {
     /// The troubles that it is to be told of by themselves.
     fn troubles(&self, now_ms: u64) -> Vec<Condition> {
         let Findings { confirmed, sites, lasting, bulletin } = self.findings;
-        let of_sites = sites.iter().flatten().filter(|(_, until)| self.added <= *until);
+        let of_sites = sites.iter().flatten().filter(|it| self.added <= it.until);
+        let risks = |trouble: &Trouble| {
+            let alarm = sites.iter().flatten().find(|it| it.trouble.subject == trouble.subject);
+            alarm.map(|it| it.risks.as_slice()).unwrap_or_default()
+        };
         let others =
             lasting.iter().flat_map(|it| it.iter()).filter(|it| !is_confirmed(it.kind.name()));
-        let all = confirmed.iter().chain(of_sites.map(|it| &it.0)).chain(others);
+        let all = confirmed.iter().chain(of_sites.map(|it| &it.trouble)).chain(others);
         let is_own = |it: &&Trouble| {
             let is_told = self.reported.alarms.has_told(it.kind.name(), &it.subject);
             match bulletin.is_cause(it) {
@@ -206,7 +210,7 @@ impl<'a> Agenda<'a> {
                 false => {
                     is_told
                         || self.webhook.minds(Severity::of(it.kind))
-                            && !(self.webhook.wants_all() && bulletin.explains(it))
+                            && !(self.webhook.wants_all() && bulletin.explains(it, risks(it)))
                 }
             }
         };

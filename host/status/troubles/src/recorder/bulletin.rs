@@ -1,21 +1,23 @@
 //! What the notifier needs to know of incidents.
 
 use std::collections::{BTreeMap, BTreeSet};
-
 use std::sync::Arc;
 
 use portolan_consensus::Revision;
+use portolan_site_model::{Risk, RiskKind};
 use portolan_steering_store::SteeringSnapshot;
 use portolan_timeline::{Case, Ledger, Notice};
-use portolan_types::Trouble;
 use portolan_types::TroubleKind::{
     self, ReplicaBehind, ServiceDown, ServiceUnserved, ShardUnwritable, SiteAtRisk, SiteDown,
 };
+use portolan_types::{Trouble, age_ms, now_ms};
 
 use super::services::Services;
 
 /// The status sees the end of a trouble later than the recorder does, and a site's risks are evaluated later still.
 const LINGERS_MS: u64 = 60_000;
+/// An incident that keeps changing delays the alert about a risk by no more than this.
+const SETTLES_WITHIN_MS: u64 = 3 * LINGERS_MS;
 
 type Identity = (TroubleKind, String);
 
@@ -40,21 +42,28 @@ impl Bulletin {
         self.causes.contains(&(trouble.kind, trouble.subject.clone()))
     }
 
-    /// Whether a site runs a service that has lost a server.
-    fn is_spare_of_failed_service(&self, site: &str) -> bool {
-        let Some((snapshot, site)) =
-            self.snapshot.as_ref().and_then(|it| Some((it, &it.sites.get(site)?.document.code)))
-        else {
-            return false;
+    /// Whether a risk only says that a service which has lost a server has no spare. Its subject is the service or one of its sites.
+    fn follows_from_failed_service(&self, risk: &Risk) -> bool {
+        let subject = risk.subject.as_str();
+        let runs_there = |service: &str| {
+            let snapshot = self.snapshot.as_ref()?;
+            Some(
+                snapshot
+                    .services
+                    .get(service)?
+                    .document
+                    .runs_at(&snapshot.sites.get(subject)?.document.code),
+            )
         };
         let failed = self.explained.iter().filter(|(kind, _)| *kind == ServiceDown);
-        let mut services =
-            failed.filter_map(|(_, subject)| snapshot.services.get(subject.split(' ').next()?));
-        services.any(|it| it.document.runs_at(site))
+        matches!(risk.kind, RiskKind::NoSpare | RiskKind::Unknown)
+            && failed
+                .filter_map(|(_, it)| it.split(' ').next())
+                .any(|it| it == subject || runs_there(it) == Some(true))
     }
 
-    /// Whether an incident tells of this trouble.
-    pub(crate) fn explains(&self, trouble: &Trouble) -> bool {
+    /// Whether an incident tells of this trouble. `risks` are those of a site that is at risk.
+    pub(crate) fn explains(&self, trouble: &Trouble, risks: &[Risk]) -> bool {
         let has = |kind, subject: Option<&str>| {
             subject.is_some_and(|it| self.explained.contains(&(kind, it.to_owned())))
         };
@@ -65,9 +74,11 @@ impl Bulletin {
                 ReplicaBehind => has(ReplicaBehind, words.next()),
                 TroubleKind::ResourceDegraded => has(TroubleKind::ResourceDown, words.next()),
                 SiteAtRisk => {
+                    let is_new =
+                        trouble.since_ms.is_some_and(|it| age_ms(it, now_ms()) < SETTLES_WITHIN_MS);
                     has(SiteAtRisk, Some(""))
-                        || portolan_types::now_ms() < self.settles_ms
-                        || self.is_spare_of_failed_service(&trouble.subject)
+                        || is_new && now_ms() < self.settles_ms
+                        || risks.iter().all(|it| self.follows_from_failed_service(it))
                 }
                 _ => false,
             }
@@ -156,5 +167,28 @@ impl Editor {
         self.again_ms =
             self.causes.values().chain(self.explained.values()).copied().min().unwrap_or(u64::MAX);
         Arc::clone(self.last.insert(bulletin))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flapping_incident_hides_only_new_risks_and_its_own() {
+        let explained = BTreeSet::from([(ServiceDown, "www at bj".to_owned())]);
+        let bulletin = Bulletin { explained, settles_ms: u64::MAX, ..Bulletin::default() };
+        let hides = |age_ms, services: &[&'static str]| {
+            let risks = Vec::from_iter(
+                services.iter().map(|it| Risk::new(RiskKind::NoSpare, *it, "no spare")),
+            );
+            bulletin.explains(
+                &Trouble::new(SiteAtRisk, "sh", "at risk".into()).since(now_ms() - age_ms),
+                &risks,
+            )
+        };
+        assert!(hides(0, &["shop"]));
+        assert!(hides(SETTLES_WITHIN_MS, &["www"]));
+        assert!(!hides(SETTLES_WITHIN_MS, &["www", "shop"]));
     }
 }
