@@ -510,3 +510,4 @@ cluster-replica-copies-another = { $addr } 连接的不是其主节点，而是�
 cluster-successor-copied-restarted-master = { $addr } 在接管前一刻复制了已重启的 { $old }
 node-slots-of-master-unknown = 它尚未得知其主节点拥有槽 { $slots }；请重试
 backup-skipped = 已跳过，因为{ $reason }；请扩容磁盘，或在 `backup.directory` 中指定另一块磁盘
+cluster-failover-taken-back = { $addr } 应答太迟，其故障转移已被撤回

@@ -494,3 +494,13 @@ fn said(error: &RedisError) -> String {
         None => error.to_string(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn an_error_does_not_repeat_a_password() {
+        let error =
+            "ERR unknown command 'CONFIG', with args beginning with: 'SET' 'masterauth' 'hunt";
+        assert_eq!(super::without_arguments(error).as_str(), "ERR unknown command 'CONFIG'");
+    }
+}

@@ -6,7 +6,7 @@ use super::Standalone;
 use crate::engine::Engine;
 use crate::info::command_calls;
 use crate::link::command;
-use crate::node::{ClusterState, NodeAccess, NodeError, Probe, SHORTEST_WRITE};
+use crate::node::{ClusterState, Lineage, NodeAccess, NodeError, SHORTEST_WRITE};
 use crate::topology::{ReplicaHistory, Role, StrayWrites, Topology};
 
 impl Standalone {
@@ -24,6 +24,13 @@ impl Standalone {
             return Ok(None);
         }
         let since_start = self.since_start(node).await?;
+        let master =
+            self.lineage_at(topology.master_of(&history.id).map(|it| node.to(&it.addr))).await;
+        let both = master.as_ref().zip(probe.lineage.as_ref());
+        // A promotion can wait in a stalled replica's socket until after its failover was taken back.
+        let left_master_at = both
+            .and_then(|(master, own)| own.parent.as_ref().filter(|(id, _)| *id == master.id))
+            .map(|it| it.1);
         let shared = match probe.cluster_state {
             ClusterState::At(version) => match history.forks.shared_since(version) {
                 // The offset of a process that no replica has followed says nothing about the shard's history.
@@ -35,10 +42,11 @@ impl Standalone {
             _ => None,
         };
         let calls = since_start.writes;
-        let writes = match shared.filter(|shared| *shared <= probe.sequence) {
+        let writes = match left_master_at.or(shared).filter(|shared| *shared <= probe.sequence) {
             Some(shared) => {
-                let successor = topology.master_of(&history.id).map(|it| node.to(&it.addr));
-                let shared = shared.max(self.passed_on(&probe, successor).await.unwrap_or(0));
+                // A successor may have caught up between the decision and its takeover.
+                let shared =
+                    shared.max(both.map_or(0, |(master, own)| master.continues_up_to(own)));
                 calls.min(probe.written().saturating_sub(shared) / SHORTEST_WRITE)
             }
             None => calls,
@@ -51,11 +59,8 @@ impl Standalone {
         }))
     }
 
-    /// How much of a former master's history its successor has. That may have caught up between the decision and its
-    /// takeover.
-    async fn passed_on(&self, former: &Probe, successor: Option<NodeAccess>) -> Option<u64> {
-        let successor = self.read_state(&successor?).await.ok()?.lineage?;
-        Some(successor.continues_up_to(former.lineage.as_ref()?))
+    async fn lineage_at(&self, node: Option<NodeAccess>) -> Option<Lineage> {
+        self.read_state(&node?).await.ok()?.lineage
     }
 
     /// How many commands that write a Kvrocks process has carried out.

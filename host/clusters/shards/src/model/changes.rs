@@ -312,6 +312,11 @@ impl Cluster {
         Ok(())
     }
 
+    /// Whether this node is a master that clients are sent to.
+    pub(crate) fn has_master(&self, id: &NodeId) -> bool {
+        self.nodes().any(|(_, it)| it.id == *id && it.role == Role::Master && !it.is_appointed())
+    }
+
     /// Records that a node which was chosen as a master has become one, so that clients are sent there.
     pub fn confirm_master(&mut self, id: &NodeId) {
         self.change_node(id, |node| {

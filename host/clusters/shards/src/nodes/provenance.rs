@@ -327,7 +327,6 @@ impl<'a> Candidate<'a> {
                 (has_grown || !last.is_some_and(|it| was_far_behind(&theirs, it)))
                     .then_some(has_grown)
             }
-
             verdict => verdict,
         }
     }

@@ -174,7 +174,7 @@ impl Nodes {
     ) -> Result<Pushed, ShardsError> {
         let cluster = &desired.cluster;
         if node.role == Role::Slave {
-            self.await_successor(cluster).await?;
+            self.await_successor(cluster_ref, cluster).await?;
         }
         if cluster.uses_gossip() && node.shared_up_to.is_some() {
             self.depose(cluster_ref, cluster, node).await;
@@ -188,11 +188,7 @@ impl Nodes {
         let pushed = self.give_topology(cluster_ref, desired, node, force).await?;
         self.restore_unneeded(cluster_ref, cluster, node).await?;
         if node.is_appointed() {
-            let confirmed = self.store.update(cluster_ref, |cluster| {
-                cluster.confirm_master(&node.id);
-                Ok(vec![])
-            });
-            confirmed.await?;
+            self.confirm_successor(cluster_ref, node).await?;
         }
         Ok(pushed)
     }
@@ -227,18 +223,44 @@ impl Nodes {
     }
 
     /// An error while the node that was chosen as the master of a replica set is none. It may be passed over yet.
-    async fn await_successor(&self, cluster: &Cluster) -> Result<(), ShardsError> {
+    async fn await_successor(
+        &self,
+        cluster_ref: &ClusterRef,
+        cluster: &Cluster,
+    ) -> Result<(), ShardsError> {
         let Some((_, successor)) = cluster.nodes().find(|(_, it)| it.is_appointed()) else {
             return Ok(());
         };
         match self.probe(cluster, successor).await {
-            Ok(probe) if probe.role == Role::Master => Ok(()),
+            Ok(probe) if probe.role == Role::Master => {
+                self.confirm_successor(cluster_ref, successor).await
+            }
             _ => Err(ShardsError::Unavailable(message!(
                 "cluster-not-taken-over-yet",
                 "{addr} has not taken over yet",
                 addr = successor.addr
             ))),
         }
+    }
+
+    /// Stores that a successor has taken over, or fails if its failover was taken back meanwhile. The store thus decides between
+    /// the two, and no node follows a successor that was given up.
+    pub(crate) async fn confirm_successor(
+        &self,
+        cluster_ref: &ClusterRef,
+        successor: &Node,
+    ) -> Result<(), ShardsError> {
+        let confirmed = self.store.update(cluster_ref, |cluster| {
+            cluster.confirm_master(&successor.id);
+            cluster.has_master(&successor.id).then(Vec::new).ok_or_else(|| {
+                ShardsError::Conflict(message!(
+                    "cluster-failover-taken-back",
+                    "{addr} has answered too late, and its failover was taken back",
+                    addr = successor.addr
+                ))
+            })
+        });
+        confirmed.await.map(drop)
     }
 
     /// Pushes, but stores first that the node has writes which its shard does not have,

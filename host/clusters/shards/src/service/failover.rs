@@ -420,6 +420,9 @@ impl Failover<'_> {
             }
         };
         if has_switched {
+            if !uses_gossip {
+                self.failovers.nodes.confirm_successor(self.cluster_ref, replica).await?;
+            }
             return Ok(pushed);
         }
         let failed = pushed.failed.iter().find(|failed| failed.addr == replica.addr);
@@ -435,8 +438,10 @@ impl Failover<'_> {
         );
         let reverted = self.failovers.store.update(self.cluster_ref, |cluster| {
             // Clients may have been sent to one that a round has confirmed meanwhile.
-            let is_open = uses_gossip || cluster.nodes().any(|(_, it)| it.is_appointed());
-            match is_open.then(|| cluster.revert_failover(index, &replica.id)).flatten() {
+            if !uses_gossip && cluster.has_master(&replica.id) {
+                return Ok(vec![]);
+            }
+            match cluster.revert_failover(index, &replica.id) {
                 Some(_) => Ok(vec![(EventKind::FailoverRefused, text.clone())]),
                 None => Err(ShardsError::Conflict(message!(
                     "cluster-not-taken-over",
@@ -446,6 +451,9 @@ impl Failover<'_> {
             }
         });
         let after = reverted.await?;
+        if after.has_master(&replica.id) {
+            return Ok(pushed);
+        }
         if !uses_gossip {
             // That lifts the fence.
             self.failovers

@@ -13,6 +13,7 @@
 mod audit;
 mod clients;
 mod faults;
+mod handover;
 mod journal;
 mod layout;
 mod patience;
