@@ -334,7 +334,9 @@ impl<'a> Group<'a> {
             }
             fs::remove_dir_all(&copy).expect("remove the copy");
         } else {
-            let files = log_files(&data);
+            let mut files = log_files(&data);
+            // A member that is killed as it begins a file leaves that empty, with nothing to damage.
+            files.retain(|file| fs::metadata(file).is_ok_and(|it| it.len() > 0));
             let file = &files[self.rng.below(files.len() as u64) as usize];
             self.damage_log(fault, file, files.last().expect("there is one"));
         }
