@@ -139,6 +139,12 @@ async fn a_backup_has_the_timeline() {
     new.start_ready().await;
     assert_eq!(until(&new.client(), "timeline?kind=incident", |_| true).await, began);
     assert!(ask(&new, "incident show 1").await.done().contains("the site sh is down"));
+    let listed = ask(&new, "incident list").await.done();
+    // The headline takes the place of the cause once the incident is announced.
+    assert!(
+        ["the site sh is down", "sh refuses connections"].iter().any(|it| listed.contains(it)),
+        "{listed}"
+    );
 }
 
 #[tokio::test]
