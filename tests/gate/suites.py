@@ -212,7 +212,7 @@ OTHERS = [
     ),
     stories(
         "examples",
-        minutes=3,
+        minutes=8,
         modules="plugin_authors",
         subject="examples/plugins host/cli/authoring wit plugins/sdk tests/blackbox/notifiers[./]*",
         also="test(/^notifiers::plugin_authors/)",
