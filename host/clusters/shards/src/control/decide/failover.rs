@@ -10,6 +10,8 @@ use super::{RoundInputs, RoundPlan, data, deposed, objection};
 use crate::control::health::DataReading;
 use crate::events::{EventKind, NewEvent, writes_lost};
 use crate::model::{Node, Shortfall};
+use crate::nodes::has_timed_out;
+use crate::patience::Patience;
 use crate::probed::ProbedShard;
 
 /// Clusters up to this size have no safe mode: a percentage of so few nodes says nothing.
@@ -59,14 +61,32 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Whether a replica that may have the most data cannot be chosen yet: it has missed a probe and does not count as down, or this
-/// round is the first to see it with the data.
+/// Whether a replica that may have the most data cannot be chosen yet: it has missed a probe and does not count as down, it is
+/// stalled, or this round is the first to see it with the data.
 fn has_replica_in_doubt(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> bool {
     shard.replicas().any(|(node, seen)| {
         let has_missed = seen.as_ref().is_err_and(NodeError::is_absence);
         has_missed && node.has_synced && node.outage.is_none() && !inputs.health.is_down(&node.id)
+            || has_timed_out(seen) && is_worth_waiting_for(inputs, shard, node)
             || data::has_overtaken_copies(inputs, shard, node)
     })
+}
+
+/// Whether a silent replica was seen with writes that its dead master's other replicas lack. Passing over it loses them for
+/// certain, so it gets the usual patience however quick the probes are.
+fn is_worth_waiting_for(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, replica: &Node) -> bool {
+    let best = shard.copies().map(|(_, probe)| probe.sequence).max();
+    let is_ahead = inputs
+        .health
+        .reading(&replica.id)
+        .zip(best)
+        .is_some_and(|(known, best)| known.written > best);
+    is_ahead
+        && replica.has_synced
+        && !replica.needs_resync
+        && !replica.is_barred()
+        && inputs.evidence(shard).has_ended
+        && inputs.health.silence(&replica.id) < Patience::USUAL.silent
 }
 
 /// Replaces a master that is down. The error is the reason why the master stays.

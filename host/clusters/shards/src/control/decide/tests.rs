@@ -182,6 +182,29 @@ fn a_replica_that_was_silent_is_released_only_after_a_comparison() {
 }
 
 #[test]
+fn a_stalled_replica_is_waited_for_briefly_if_it_has_the_most_data() {
+    let stalled = || {
+        Err(NodeError::Unreachable(portolan_types::message!(
+            "dial-no-answer-within-ms",
+            "no answer within {ms} ms",
+            ms = 500
+        )))
+    };
+    for (sequence, rounds, successor) in [(107, 4, 3), (107, 7, 2), (100, 4, 2)] {
+        let mut leader = Leader::new(cluster(1, 3));
+        leader.rounds(2, &[master("first", 100), replica(true, 100), replica(true, 100)]);
+        leader.round(&[master("first", 110), replica(true, 100), replica(true, sequence)]);
+        for round in 0..=rounds {
+            let third = if round < rounds { stalled() } else { replica(true, 107) };
+            if leader.master() == 1 {
+                leader.round(&[gone(), replica(true, 100), third]);
+            }
+        }
+        assert_eq!(leader.master(), successor, "at {sequence}, for {rounds} s");
+    }
+}
+
+#[test]
 fn a_replica_that_misses_one_probe_is_waited_for() {
     let mut leader = Leader::new(cluster(1, 3));
     leader.rounds(2, &[master("first", 100), replica(true, 100), replica(true, 100)]);
