@@ -114,7 +114,7 @@ async fn a_dead_site_with_services_masters_and_the_leader_is_one_incident_with_t
             "# Incident 1: {}\n",
             incident["headline"].as_str().unwrap().replace("www.", r"www\.")
         ),
-        r"www\.shop\.test moved to west",
+        r"api.shop.test, pay.shop.test, www\.shop.test moved to west",
         "the site east is down",
         "May have lost writes: ns/",
         "took over the leadership from member 1",
