@@ -189,6 +189,11 @@ impl Server {
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "could not set TCP_NODELAY");
         }
+        // The kernel would take megabytes for a client that does not read, and encoding them would delay the other clients.
+        #[cfg(target_os = "linux")]
+        if let Err(error) = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(256 << 10) {
+            tracing::debug!(%error, "could not set TCP_NOTSENT_LOWAT");
+        }
         // A client that is gone already has no address.
         let (Ok(local), Ok(remote)) = (stream.local_addr(), stream.peer_addr()) else {
             return;
