@@ -242,7 +242,9 @@ impl ResourceState {
             Err(error) => return Self { error: Some(error), ..after },
         }
         let is_inactive = after.claimants().next().is_none();
-        after.inactive_since_ms = is_inactive.then(|| self.inactive_since_ms.unwrap_or(now_ms));
+        // After the clock was set back, the wait before a promotion begins anew.
+        after.inactive_since_ms =
+            is_inactive.then(|| self.inactive_since_ms.unwrap_or(now_ms).min(now_ms));
         if let Some(active) = after.sole_active().map(|it| it.name.clone()) {
             if self.inactive_since_ms.is_some() || self.active.as_ref() != Some(&active) {
                 after.failure = None;
@@ -262,7 +264,7 @@ impl ResourceState {
                 note: String::new(),
                 ..it.clone()
             });
-            (Vec::from_iter(plain), it.error.is_some())
+            (Vec::from_iter(plain), it.error.is_some(), it.inactive_since_ms)
         };
         facts(self) != facts(before)
     }
@@ -366,5 +368,20 @@ impl ResourceState {
             _ => return None,
         };
         Some(Alarm { text, since_ms: None })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_is_dated_again_after_the_clock_was_set_back() {
+        let silent = || Ok(vec![Instance::default()]);
+        let before = ResourceState::default().observed(silent(), 3_600_000);
+        assert!(!before.observed(silent(), 3_601_000).is_news_after(&before));
+        let after = before.observed(silent(), 1_000);
+        assert_eq!(after.inactive_since_ms, Some(1_000));
+        assert!(after.is_news_after(&before));
     }
 }

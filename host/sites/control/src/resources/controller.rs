@@ -125,8 +125,9 @@ async fn act(sites: &Sites, name: &str, rested: &mut Instant) -> Result<(), Site
         *rested = Instant::now() + AUTOMATIC_AFTER;
         return conclude(sites, name, order, result).await;
     }
-    let has_lasted =
-        state.inactive_since_ms.is_some_and(|it| age_ms(it, now_ms()) >= millis(AUTOMATIC_AFTER));
+    let has_lasted = state
+        .inactive_since_ms
+        .is_some_and(|it| now_ms().saturating_sub(it) >= millis(AUTOMATIC_AFTER));
     let lost = state
         .last_active()
         .filter(|it| has_lasted && it.role == InstanceRole::Unknown && state.error.is_none());
@@ -186,10 +187,13 @@ async fn carry_out(
         (_, false) => Terms::Lossless,
     };
     let (moved, mut progress) = (Move { sites, name, terms, leaves: None }, Progress::default());
+    // No step of the clock ends an order that is under way.
+    let (waited_ms, begun) = (now_ms().saturating_sub(order.at_ms), Instant::now());
+    let is_late = |within_ms| waited_ms + millis(begun.elapsed()) > within_ms;
     loop {
         let (_, state) = states::load(&sites.store.member, name).await?;
         let is_under_way = progress.target.is_some() || state.moved_ms >= Some(order.at_ms);
-        let is_late = |within_ms| age_ms(order.at_ms, now_ms()) > within_ms;
+
         if state.order.as_ref() != Some(order) || is_late(MOVED_WITHIN_MS + millis(AUTOMATIC_AFTER))
         {
             return Err(SitesError::Unavailable(message!(
