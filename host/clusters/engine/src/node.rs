@@ -184,6 +184,11 @@ pub struct Probe {
 }
 
 impl Probe {
+    /// Whether the node is a master that no fence keeps from taking writes.
+    pub fn is_unfenced_master(&self) -> bool {
+        self.role == Role::Master && !self.is_fenced
+    }
+
     /// A healthy node without an id, of which nothing else is known.
     pub fn new(cluster_state: ClusterState, role: Role, sequence: u64) -> Self {
         Self {
@@ -296,8 +301,12 @@ impl Lineage {
 
     /// Up to which sequence number this history has all of `earlier`; 0 if it does not continue that.
     pub fn continues_up_to(&self, earlier: &Self) -> u64 {
-        let parent = self.parent.as_ref().filter(|(id, _)| *id == earlier.id);
-        parent.map_or(0, |(_, at)| *at)
+        self.fork_from(earlier).unwrap_or(0)
+    }
+
+    /// The sequence number at which this history has branched off `earlier`, if it has.
+    pub(crate) fn fork_from(&self, earlier: &Self) -> Option<u64> {
+        self.parent.as_ref().filter(|(id, _)| *id == earlier.id).map(|(_, at)| *at)
     }
 
     /// The number of its keys without a time to live.

@@ -24,13 +24,7 @@ impl Standalone {
             return Ok(None);
         }
         let since_start = self.since_start(node).await?;
-        let master =
-            self.lineage_at(topology.master_of(&history.id).map(|it| node.to(&it.addr))).await;
-        let both = master.as_ref().zip(probe.lineage.as_ref());
-        // A promotion can wait in a stalled replica's socket until after its failover was taken back.
-        let left_master_at = both
-            .and_then(|(master, own)| own.parent.as_ref().filter(|(id, _)| *id == master.id))
-            .map(|it| it.1);
+
         let shared = match probe.cluster_state {
             ClusterState::At(version) => match history.forks.shared_since(version) {
                 // The offset of a process that no replica has followed says nothing about the shard's history.
@@ -42,6 +36,15 @@ impl Standalone {
             _ => None,
         };
         let calls = since_start.writes;
+        // The master may be silent, so it is only asked if its history can lower the count.
+        let was_replica = probe.lineage.as_ref().is_some_and(|it| it.parent.is_some());
+        let master = topology
+            .master_of(&history.id)
+            .filter(|_| calls > 0 && (was_replica || shared.is_some()));
+        let master = self.lineage_at(master.map(|it| node.to(&it.addr))).await;
+        let both = master.as_ref().zip(probe.lineage.as_ref());
+        // A promotion can wait in a stalled replica's socket until after its failover was taken back.
+        let left_master_at = both.and_then(|(master, own)| own.fork_from(master));
         let writes = match left_master_at.or(shared).filter(|shared| *shared <= probe.sequence) {
             Some(shared) => {
                 // A successor may have caught up between the decision and its takeover.

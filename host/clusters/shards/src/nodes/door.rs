@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use portolan_engine::{
     ClusterMode, DiskRoom, EngineCommands, EngineKind, Migration, NodeAccess, NodeError, Probe,
-    Pushed, Role, RoleSwitch, StandingConnection, Started, Stopped, Topology, Transfer,
+    Pushed, RoleSwitch, StandingConnection, Started, Stopped, Topology, Transfer,
 };
 use portolan_types::{Message, message};
 
@@ -137,7 +137,7 @@ impl<'a> Door<'a> {
         let Some(reason) = theirs.and_then(|theirs| cannot_copy(probe, &theirs)) else {
             return Ok(());
         };
-        if probe.role == Role::Master && !probe.is_fenced && node.synced_at > 0 {
+        if probe.is_unfenced_master() && node.synced_at > 0 {
             self.commands()?.fence(access).await?;
         }
         Err(NodeError::Unsupported(reason))

@@ -232,7 +232,7 @@ impl Nodes {
             return Ok(());
         };
         match self.probe(cluster, successor).await {
-            Ok(probe) if probe.role == Role::Master => {
+            Ok(probe) if probe.is_unfenced_master() => {
                 self.confirm_successor(cluster_ref, successor).await
             }
             _ => Err(ShardsError::Unavailable(message!(

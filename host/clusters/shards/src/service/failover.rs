@@ -407,7 +407,7 @@ impl Failover<'_> {
         }
         let probe = self.failovers.nodes.probe(self.cluster, replica).await;
         let has_switched = match probe {
-            Ok(probe) => probe.role == Role::Master,
+            Ok(probe) => probe.is_unfenced_master(),
             // The replica may have died as the master. The rounds then replace it.
             Err(_) => {
                 uses_gossip

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use portolan_consensus::Member;
-use portolan_engine::{NodeAddr, NodeId, Probe, Role};
+use portolan_engine::{NodeAddr, NodeId, Probe};
 use serde::{Deserialize, Serialize};
 
 use super::Inventory;
@@ -70,7 +70,7 @@ impl Inventory {
         let seen = self.nodes.probe_all(&stored.document).await;
         stored.document.probed(&seen).all(|shard| {
             let leads = matches!(shard.master(), Some((node, Ok(probe)))
-                if node.addr == *master && probe.role == Role::Master && !probe.is_fenced);
+                if node.addr == *master && probe.is_unfenced_master());
             leads
                 && shard.replicas().all(|(node, seen)| match seen {
                     Ok(probe) => probe.is_linked && shard.shard.is_followed_by(probe),

@@ -29,7 +29,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         }
         Ok(_) if is_pending => return,
         Err(error) if is_pending => error.to_message(),
-        Ok(probe) if probe.role == Role::Master && !probe.is_fenced => return,
+        Ok(probe) if probe.is_unfenced_master() => return,
         _ if health.waits_for_role(id) <= inputs.options.failover_after.min(LEAST_PROBES) => return,
         Ok(_) => message!("cluster-is-still-replica", "is still a replica"),
         Err(error) => error.to_message(),

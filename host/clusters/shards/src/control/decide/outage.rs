@@ -56,8 +56,7 @@ fn outage(
 ) -> Option<Outage> {
     let is_master = node.role == Role::Master;
     let is_agreed = !is_master || inputs.evidence(shard).votes.is_some_and(|it| it.is_majority());
-    let has_taken_over =
-        matches!(seen, Ok(probe) if probe.role == Role::Master && !probe.is_fenced);
+    let has_taken_over = matches!(seen, Ok(probe) if probe.is_unfenced_master());
     match seen {
         _ if node.is_appointed() && !has_taken_over => node.outage,
         Err(NodeError::Stranger(_)) if is_agreed => Some(Outage::Stranger),
