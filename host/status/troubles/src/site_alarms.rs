@@ -19,8 +19,8 @@ pub(crate) struct SiteAlarm {
     pub(crate) trouble: Trouble,
     /// The last revision at which the trouble held. A webhook that was added later does not hear of it.
     pub(crate) until: Revision,
-    /// The risks of the site that the trouble is about.
-    pub(crate) risks: Vec<Risk>,
+    /// All risks of the site that the trouble is about; none if it has more than the status lists.
+    pub(crate) risks: Option<Vec<Risk>>,
 }
 
 /// The troubles and notices that webhooks should know of now; none if they cannot be read.
@@ -56,7 +56,11 @@ fn due(status: &SitesStatus, plans: &[(Plan, Revision)], now_ms: u64) -> Vec<Sit
     );
     let alarm = |(trouble, until): (Trouble, Revision)| {
         let site = status.at_risk.iter().find(|it| it.site == trouble.subject);
-        SiteAlarm { trouble, until, risks: site.map(|it| it.risks.clone()).unwrap_or_default() }
+        SiteAlarm {
+            trouble,
+            until,
+            risks: site.filter(|it| it.count == it.risks.len()).map(|it| it.risks.clone()),
+        }
     };
     due.into_iter().map(alarm).collect()
 }
@@ -80,5 +84,17 @@ mod tests {
         };
         assert_eq!(kinds(3_000), ["site-evacuated", "site-moving"]);
         assert_eq!(kinds(1_000 + LASTS_MS), ["site-at-risk"]);
+    }
+
+    #[test]
+    fn a_shortened_list_of_risks_is_not_passed_on() {
+        let has_risks = |count| {
+            let risks = vec![Risk::new(RiskKind::NoSpare, "www", "no spare")];
+            let at_risk = vec![Readiness { site: "bj".into(), count, risks, since_ms: 0 }];
+            due(&SitesStatus { at_risk, ..SitesStatus::default() }, &[], LASTS_MS)[0]
+                .risks
+                .is_some()
+        };
+        assert_eq!([1, 2].map(has_risks), [true, false]);
     }
 }

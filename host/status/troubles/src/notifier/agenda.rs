@@ -190,14 +190,16 @@ impl<'a> Agenda<'a> {
     fn troubles(&self, now_ms: u64) -> Vec<Condition> {
         let Findings { confirmed, sites, lasting, bulletin } = self.findings;
         let of_sites = sites.iter().flatten().filter(|it| self.added <= it.until);
-        let risks = |trouble: &Trouble| {
-            let alarm = sites.iter().flatten().find(|it| it.trouble.subject == trouble.subject);
-            alarm.map(|it| it.risks.as_slice()).unwrap_or_default()
-        };
+
         let others =
             lasting.iter().flat_map(|it| it.iter()).filter(|it| !is_confirmed(it.kind.name()));
-        let all = confirmed.iter().chain(of_sites.map(|it| &it.trouble)).chain(others);
-        let is_own = |it: &&Trouble| {
+        let of_sites = of_sites.map(|it| (&it.trouble, it.risks.as_deref()));
+        let all = confirmed
+            .iter()
+            .map(|it| (it, None))
+            .chain(of_sites)
+            .chain(others.map(|it| (it, None)));
+        let is_own = |it: &Trouble, risks| {
             let is_told = self.reported.alarms.has_told(it.kind.name(), &it.subject);
             match bulletin.is_cause(it) {
                 // Its incident goes on with the alarm, and ends it.
@@ -210,11 +212,13 @@ impl<'a> Agenda<'a> {
                 false => {
                     is_told
                         || self.webhook.minds(Severity::of(it.kind))
-                            && !(self.webhook.wants_all() && bulletin.explains(it, risks(it)))
+                            && !(self.webhook.wants_all() && bulletin.explains(it, risks))
                 }
             }
         };
-        let own = all.filter(|it| self.webhook.wants(it.kind.name())).filter(is_own).map(|it| {
+        let own =
+            all.filter(|(it, risks)| self.webhook.wants(it.kind.name()) && is_own(it, *risks));
+        let own = own.map(|(it, _)| {
             self.condition(
                 (it.kind.name(), &it.subject),
                 &it.message,

@@ -62,8 +62,8 @@ impl Bulletin {
                 .any(|it| it == subject || runs_there(it) == Some(true))
     }
 
-    /// Whether an incident tells of this trouble. `risks` are those of a site that is at risk.
-    pub(crate) fn explains(&self, trouble: &Trouble, risks: &[Risk]) -> bool {
+    /// Whether an incident tells of this trouble. `risks` are those of a site that is at risk, if all are known.
+    pub(crate) fn explains(&self, trouble: &Trouble, risks: Option<&[Risk]>) -> bool {
         let has = |kind, subject: Option<&str>| {
             subject.is_some_and(|it| self.explained.contains(&(kind, it.to_owned())))
         };
@@ -78,7 +78,9 @@ impl Bulletin {
                         trouble.since_ms.is_some_and(|it| age_ms(it, now_ms()) < SETTLES_WITHIN_MS);
                     has(SiteAtRisk, Some(""))
                         || is_new && now_ms() < self.settles_ms
-                        || risks.iter().all(|it| self.follows_from_failed_service(it))
+                        || risks.is_some_and(|risks| {
+                            risks.iter().all(|it| self.follows_from_failed_service(it))
+                        })
                 }
                 _ => false,
             }
@@ -184,7 +186,7 @@ mod tests {
             );
             bulletin.explains(
                 &Trouble::new(SiteAtRisk, "sh", "at risk".into()).since(now_ms() - age_ms),
-                &risks,
+                Some(&risks),
             )
         };
         assert!(hides(0, &["shop"]));
