@@ -202,9 +202,11 @@ mod tests {
         for name in names.iter().chain(&others).chain(&unfinished) {
             fs::write(temp.path().join(name), "").unwrap();
         }
-        backups.thin_out(NonZeroUsize::new(2).unwrap(), &names[3]).unwrap();
+        backups.thin_out(NonZeroUsize::new(2).unwrap(), "").unwrap();
         let left = backups.list().unwrap().into_iter().map(|kept| kept.name);
         assert_eq!(left.collect::<Vec<_>>(), names[2..]);
         assert_eq!(fs::read_dir(temp.path()).unwrap().count(), 4);
+        let left = backups.thin_out(NonZeroUsize::MIN, &names[2]).unwrap();
+        assert_eq!(left[0].name, names[2], "the latest stays, whatever its date");
     }
 }

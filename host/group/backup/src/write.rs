@@ -75,9 +75,13 @@ impl Backup {
     /// Attaches those of these files that can be read. A backup without one is better than none, and `restore` names what it lacks.
     pub(crate) fn with_files(self, paths: Vec<PathBuf>) -> Self {
         let open = |path: PathBuf| {
-            let file = File::open(&path).inspect_err(|error| if error.kind() != io::ErrorKind::NotFound {
- tracing::warn!(%error, file = %path.display(), "the backup lacks a file that cannot be read");
-});
+            let file = File::open(&path);
+            if let Err(error) = &file
+                && error.kind() != io::ErrorKind::NotFound
+            {
+                let file = path.display();
+                tracing::warn!(%error, %file, "the backup lacks a file that cannot be read");
+            }
             Some((format!("{ATTACHMENTS}{}", path.file_name()?.display()).into(), file.ok()?))
         };
         Self { files: paths.into_iter().filter_map(open).collect(), ..self }

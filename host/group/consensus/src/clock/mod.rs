@@ -3,9 +3,10 @@
 mod date;
 mod decide;
 
+use std::pin::pin;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{Either, join_all, maybe_done, select};
 use parking_lot::Mutex;
 use portolan_store::MemberId;
 use portolan_types::{Message, group_clock, message, now_ms};
@@ -79,21 +80,34 @@ async fn read(member: &Member, id: MemberId, within: Duration) -> Option<Reading
     if member.0.clock.lock().keeper.is_confirmed {
         return ask(member, id, within).await;
     }
-    let by_date = async {
-        let date_ms = timeout(within, date::read(member, id)).await.ok()??;
-        Some(Reading { id, system_ms: date_ms.checked_signed_diff(now_ms())?, confirmed_ms: None })
+    let mut by_date = pin!(maybe_done(async {
+        let (date_ms, _) = promptly(within, date::read(member, id)).await?;
+        Some(Reading { id, system_ms: date_ms?.checked_signed_diff(now_ms())?, confirmed_ms: None })
+    }));
+    let asked = match select(pin!(ask(member, id, within)), by_date.as_mut()).await {
+        Either::Left((asked, _)) => asked,
+        Either::Right(((), asking)) => asking.await,
     };
-    let (asked, by_date) = tokio::join!(ask(member, id, within), by_date);
-    asked.or(by_date)
+    if asked.is_none() {
+        by_date.as_mut().await;
+    }
+    asked.or_else(|| by_date.take_output()?)
+}
+
+/// An answer and the time that it took, unless that is more than `within`.
+async fn promptly<T>(within: Duration, answer: impl Future<Output = T>) -> Option<(T, Duration)> {
+    let asked = Instant::now();
+    let answer = timeout(within, answer).await.ok()?;
+    // This process may have stood still with the answer in its socket.
+    Some((answer, asked.elapsed())).filter(|(_, took)| *took <= within)
 }
 
 async fn ask(member: &Member, id: MemberId, within: Duration) -> Option<Reading> {
-    let (asked, asked_ms) = (Instant::now(), now_ms());
-    let answer =
-        timeout(within, member.ask(id, TOPIC, Vec::new(), ANSWERS_WITHIN)).await.ok()?.ok()?;
-    // This process may have stood still with the answer in its socket.
-    let took = Some(asked.elapsed()).filter(|it| *it <= within)?;
-    let (time_ms, lead_ms, is_confirmed): (u64, i64, bool) = postcard::from_bytes(&answer).ok()?;
+    let asked_ms = now_ms();
+    let (answer, took) =
+        promptly(within, member.ask(id, TOPIC, Vec::new(), ANSWERS_WITHIN)).await?;
+    let (time_ms, lead_ms, is_confirmed): (u64, i64, bool) =
+        postcard::from_bytes(&answer.ok()?).ok()?;
     let ahead_ms = time_ms.checked_signed_diff(asked_ms + took.as_millis() as u64 / 2)?;
     Some(Reading {
         id,
