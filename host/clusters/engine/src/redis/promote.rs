@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::topology::GOSSIP;
 use super::turns::Turn;
-use super::view::GossipView;
+use super::view::{GossipEntry, GossipView};
 use super::{LOOK_AGAIN, REPLICATES_OPEN_SLOTS, Redis, stranger};
 use crate::commands::EngineCommands;
 use crate::engine::Engine;
@@ -86,8 +86,32 @@ impl Redis {
         // master is out of reach just now.
         let mut histories = topology.histories.iter();
         let is_given_up = histories.any(|it| it.id == old.id && it.shared_up_to.is_some());
-        let is_lost = async { is_given_up && self.is_silent(addr).await };
-        let (found, is_lost) = tokio::join!(self.who_is_at(addr, &old.id, node), is_lost);
+        // Such a master may start again at any moment, and its successor would copy whatever it has left.
+        let is_held_here = is_decided
+            && is_given_up
+            && self.is_held(node).await == Ok(false)
+            && self.invalidate_password(node).await.is_ok();
+        let replaced = self.replace(node, (old, addr), topology, is_decided, is_given_up).await;
+        if is_held_here || is_given_up && replaced.is_ok() {
+            self.restore_password(node).await?;
+        }
+        replaced
+    }
+
+    /// Takes the place of the old master in the way that its state allows.
+    async fn replace(
+        &self,
+        node: &NodeAccess,
+        (old, addr): (&GossipEntry, &NodeAddr),
+        topology: &Topology,
+        is_decided: bool,
+        is_given_up: bool,
+    ) -> Result<Pushed, NodeError> {
+        let is_gone = async { is_given_up && self.is_silent(addr).await };
+        let (found, is_gone) = tokio::join!(self.who_is_at(addr, &old.id, node), is_gone);
+        // A machine that has just returned accepts connections, too. Unlike a busy master, it has reset its replica's link.
+        let is_lost = is_gone
+            || is_given_up && found == OldMaster::Silent && !self.probe(node).await?.is_linked;
         match found {
             OldMaster::Itself if is_decided => self.hand_over(node, &node.to(addr), topology).await,
             OldMaster::Itself => Err(replaced_by(addr)),

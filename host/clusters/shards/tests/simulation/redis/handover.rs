@@ -1,9 +1,9 @@
-//! A successor that stalls at any moment of a handover either takes over or stays a replica.
+//! Faults at any moment between the choice of a successor and its takeover.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_engine::simulated::Release;
+use portolan_engine::simulated::{Cut, Damage, Release};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tokio::time::{sleep, timeout};
@@ -13,7 +13,7 @@ use super::stage::{RedisStage, WARM_UP, up_to_ms};
 use super::{Scenario, audit, clients, recovery};
 use crate::{has_failed, seeds, simulate};
 
-async fn run(stage: &Arc<RedisStage>, mut random: StdRng) {
+async fn stall_successor(stage: &Arc<RedisStage>, mut random: StdRng) {
     stage.create(&mut random).await;
     let clients = clients::start(stage, &mut random);
     sleep(WARM_UP + up_to_ms(&mut random, 1_000)).await;
@@ -39,21 +39,60 @@ async fn run(stage: &Arc<RedisStage>, mut random: StdRng) {
     }
 }
 
-#[test]
-fn no_node_follows_a_successor_that_was_given_up() {
-    let failing = seeds(60).filter(|seed| {
+async fn return_empty(stage: &Arc<RedisStage>, mut random: StdRng) {
+    stage.create(&mut random).await;
+    let clients = clients::start(stage, &mut random);
+    sleep(WARM_UP).await;
+    drop(clients);
+    sleep(WARM_UP).await;
+    let (world, master) = (&stage.world, stage.master(0).unwrap());
+    let before = world.contents(master);
+    assert!(!before.is_empty());
+    world.set_cut(master, Some(Cut::FromAll));
+    world.kill(master);
+    world.damage(master, Damage::AllData);
+    let decided = async {
+        while stage.master(0) == Some(master) {
+            sleep(Duration::from_millis(5)).await;
+        }
+    };
+    timeout(Duration::from_secs(60), decided).await.unwrap();
+    sleep(Duration::from_millis(50) + up_to_ms(&mut random, 400)).await;
+    world.set_cut(master, None);
+    world.restart(master);
+    sleep(WARM_UP).await;
+    if world.contents(stage.master(0).unwrap()) != before {
+        stage.trace.fail("the successor has copied its empty master".to_owned());
+    }
+}
+
+/// The seeds for which a story fails on one master with one replica.
+fn failing(
+    count: u64,
+    is_clustered: bool,
+    story: impl AsyncFn(&Arc<RedisStage>, StdRng),
+) -> Vec<u64> {
+    let fails = |seed: &u64| {
         simulate(async {
             let mut random = StdRng::seed_from_u64(*seed);
-            // The layout of that scenario is a replica set.
-            let layout = Layout {
-                per_shard: 2,
-                ..Layout::choose(Release::Redis7, Scenario::Sentinels, &mut random)
-            };
+            // The layout of that scenario has one shard.
+            let mut layout = Layout::choose(Release::Redis7, Scenario::Sentinels, &mut random);
+            (layout.per_shard, layout.setup.is_clustered) = (2, is_clustered);
             let stage = Arc::new(RedisStage::new(*seed, layout, None));
-            run(&stage, random).await;
+            story(&stage, random).await;
             stage.end_tasks();
             has_failed(*seed, stage.trace.failure.lock().take(), &stage.trace.lines.lock())
         })
-    });
-    assert_eq!(Vec::from_iter(failing), [0_u64; 0]);
+    };
+    seeds(count).filter(fails).collect()
+}
+
+#[test]
+fn no_node_follows_a_successor_that_was_given_up() {
+    assert_eq!(failing(60, false, stall_successor), [0_u64; 0]);
+}
+
+#[test]
+fn a_lost_machine_that_returns_during_the_takeover_is_not_copied() {
+    assert_eq!(failing(40, true, return_empty), [0_u64; 0]);
 }
