@@ -20,7 +20,7 @@ export PROPTEST_RNG_SEED ?= 1
 test suite: export PORTOLAN_FAULTS_SEED ?= $(PROPTEST_RNG_SEED)
 
 .PHONY: $(SUITES) run check test test-all suite gate lint daemon screenshots openapi release package packaged package-test
-.PHONY: upgrade-test install-test conformance fuzz doc sdk fixtures simulate faults bench plugins guests
+.PHONY: upgrade-test release-test install-test conformance fuzz doc sdk fixtures simulate faults bench plugins guests
 .PHONY: lint-components go-plugins targets packages powerdns valkey fmt clean
 
 ## Build everything and start a group of one on 127.0.0.1:8420, its data in ./portolan-data, that also
@@ -185,11 +185,15 @@ guests: plugins
 lint-components: targets
 	$(FOR_WASM) clippy $(AS_PLUGIN) $(patsubst %,-p portolan-%,$(PLUGINS) $(GUESTS)) -- -D warnings
 
-## What a release page needs for this machine's architecture, in target/release-files: a tarball, a .deb, an .rpm, an OCI
+## What a release page needs for x86-64 and arm64, in target/release-files: a tarball, a .deb, an .rpm, an OCI
 ## image, the Helm chart, the compose file, the SBOM and checksums. It publishes nothing.
-release: packaged
-	rm -rf target/release-files
-	host/portolan/package/build.sh target/release-files all
+release: targets
+	@tests/setup.sh release
+	host/portolan/package/release.sh $(or $(ARCHITECTURES),x86_64 aarch64)
+
+## Each program of `make release` fails a name over with a plugin, on glibc 2.17. The other architecture runs under QEMU.
+release-test: packages
+	PYTHONPATH=tests/console tests/suite.sh release unshare --map-root-user --mount --net
 
 ## A .deb, an .rpm and an SBOM, in target/dist. `FORMATS` chooses among deb, rpm, tar, image, chart and compose.
 package: packaged

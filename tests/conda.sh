@@ -5,11 +5,15 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 program=${1:?usage: conda.sh PROGRAM}
+path=bin/$program
 case $program in
   actionlint) package=actionlint=1.7.12 ;;
   cargo-deny) package=cargo-deny=0.19.0 ;;
   cargo-nextest) package=cargo-nextest=0.9.132 ;;
   docker-compose) package=docker-compose=5.5.1 ;;
+  # No program, but the oldest C library on which a release has to run.
+  glibc-aarch64) package=sysroot_linux-aarch64=2.17 path=aarch64-conda-linux-gnu/sysroot ;;
+  glibc-x86_64) package=sysroot_linux-64=2.17 path=x86_64-conda-linux-gnu/sysroot ;;
   go) package=go-nocgo=1.26.3 ;;
   helm) package=kubernetes-helm=4.2.0 ;;
   # With kube-controller-manager beside it.
@@ -27,7 +31,7 @@ mkdir -p target/conda
 # One lock for all programs, since they share the installer's cache.
 exec 9>target/conda/lock
 flock 9
-if [ ! -x "$prefix/bin/$program" ] || ! grep -qsxF "$package" "$prefix/pinned"; then
+if [ ! -x "$prefix/$path" ] || ! grep -qsxF "$package" "$prefix/pinned"; then
   if ! installer=$(type -P micromamba || type -P mamba || type -P conda); then
     echo "cannot install conda-forge's $package: none of micromamba, mamba and conda is on PATH" >&2
     exit 1
@@ -36,4 +40,4 @@ if [ ! -x "$prefix/bin/$program" ] || ! grep -qsxF "$package" "$prefix/pinned"; 
   "$installer" create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "$package" >&2
   echo "$package" >"$prefix/pinned"
 fi
-echo "$prefix/bin/$program"
+echo "$prefix/$path"

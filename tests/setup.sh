@@ -2,6 +2,7 @@
 # Installs what this repository needs beside Rust and a C compiler, if it is missing. `setup.sh build` installs
 # the compiler's WebAssembly targets, `setup.sh test` also the servers that `make test` starts, and `setup.sh all` what the
 # other suites need beside them. `setup.sh bench` installs the rivals that only the benchmark starts.
+# `setup.sh release` installs what packs and tests a release.
 # `setup.sh skipped` installs nothing: it names the tests that lack their server.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -84,7 +85,8 @@ case "${1:-}" in
   build) targets ;;
   test) targets; packages "$(cat tests/debian-packages.txt)"; install_kvrocks; install_newer_servers ;;
   all) packages "$(cat tests/debian-tools.txt)" ;;
+  release) packages "binutils-aarch64-linux-gnu binutils-x86-64-linux-gnu busybox patchelf python3-venv qemu-user-static rpm umoci" ;;
   bench) packages "gdnsd iptables knot-module-geoip" ;;
   skipped) skipped ;;
-  *) echo "usage: $0 build|test|all|bench|skipped" >&2; exit 2 ;;
+  *) echo "usage: $0 build|test|all|release|bench|skipped" >&2; exit 2 ;;
 esac

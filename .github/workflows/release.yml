@@ -1,4 +1,4 @@
-# For a tag such as v1.2.3: builds the files of the release on both architectures, and attaches them to a draft.
+# For a tag such as v1.2.3: builds the files of the release for both architectures, and attaches them to a draft.
 # A maintainer publishes the draft.
 name: release
 
@@ -11,13 +11,8 @@ permissions:
 
 jobs:
   build:
-    strategy:
-      matrix:
-        include:
-          - {architecture: x86_64, runner: ubuntu-24.04}
-          - {architecture: aarch64, runner: ubuntu-24.04-arm}
-    runs-on: ${{ matrix.runner }}
-    # The program needs the C library of this release of Debian, or a later one. The image gets its libraries from it.
+    runs-on: ubuntu-24.04
+    # The image gets its libraries from this release of Debian.
     container: rust:1.95.0-bookworm
     steps:
       - uses: actions/checkout@v4
@@ -29,17 +24,16 @@ jobs:
             echo "the tag $GITHUB_REF_NAME is not the version in Cargo.toml" >&2
             exit 1
           fi
-      - name: Install the tools
+      - name: Update the certificate authorities
         run: |
           apt-get update -q
           apt-get upgrade -qy
-          apt-get install -qy --no-install-recommends busybox dpkg-dev python3 rpm umoci
           # The checkout belongs to the runner's user. The build reads the commit and its time from git.
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: make release
       - uses: actions/upload-artifact@v4
         with:
-          name: ${{ matrix.architecture }}
+          name: release-files
           path: target/release-files
           if-no-files-found: error
 
@@ -54,8 +48,8 @@ jobs:
           persist-credentials: false
       - uses: actions/download-artifact@v4
         with:
-          path: target/built
-      - run: host/portolan/package/merge.sh target/release-files target/built/*
+          name: release-files
+          path: target/release-files
       - name: Create the draft
         env:
           GH_TOKEN: ${{ github.token }}

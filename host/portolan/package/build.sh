@@ -2,7 +2,7 @@
 # Packs a daemon that is already built in the given formats, and adds an SBOM and checksums. The formats are deb, rpm,
 # tar (the program alone), image (an OCI archive), chart (for Helm) and compose. `all` stands for all of them.
 #
-#   PORTOLAN               the daemon, which must run on this machine [target/packaged/portolan]
+#   PORTOLAN               the daemon; one for another architecture needs qemu-user-static [target/packaged/portolan]
 #   PORTOLAN_PLUGIN_FILES  a directory of plugins to pack beside those that the daemon includes [none]
 #   PACKAGE_REVISION       the number behind the version [1]
 #   PACKAGE_MAINTAINER     NAME <ADDRESS> [a placeholder]
@@ -30,7 +30,7 @@ export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$root" log -1 --format=%
 [ -x "$daemon" ] || fail "there is no daemon at $daemon: run 'make package', or set PORTOLAN"
 for format in "${formats[@]}"; do
   case $format in
-    deb) command -v dpkg-shlibdeps >/dev/null || fail "a .deb needs the package dpkg-dev" ;;
+    deb) command -v dpkg-deb >/dev/null || fail "a .deb needs the package dpkg" ;;
     rpm) command -v rpmbuild >/dev/null || fail "an .rpm needs rpmbuild: the package rpm, or rpm-build on Fedora" ;;
     image)
       for tool in umoci busybox dpkg-query; do
@@ -47,13 +47,23 @@ case $compression in
   *) fail "PACKAGE_COMPRESSION is xz or none, not $compression" ;;
 esac
 
-release=$("$daemon" --version | cut -d' ' -f2)
-platform=linux-$(uname -m)
-# With a tilde, both package managers sort a pre-release before its release.
-version=$(tr - '~' <<<"$release")
+case $(readelf --file-header "$daemon") in
+  *X86-64*) machine=x86_64 architecture=amd64 ;;
+  *AArch64*) machine=aarch64 architecture=arm64 ;;
+  *) fail "$daemon is neither for x86-64 nor for arm64" ;;
+esac
+platform=linux-$machine
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 tree=$work/tree
+run=("$daemon") strip=strip
+if [ $machine != "$(uname -m)" ]; then
+  "$here/image/system.sh" $architecture "$work/system"
+  run=("qemu-$machine-static" -L "$work/system" "$daemon") strip=$machine-linux-gnu-strip
+fi
+release=$("${run[@]}" --version | cut -d' ' -f2)
+# With a tilde, both package managers sort a pre-release before its release.
+version=$(tr - '~' <<<"$release")
 
 # Writes its input to a file of the tree.
 put() {
@@ -64,7 +74,7 @@ put() {
 stage() {
   local share=$tree/usr/share
   install -d "$tree/usr/bin" "$share/man/man1" "$share/doc/portolan"
-  strip -o "$tree/usr/bin/portolan" "$daemon"
+  "$strip" -o "$tree/usr/bin/portolan" "$daemon"
   install -d "$share/portolan/plugins"
   [ -z "${PORTOLAN_PLUGIN_FILES:-}" ] || install -m 644 -t "$share/portolan/plugins" "$PORTOLAN_PLUGIN_FILES"/*.wasm
   install -D -m 644 -t "$tree/etc/portolan" "$here/portolan.toml" "$root/examples/lines.txt"
@@ -72,16 +82,17 @@ stage() {
   put usr/lib/sysusers.d/portolan.conf <"$here/sysusers.conf"
   put usr/lib/tmpfiles.d/portolan.conf <"$here/tmpfiles.conf"
 
-  "$daemon" completion bash | put usr/share/bash-completion/completions/portolan
-  "$daemon" completion fish | put usr/share/fish/vendor_completions.d/portolan.fish
-  "$daemon" completion zsh | put usr/share/zsh/site-functions/_portolan
-  "$daemon" man "$share/man/man1" >/dev/null
+  "${run[@]}" completion bash | put usr/share/bash-completion/completions/portolan
+  "${run[@]}" completion fish | put usr/share/fish/vendor_completions.d/portolan.fish
+  "${run[@]}" completion zsh | put usr/share/zsh/site-functions/_portolan
+  "${run[@]}" man "$share/man/man1" >/dev/null
   gzip -9n "$share"/man/man1/*.1
 
   cp -r --no-preserve=mode "$root/examples/monitoring" "$share/portolan"
   cp -r --no-preserve=mode "$root"/{README.md,CHANGELOG.md,LICENSE,docs} "$share/doc/portolan"
-  "$daemon" plugin extract "$work/included" >/dev/null
-  python3 "$here/sbom.py" "$tree/usr/bin/portolan" "$work"/included/*.wasm | put usr/share/portolan/sbom.cdx.json
+  "${run[@]}" plugin extract "$work/included" >/dev/null
+  CARGO_BUILD_TARGET=$machine-unknown-linux-gnu \
+    python3 "$here/sbom.py" "$tree/usr/bin/portolan" "$work"/included/*.wasm | put usr/share/portolan/sbom.cdx.json
   find "$tree" -exec touch --date "@$SOURCE_DATE_EPOCH" {} +
 }
 
@@ -94,16 +105,15 @@ pack_deb() {
   install "$here"/debian/{postinst,prerm,postrm} "$deb/DEBIAN"
   find "$deb/etc" -type f -printf '/etc/%P\n' | sort >"$deb/DEBIAN/conffiles"
   (cd "$deb" && find usr -type f -print0 | sort -z | xargs -0 md5sum >DEBIAN/md5sums)
-  # dpkg-shlibdeps runs only in what looks like a source package.
-  touch "$work/debian/control"
-  libraries=$(cd "$work" && dpkg-shlibdeps -O "$deb/usr/bin/portolan" | sed 's/^shlibs:Depends=//')
+  libraries="libc6 (>= $(readelf --version-info "$daemon" | grep -oP 'Name: GLIBC_\K[0-9.]+' | sort -V | tail -n 1))"
+  [[ $(readelf --dynamic "$daemon") != *libgcc_s* ]] || libraries+=", libgcc-s1"
   cat >"$deb/DEBIAN/control" <<END
 Package: portolan
 Version: $version-$revision
-Architecture: $(dpkg --print-architecture)
+Architecture: $architecture
 Maintainer: ${PACKAGE_MAINTAINER:-The Portolan maintainers <maintainers@portolan.invalid>}
 Installed-Size: $(du -sk --apparent-size "$tree" | cut -f1)
-Depends: ${libraries:+$libraries, }ca-certificates, systemd | systemd-sysusers, systemd | systemd-tmpfiles
+Depends: $libraries, ca-certificates, systemd | systemd-sysusers, systemd | systemd-tmpfiles
 Section: net
 Priority: optional
 Description: control plane for DNS lines and sharded clusters
@@ -113,7 +123,7 @@ END
 }
 
 pack_rpm() {
-  rpmbuild --quiet -bb "$here/portolan.spec" \
+  rpmbuild --quiet --target "$machine-linux" -bb "$here/portolan.spec" \
     --define "_topdir $work/rpm" --define "_dbpath $work/rpm/db" --define "_sourcedir $here" \
     --define "_binary_payload $rpm_payload" \
     --define "_buildhost localhost" --define "use_source_date_epoch_as_buildtime 1" \
@@ -135,7 +145,8 @@ pack_tar() {
 }
 
 pack_image() {
-  "$here/image/build.sh" "$tree" "$release" "$output/portolan-$release-$platform.oci.tar"
+  [ -d "$work/system" ] || "$here/image/system.sh" "$architecture" "$work/system"
+  "$here/image/build.sh" "$tree" "$work/system" "$architecture" "$release" "$output/portolan-$release-$platform.oci.tar"
 }
 
 pack_chart() {

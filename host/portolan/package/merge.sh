@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Merges what `make release` has written on several machines into one new directory, with one SHA256SUMS. Each of the
+# Merges what build.sh has written for several architectures into one new directory, with one SHA256SUMS. Each of the
 # given directories is named after its architecture.
 set -euo pipefail
 

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Writes the container image of a tree that ../build.sh has staged. It needs no registry, no engine and no root: the
-# libraries, BusyBox and the certificate authorities are those of this machine, which must be a Debian or like one.
+# SYSTEM is what system.sh has written, and the certificate authorities are those of this Debian machine.
 set -euo pipefail
 umask 022
 
-[ $# -eq 3 ] || { echo "usage: $0 TREE VERSION ARCHIVE" >&2; exit 2; }
-tree=$1 version=$2 archive=$3
+[ $# -eq 5 ] || { echo "usage: $0 TREE SYSTEM amd64|arm64 VERSION ARCHIVE" >&2; exit 2; }
+tree=$1 system=$2 architecture=$3 version=$4 archive=$5
 here=$(cd "$(dirname "$0")" && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -16,13 +16,6 @@ volumes=(var/lib/portolan var/lib/portolan-shared var/backups/portolan)
 created=$(date --utc --date "@$SOURCE_DATE_EPOCH" +%FT%TZ)
 pack=(tar --sort=name --numeric-owner "--mtime=@$SOURCE_DATE_EPOCH")
 
-# The Debian package of a file. dpkg knows it either with or without /usr.
-package_of() {
-  local path
-  path=$(realpath "$1")
-  { dpkg-query --search "$path" 2>/dev/null || dpkg-query --search "${path#/usr}"; } | tail -n 1 | cut -d: -f1
-}
-
 # Adds the license of a package, and its version where scanners for vulnerabilities look for it.
 credit() {
   install -D -m 644 "/usr/share/doc/$1/copyright" "$root/usr/share/doc/$1/copyright"
@@ -30,20 +23,11 @@ credit() {
 }
 
 add_system() {
-  local busybox file package
-  busybox=$(command -v busybox)
+  local file
+  cp -a "$system" "$root"
   mkdir -p "$root"/{bin,dev,etc,proc,sys,tmp,usr/share,var/lib/dpkg/status.d}
   chmod 1777 "$root/tmp"
-  # ldd fails for a static BusyBox, which needs no library.
-  for file in $({ ldd "$tree/usr/bin/portolan"; ldd "$busybox" || true; } | grep -o '/[^ ]*' | sort -u); do
-    install -D "$file" "$root$file"
-    package=$(package_of "$file")
-    credit "$package"
-  done
-  install "$busybox" "$root/bin/busybox"
-  package=$(package_of "$busybox")
-  credit "$package"
-  for file in $("$busybox" --list); do
+  for file in $(busybox --list); do
     [ "$file" = busybox ] || ln -s busybox "$root/bin/$file"
   done
   # Not this machine's bundle, which may include authorities of its owner.
@@ -75,7 +59,7 @@ umoci init --layout "$layout"
 umoci new --image "$image"
 umoci raw add-layer --image "$image" --history.created "$created" "$work/layer.tar"
 # The daemon creates the data directory below the volume itself, with the mode 0700.
-umoci config --image "$image" --no-history --created "$created" \
+umoci config --image "$image" --no-history --created "$created" --architecture "$architecture" \
   --config.user $user:$user --config.entrypoint /usr/bin/portolan --config.cmd serve \
   --config.env PATH=/usr/bin:/bin \
   --config.env PORTOLAN_DATA=/var/lib/portolan/data --config.env PORTOLAN_PLUGINS=/usr/share/portolan/plugins \
