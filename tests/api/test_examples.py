@@ -179,6 +179,10 @@ def members(api):
 
 
 def the_rest(api):
+    # These need an identity provider, which tests/console/test_sign_in.py has.
+    api.send("get_identity_provider", status=404)
+    api.send("sign_in", body={"identity_token": "none"}, status=401)
+    api.send("sign_out")
     api.all("compare_desired_state apply_desired_state export_desired_state")
     api.all("identify_client list_tokens revoke_token list_roles get_role delete_role read_audit invite_member")
     api.all("put_settings_of_group get_settings_of_group")

@@ -44,13 +44,14 @@ def visit(browser):
     """Opens a page of a daemon as a new visitor."""
     faults = []
 
-    def open_page(daemon, path, **options):
+    def open_page(daemon, path, other_origin=None, **options):
+        origins = (f"{daemon.url}/", f"{other_origin or daemon.url}/")
         context = browser.new_context(base_url=daemon.url, viewport={"width": 1280, "height": 720}, **options)
         context.set_default_timeout(PATIENCE_MS)
         page = contexts.enter_context(context).new_page()
         page.on("pageerror", faults.append)
         page.on("console", lambda line: "Content Security Policy" in line.text and faults.append(line.text))
-        page.on("request", lambda request: request.url.startswith(f"{daemon.url}/") or faults.append(request.url))
+        page.on("request", lambda request: request.url.startswith(origins) or faults.append(request.url))
         page.on("response", lambda answer: answer.status == 500 and faults.append(answer.url))
         page.goto(path)
         return page

@@ -221,8 +221,8 @@ OTHERS = [
     python(
         "console",
         minutes=3,
-        subject="host/api/console host/api/types",
-        files="docs/openapi.json",
+        subject="host/api/console host/api/types host/group/access host/cli/commands/src/session/contexts*",
+        files="docs/openapi.json docs/sign-in.md",
         install="tests/npm.sh console",
     ),
     python(
@@ -247,6 +247,7 @@ OTHERS = [
         "sentinel",
         minutes=1,
         subject="host/api/sentinel",
+        files="docs/guides/replace-sentinel.md",
         install="tests/npm.sh sentinel; tests/python.sh tests/sentinel",
         within=OWN_NETWORK,
     ),

@@ -165,6 +165,7 @@ impl Config {
         }
         self.verify.check().map_err(ConfigError::VerifyZero)?;
         self.sentinel.check()?;
+        self.access.oidc.check()?;
         if let Some(address) = &self.sentinel.advertise {
             check_address(address).map_err(ConfigError::address("sentinel.advertise"))?;
         }
@@ -356,6 +357,9 @@ pub enum ConfigError {
     /// Ids start at 1.
     #[error("id = 0 is not a member id; they start at 1")]
     IdZero,
+    /// An option of `[access]` is wrong.
+    #[error(transparent)]
+    Access(#[from] portolan_access::OptionError),
     /// An option of `[sentinel]` is wrong.
     #[error(transparent)]
     Sentinel(#[from] SentinelOptionError),

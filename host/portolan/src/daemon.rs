@@ -32,7 +32,7 @@ use portolan_shards::{Controller, Shards};
 use portolan_sites::Sites;
 use portolan_steering::line_data::{Downloader, LineData};
 use portolan_steering::{OwnServer, PluginProviders, Ports, ServerFinder, Steering, Verifier};
-use portolan_troubles::{Domains, StatusMonitor, Webhooks};
+use portolan_troubles::{ApiCertificate, Domains, StatusMonitor, Webhooks};
 use prometheus::Registry;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
@@ -124,10 +124,11 @@ impl Daemon {
             stop.clone(),
         );
         parts.spawn_on(serving, &store);
-        parts.spawn(certificates.follow(stop.clone()));
+        parts.spawn(Arc::clone(&certificates).follow(stop.clone()));
+        let api_certificate = ApiCertificate(Box::new(move || certificates.of_operator()));
 
         let (state, nameserver, downloader) = tokio::select! {
-            started = start(config, registry, address, tls, &store) => started?,
+            started = start(config, registry, address, tls, api_certificate, &store) => started?,
             () = &mut shutdown => return Ok(()),
         };
         let state = Arc::new(state);
@@ -151,7 +152,7 @@ impl Daemon {
         door.admit_members(member.clone());
         door.add_shortcuts(Arc::clone(&state));
         let api = router(state);
-        door.open(portolan_console::router(api.clone()).merge(api));
+        door.open(portolan_console::router(api.clone(), access.has_identity_provider()).merge(api));
         systemd::started();
         let _watchdog = AbortOnDropHandle::new(tokio::spawn(systemd::report(member.clone())));
         let announced = member.clone();
@@ -212,6 +213,7 @@ async fn start(
     registry: Registry,
     address: SocketAddr,
     tls: Tls,
+    api_certificate: ApiCertificate,
     store: &Handle,
 ) -> Result<(ApiState, Option<Nameserver>, Downloader), DaemonError> {
     let start = config.start_mode()?;
@@ -279,7 +281,7 @@ async fn start(
         adopter: trust.adopter(),
         verifier: Verifier::on_network(member.clone(), own, config.verify, networks),
         providers: Arc::new(providers),
-        clusters: Arc::new(ClusterNodes(Arc::clone(&shards), member.clone())),
+        clusters: Arc::new(ClusterNodes::new(Arc::clone(&shards), member.clone())),
         prober: Box::new(portolan_sites::CredentialProber {
             member: member.clone(),
             prober: Prober::new(config.checks)?,
@@ -311,6 +313,7 @@ async fn start(
     }));
 
     let domains = Domains {
+        api_certificate,
         member: member.clone(),
         plugins: Arc::clone(&trust),
         backups: Arc::clone(&backups),

@@ -42,6 +42,14 @@ impl Api {
         read(self.send(visitor.request(Method::GET, path)?).await, &visitor.heard).await
     }
 
+    pub(crate) async fn sign_out(&self, visitor: &Visitor) -> Result<Answer, Failure> {
+        read(
+            self.send(visitor.request(Method::DELETE, "/api/v1/access/session")?).await,
+            &visitor.heard,
+        )
+        .await
+    }
+
     /// The visitor's name and role. It fails if the guard does not let the visitor in.
     pub(crate) async fn identify(&self, visitor: &Visitor) -> Result<Value, Failure> {
         let mut me = self.get(visitor, "/api/v1/access/me").await?.body;

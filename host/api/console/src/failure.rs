@@ -38,6 +38,14 @@ pub(crate) enum Failure {
     #[error("the console has no such page")]
     #[message("console-no-such-page")]
     NoPage,
+    #[error("this sign-in is too old, or has begun in another browser; sign in again")]
+    #[message("sign-in-no-attempt")]
+    NoAttempt,
+    #[error("{0}")]
+    Denied(Message),
+    #[error("this browser is signed out, but the session stays valid until it expires: {0}")]
+    #[message("sign-in-not-revoked", reason)]
+    NotRevoked(Message),
 }
 
 fn with_place(at: Option<&str>, message: &Message) -> Message {
@@ -67,7 +75,8 @@ impl Failure {
     pub(crate) fn status(&self) -> StatusCode {
         match self {
             Self::Refused { status, .. } => *status,
-            Self::Foreign => StatusCode::FORBIDDEN,
+            Self::NotRevoked(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Foreign | Self::NoAttempt | Self::Denied(_) => StatusCode::FORBIDDEN,
             Self::Field { .. } => StatusCode::BAD_REQUEST,
             Self::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
             Self::SlowForm(_) => StatusCode::REQUEST_TIMEOUT,

@@ -63,6 +63,7 @@ pub(crate) static TEMPLATES: &[(&str, &str)] = templates![
     "dns/revert.html",
     "parts/changes.html",
     "explorer.html",
+    "forward.html",
     "key.html",
     "keys.html",
     "layout.html",

@@ -32,6 +32,7 @@ pub(crate) async fn render(
     context["language"] = visitor.language().tag().into();
     context["theme"] = visitor.cookie("portolan-theme").unwrap_or("auto").into();
     context["query"] = json!(visitor.query);
+    context["has_identity_provider"] = visitor.has_provider().into();
     context["here"] = visitor.here().into();
     context["now_ms"] = portolan_types::now_ms().into();
     let heard = Value::from_object(visitor.heard.clone());

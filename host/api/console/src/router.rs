@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
-use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
 use axum::middleware::map_response;
 use axum::response::{Redirect, Response};
 use axum::routing::{get, post};
+use axum::{Extension, Router};
 use http::{HeaderValue, header};
 
 use crate::api::Api;
 use crate::failure::Failure;
+use crate::session::provider::{self, HasProvider};
 use crate::visitor::Visitor;
 use crate::{files, pages, relay, session, submit, visit};
 
@@ -34,11 +35,12 @@ const FOR_EVER: &str = "max-age=31536000, immutable";
 
 /// Serves `/ui`, everything below it, and `/docs` from the answers of `api`. It has no fallback, so it can be
 /// merged with `api`.
-pub fn router(api: Router) -> Router {
+pub fn router(api: Router, has_identity_provider: bool) -> Router {
     let no_page = async |visitor: Visitor| session::refuse(&visitor, &Failure::NoPage, "").await;
     let mut router = Router::new()
         .route("/ui", get(async || Redirect::permanent("/ui/")))
         .route("/ui/session", get(session::show).post(session::change))
+        .route(provider::CALLBACK, get(provider::callback))
         .route("/ui/backups/download", get(relay::backup))
         .route("/ui/dns/export", get(relay::zone))
         .route("/ui/kv/download", get(relay::value))
@@ -58,7 +60,10 @@ pub fn router(api: Router) -> Router {
         let headers = [(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, FOR_EVER)];
         router = router.route(&format!("/ui/assets/{name}"), get((headers, content)));
     }
-    router.route_layer(map_response(protect)).with_state(Arc::new(Api(api)))
+    router
+        .route_layer(map_response(protect))
+        .route_layer(Extension(HasProvider(has_identity_provider)))
+        .with_state(Arc::new(Api(api)))
 }
 
 async fn protect(mut response: Response) -> Response {
@@ -71,8 +76,8 @@ async fn protect(mut response: Response) -> Response {
 
 #[cfg(test)]
 mod tests {
+    use axum::Json;
     use axum::extract::{Path, Request};
-    use axum::{Extension, Json};
     use http::HeaderMap;
     use serde_json::json;
     use tower::ServiceExt as _;
@@ -98,7 +103,7 @@ mod tests {
             .route("/api/v1/kv/{*key}", get(echo))
             .fallback("nothing");
         let request = request.extension(Remote("afar")).body(Body::from(form));
-        router(api.clone()).merge(api).oneshot(request.unwrap()).await.unwrap()
+        router(api.clone(), false).merge(api).oneshot(request.unwrap()).await.unwrap()
     }
 
     #[tokio::test]

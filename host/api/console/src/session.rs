@@ -1,5 +1,7 @@
 //! Signing in and out, and the choice of language and theme. The browser keeps all of it, in cookies.
 
+pub(crate) mod provider;
+
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -28,7 +30,7 @@ pub(crate) async fn show(visitor: Visitor) -> Response {
     render(&visitor, StatusCode::OK, "sign-in.html", context).await
 }
 
-/// `POST /ui/session` with `token`, `sign-out`, `language` or `theme`, and the `next` page.
+/// `POST /ui/session` with `token`, `provider`, `sign-out`, `language` or `theme`, and the `next` page.
 pub(crate) async fn change(
     State(api): State<Arc<Api>>,
     mut visitor: Visitor,
@@ -50,14 +52,25 @@ pub(crate) async fn change(
         if let Err(failure) = api.identify(&visitor).await {
             return refuse(&visitor, &failure, next).await;
         }
-        set(&mut response, &visitor, &cookie, token, FOR_THE_SESSION);
+        set(&mut response, visitor.origin(), &cookie, token, FOR_THE_SESSION);
+    } else if form.get("provider").is_some() {
+        return match provider::begin(&api, &visitor, next).await {
+            Ok(response) => response,
+            Err(failure) => ask_to_sign_in(&visitor, &failure, next).await,
+        };
     } else if form.get("sign-out").is_some() {
-        set(&mut response, &visitor, &cookie, "", NO_LONGER);
+        // The browser forgets the token even if the group cannot revoke it now.
+        if let Err(failure) = api.sign_out(&visitor).await
+            && failure.status().is_server_error()
+        {
+            response = ask_to_sign_in(&visitor, &Failure::NotRevoked(failure.reason()), next).await;
+        }
+        set(&mut response, visitor.origin(), &cookie, "", NO_LONGER);
     }
     for (name, choices) in PREFERENCES {
         if let Some(choice) = form.get(name).filter(|choice| choices.contains(choice)) {
             let cookie = format!("portolan-{name}");
-            set(&mut response, &visitor, &cookie, choice, FOR_A_YEAR);
+            set(&mut response, visitor.origin(), &cookie, choice, FOR_A_YEAR);
         }
     }
     response
@@ -66,25 +79,40 @@ pub(crate) async fn change(
 /// The page for a visitor who does not get to `next`.
 pub(crate) async fn refuse(visitor: &Visitor, failure: &Failure, next: &str) -> Response {
     let status = failure.status();
-    let context = json!({"refusal": failure.view(visitor), "next": url::local(next)});
     if status != StatusCode::UNAUTHORIZED {
-        return render(visitor, status, "refused.html", context).await;
+        return explain("refused.html", visitor, failure, next).await;
     }
-    let mut response = render(visitor, status, "sign-in.html", context).await;
+    let mut response = ask_to_sign_in(visitor, failure, next).await;
     let scheme = HeaderValue::from_static("Bearer");
     response.headers_mut().insert(header::WWW_AUTHENTICATE, scheme);
     if visitor.token.is_some() {
         // Each further use of the token would count as a guess.
         let cookie = visitor.token_cookie();
-        set(&mut response, visitor, &cookie, "", NO_LONGER);
+        set(&mut response, visitor.origin(), &cookie, "", NO_LONGER);
     }
     response
 }
 
-fn set(response: &mut Response, visitor: &Visitor, name: &str, value: &str, lifetime: &str) {
-    // The origin is right also where a proxy ends TLS.
-    let origin = visitor.header("origin").unwrap_or_default();
-    let secure = if origin.starts_with("https:") { "; Secure" } else { "" };
+async fn ask_to_sign_in(visitor: &Visitor, failure: &Failure, next: &str) -> Response {
+    explain("sign-in.html", visitor, failure, next).await
+}
+
+async fn explain(
+    template: &'static str,
+    visitor: &Visitor,
+    failure: &Failure,
+    next: &str,
+) -> Response {
+    let context = json!({"refusal": failure.view(visitor), "next": url::local(next)});
+    render(visitor, failure.status(), template, context).await
+}
+
+fn secure(origin: &str) -> &'static str {
+    if origin.starts_with("https:") { "; Secure" } else { "" }
+}
+
+fn set(response: &mut Response, origin: &str, name: &str, value: &str, lifetime: &str) {
+    let secure = secure(origin);
     let value = url::encode(value);
     // With the path `/`, each request to another program on this host would carry the token.
     for path in ["/ui", "/docs"] {

@@ -13,6 +13,7 @@ use portolan_types::Message;
 
 use crate::failure::Failure;
 use crate::messages::Heard;
+use crate::session::provider::HasProvider;
 use crate::url;
 
 /// The headers by which the API's guard decides.
@@ -83,6 +84,15 @@ impl Visitor {
 
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.parts.headers.get(name)?.to_str().ok()
+    }
+
+    /// The origin of a form's page, which is right also where a proxy ends TLS.
+    pub(crate) fn origin(&self) -> &str {
+        self.header("origin").unwrap_or_default()
+    }
+
+    pub(crate) fn has_provider(&self) -> bool {
+        matches!(self.parts.extensions.get(), Some(HasProvider(true)))
     }
 
     pub(crate) fn cookie(&self, name: &str) -> Option<&str> {

@@ -1,11 +1,12 @@
 //! Tokens, roles, and who the client is: `/api/v1/access/…`.
 
 pub(crate) mod audit;
+pub(crate) mod sessions;
 
 use axum::extract::State;
 use axum::response::{NoContent, Response};
 use http::{HeaderValue, StatusCode, header};
-use portolan_access::{NewToken, Role, RoleView, SITE_ROLE};
+use portolan_access::{NewToken, Role, RoleView, SITE_ROLE, Token, TokenView};
 use portolan_api_types::access::{CreatedToken, Me, Roles, Tokens};
 
 use crate::guard::Note;
@@ -50,12 +51,16 @@ pub(crate) async fn create_token(
     let by = client.identity.name();
     let (view, token) = state.access.create_token(new, by).await?;
     let note = Note(format!("token {} with the role {}", view.name, view.role));
-    let created = CreatedToken { view, token: token.map(|token| token.expose().to_owned().into()) };
-    let mut response = json::answer(StatusCode::CREATED, &created);
-    let never = HeaderValue::from_static("no-store");
-    response.headers_mut().insert(header::CACHE_CONTROL, never);
+    let mut response = created(view, token);
     response.extensions_mut().insert(note);
     Ok(response)
+}
+
+fn created(view: TokenView, token: Option<Token>) -> Response {
+    let created = CreatedToken { view, token: token.map(|token| token.expose().to_owned().into()) };
+    let mut response = json::answer(StatusCode::CREATED, &created);
+    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
 }
 
 /// `DELETE /api/v1/access/tokens/{name}`

@@ -2,13 +2,15 @@
 //!
 //! Probes have no token, so everybody gets the HTTP status. The details are for those who may read the status.
 
-use axum::extract::{Request, State};
+mod last_resort;
+
+use axum::extract::{Query, Request, State};
 use axum::response::{Html, IntoResponse, Response};
 use http::StatusCode;
 use portolan_access::LoginError;
 use portolan_types::{Message, ToMessage as _, message};
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::accept::Accept;
 use crate::guard::may_read_details;
@@ -36,11 +38,22 @@ pub(crate) struct Ready {
     warnings: Vec<Message>,
 }
 
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct ReadyQuery {
+    /// Also answers with 200 while no other member is ready either. DNS and Sentinel clients get answers without a leader, so their
+    /// load balancer should keep the members that still run.
+    #[serde(default)]
+    last_resort: bool,
+}
+
 /// `GET /readyz`: 200 if the member knows a leader and has caught up with it, otherwise 503 with the reason.
 pub(crate) async fn readyz(
     State(state): Shared,
     request: Request,
 ) -> Result<Json<Ready>, ApiError> {
+    // Probes may send other parameters, which are ignored.
+    let query = Query::<ReadyQuery>::try_from_uri(request.uri());
+    let accepts_last_resort = query.is_ok_and(|it| it.last_resort);
     let has_details = may_read_details(&state.access, request).await?;
     let not_ready = |reason: Message| {
         let reason = match has_details {
@@ -53,9 +66,12 @@ pub(crate) async fn readyz(
         ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", reason)
     };
     let ready = state.member.lifecycle().ready().await;
-    ready.map_err(|reason| not_ready(reason.to_message()))?;
-    if !state.access.is_ready() {
-        return Err(not_ready(LoginError::NotReady.to_message()));
+    let lacks_tokens = || (!state.access.is_ready()).then(|| LoginError::NotReady.to_message());
+    if let Some(reason) = ready.err().map(|it| it.to_message()).or_else(lacks_tokens) {
+        return match accepts_last_resort && last_resort::is_needed(&state.member).await {
+            true => Ok(Json(Ready { status: "last-resort", warnings: Vec::new() })),
+            false => Err(not_ready(reason)),
+        };
     }
     let ready = Ready {
         status: "ready",

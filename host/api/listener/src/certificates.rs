@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 use portolan_consensus::Tls;
-use portolan_tls::{OperatorPem, PemSet, TlsError, TlsFiles, for_clients, is_between_members};
+use portolan_tls::{
+    CertificateInfo, OperatorPem, PemSet, TlsError, TlsFiles, for_clients, is_between_members,
+};
 use rustls::ServerConfig;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
@@ -37,6 +39,12 @@ impl Certificates {
         let config = configure(&group, &pem.clients)?;
         group.use_operators(pem.members.parse()?)?;
         Ok(Self { group, files, loaded: RwLock::new(LoadedConfig { pem, config }) })
+    }
+
+    /// The operator's certificate that clients see now. The group renews its own.
+    pub fn of_operator(&self) -> Option<CertificateInfo> {
+        CertificateInfo::of(self.loaded.read().pem.clients.parse().ok()?.identity?.certificate())
+            .ok()
     }
 
     /// For clients of the API.

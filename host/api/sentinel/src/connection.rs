@@ -73,6 +73,7 @@ async fn open(
     }
     if server.security.clear_text.as_ref().is_some_and(|it| it.covers(remote)) {
         session.takes_tokens = false;
+        session.identify(None);
         return Ok(Box::new(stream));
     }
     server.refusals.refused(remote, "clear text, where the sentinel port speaks TLS");

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use ipnet::IpNet;
+use portolan_access::Pattern;
 use serde::{Deserialize, Serialize};
 
 /// The options of the port for Sentinel's clients.
@@ -15,11 +16,13 @@ pub struct SentinelOptions {
     pub listen: Option<SocketAddr>,
     /// `host:port` under which the other members name this port to their clients.
     pub advertise: Option<String>,
-    /// The networks whose clients may speak in clear, such as `["10.1.0.0/16"]`. They log in with the password in
-    /// `password_file`, and see all replica sets.
+    /// The networks whose clients may speak in clear, such as `["10.1.0.0/16"]`. With the password in
+    /// `password_file`, they see all replica sets.
     pub clear_text_networks: Vec<IpNet>,
     /// The file that holds the password of those clients and nothing else. Do not use a token.
     pub password_file: Option<PathBuf>,
+    /// The replica sets that those clients see without a password, such as `["shop/cache", "blog/*"]`.
+    pub public_sets: Vec<Pattern>,
     /// How long after its last contact with the quorum this member still names the masters that it has stored.
     pub quorum_timeout_ms: u64,
     /// Whether it names no master after that. Otherwise it names one that all of its replicas still follow.
@@ -37,6 +40,7 @@ impl Default for SentinelOptions {
             advertise: None,
             clear_text_networks: Vec::new(),
             password_file: None,
+            public_sets: Vec::new(),
             quorum_timeout_ms: 5_000,
             require_quorum: false,
             max_connections: 20_000,
@@ -55,11 +59,16 @@ pub enum SentinelOptionError {
         option: &'static str,
         range: RangeInclusive<u64>,
     },
-    /// Only one of the two options for clear text is set.
+    /// The options for clear text are incomplete.
     #[error(
-        "sentinel.clear_text_networks and sentinel.password_file need one another: set both, or neither"
+        "sentinel.clear_text_networks needs sentinel.password_file or sentinel.public_sets, and each of those needs the networks"
     )]
     ClearText,
+    /// An entry of `public_sets` can match no replica set.
+    #[error(
+        "sentinel.public_sets: \"{0}\" is no replica set; write NAMESPACE/CLUSTER, or NAMESPACE/* for several"
+    )]
+    ReplicaSet(Pattern),
 }
 
 impl SentinelOptions {
@@ -68,7 +77,12 @@ impl SentinelOptions {
     /// # Errors
     /// The first one that is wrong.
     pub fn check(&self) -> Result<(), SentinelOptionError> {
-        if self.clear_text_networks.is_empty() != self.password_file.is_none() {
+        if let Some(wrong) = self.public_sets.iter().find(|it| !it.to_string().contains(['/', '*']))
+        {
+            return Err(SentinelOptionError::ReplicaSet(wrong.clone()));
+        }
+        let admits_nobody = self.password_file.is_none() && self.public_sets.is_empty();
+        if self.clear_text_networks.is_empty() != admits_nobody {
             return Err(SentinelOptionError::ClearText);
         }
         let within = |option, value, range: RangeInclusive<u64>| match range.contains(&value) {

@@ -64,7 +64,8 @@ impl Session {
 
     /// Lets the client in if it needs no token. `certificate` is the common name in its verified certificate.
     pub(crate) fn identify(&mut self, certificate: Option<&str>) {
-        if let Some(who) = login::without_token(&self.server, certificate) {
+        let guest = || self.server.security.clear_text.as_ref()?.guest(self.remote);
+        if let Some(who) = login::without_token(&self.server, certificate).or_else(guest) {
             (self.who, self.permit) = (Some(who), None);
         }
     }

@@ -1,7 +1,7 @@
 //! Tokens, roles and the audit.
 
 use http::Method;
-use portolan_access::{AuditPage, IdentityKind, NewToken, Role, RoleView, Rule, TokenView};
+use portolan_access::{AuditPage, IdentityKind, NewToken, Role, RoleView, Rule, SignIn, TokenView};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -58,6 +58,28 @@ pub struct CreatedToken {
 /// Asks who the client is.
 pub fn me() -> Call<Me> {
     Call::new(Method::GET, format!("{ACCESS}/me"))
+}
+
+/// Where people sign in.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct IdentityProvider {
+    /// The client adds `redirect_uri`, `state`, `code_challenge_method=S256`, and its challenge as both `code_challenge` and `nonce`.
+    pub authorization_url: url::Url,
+}
+
+/// Asks where people sign in.
+pub fn identity_provider() -> Call<IdentityProvider> {
+    Call::new(Method::GET, format!("{ACCESS}/sign-in"))
+}
+
+/// Begins a session.
+pub fn sign_in(proof: &SignIn) -> Call<CreatedToken> {
+    Call::new(Method::POST, format!("{ACCESS}/sign-in")).with(proof)
+}
+
+/// Ends the client's session.
+pub fn sign_out() -> Call<()> {
+    Call::new(Method::DELETE, format!("{ACCESS}/session"))
 }
 
 /// Lists the tokens.

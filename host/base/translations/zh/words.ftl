@@ -52,6 +52,7 @@ word-starting = 启动中
 word-stopping = 正在停止
 word-temporary = 临时
 word-tentative = 尚未确认
+word-the-certificate-for-clients = 面向客户端的证书
 word-the-disk-and-the-workers-of-this-member = 本成员的磁盘和后台任务
 word-timeout = 超时
 word-transaction = 事务

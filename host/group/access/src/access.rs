@@ -16,6 +16,7 @@ use crate::error::LoginError;
 use crate::identity::{Identity, IdentityKind};
 use crate::limits::{Limits, Permit, TooManyRunning};
 use crate::logins::{LoginThrottled, Logins};
+use crate::oidc::RelyingParty;
 use crate::options::{AccessOptions, OptionError};
 use crate::token::TokenHash;
 use crate::uses::PendingUses;
@@ -37,10 +38,10 @@ pub struct Access {
     pub(crate) audit: Arc<AuditLog>,
     limits: Arc<Limits>,
     logins: Arc<Logins>,
+    pub(crate) relying_party: Arc<RelyingParty>,
 }
 
-/// What a request shows to prove who sends it. Another kind of login, such as OpenID Connect, adds a field here,
-/// and a way from it to an [`Identity`] in [`Access::identify`]; nothing else asks who a client is.
+/// What a request shows to prove who sends it.
 #[derive(Clone, Copy, Default)]
 pub struct Credentials<'a> {
     /// The token in its header.
@@ -68,6 +69,7 @@ impl Access {
             documents: Documents::new(member.clone(), Space::System),
             lets_all_in,
             file: options.read_token()?,
+            relying_party: Arc::new(RelyingParty::new(options.oidc.clone())?),
             limits: Limits::new(options.limits.clone()),
             member,
             options: Arc::new(options),

@@ -11,6 +11,7 @@ use crate::error::LoginError;
 use crate::holder::{Credential, Holder, LastUse};
 use crate::identity::{Identity, IdentityKind};
 use crate::role::{Role, built_in_with_name};
+use crate::sessions::is_session;
 use crate::token::TokenHash;
 
 /// Everything below this key, in the space of the daemon's own documents.
@@ -126,6 +127,9 @@ impl AccessCache {
     pub(crate) fn admit(&self, known: &CachedHolder, now_ms: u64) -> Result<Identity, LoginError> {
         let CachedHolder { name, holder, .. } = known;
         if holder.has_expired(now_ms) {
+            if is_session(name) {
+                return Err(LoginError::SessionExpired);
+            }
             return Err(LoginError::Expired { name: name.to_string(), role: holder.role.clone() });
         }
         let kind = match holder.credential {

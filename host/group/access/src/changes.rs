@@ -17,6 +17,7 @@ use crate::error::AccessError;
 use crate::holder::{Credential, Holder, LastUse, check_name};
 use crate::role::{BUILT_IN, Role, Rule, built_in};
 use crate::scope::Scope;
+use crate::sessions::is_session;
 use crate::token::{PREFIX, Token};
 
 /// The longest name in a certificate that counts (RFC 5280, ub-common-name). Characters.
@@ -139,7 +140,15 @@ impl Access {
             created_by: by.to_owned(),
             expires_ms: expiry(created_ms, new.expires_s)?,
         };
-        let key = format!("{TOKENS}{}", new.name);
+        Ok((self.add_holder(new.name, holder).await?, token))
+    }
+
+    pub(crate) async fn add_holder(
+        &self,
+        name: String,
+        holder: Holder,
+    ) -> Result<TokenView, AccessError> {
+        let key = format!("{TOKENS}{name}");
         let mut txn = guarded_put(&key, Revision::ZERO, &holder);
         if built_in(&holder.role).is_none() {
             // So that the role is not deleted in the same moment.
@@ -148,7 +157,6 @@ impl Access {
             txn = txn.guard(Space::System, role_key, role.modified);
         }
         let revision = self.documents.commit(txn).await.map_err(|error| {
-            let name = &new.name;
             match error {
                 DocumentError::Store(StoreError::GuardFailed { key: taken, .. })
                     if *taken == *key =>
@@ -159,7 +167,7 @@ impl Access {
             }
         })?;
         self.copied(revision).await;
-        Ok((TokenView::new(new.name, holder, None), token))
+        Ok(TokenView::new(name, holder, None))
     }
 
     /// All tokens, by name.
@@ -294,6 +302,7 @@ impl Access {
         let role = self.own_role(name).await?;
         let holders = self.holders().await?.into_iter();
         let holders = holders.filter(|(_, holder)| holder.role == name);
+        let holders = holders.filter(|(name, it)| !(is_session(name) && it.has_expired(now_ms())));
         let holders: Vec<String> = holders.map(|(holder, _)| holder).collect();
         if !holders.is_empty() {
             return Err(AccessError::Conflict(message!(

@@ -43,6 +43,12 @@ pub enum LoginError {
         /// The name of its role.
         role: String,
     },
+    /// The session was valid.
+    #[error(
+        "the session has expired: sign in again, in the console or with `portolan context login`"
+    )]
+    #[message("sign-in-session-expired")]
+    SessionExpired,
     /// The token's role was deleted.
     #[error(
         "the token {name} has the role {role}, which does not exist any more: an administrator can create it \

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::decide::{MissingRight, Target, decide};
 use crate::remedy::remedy;
-use crate::role::{Role, built_in};
+use crate::role::{Pattern, Role, Rule, built_in};
 use crate::scope::{Scope, Verb};
 
 /// How a client has proved who it is.
@@ -72,6 +72,17 @@ impl Identity {
             Identity::new(IdentityKind::Nobody, "nobody".into(), "none".into(), Arc::new(none))
         });
         NOBODY.clone()
+    }
+
+    /// A client without credentials that may read these clusters, and nothing else.
+    pub fn reader_of_clusters(clusters: &[Pattern]) -> Self {
+        let rule = |it: &Pattern| Rule {
+            scope: Scope::Shards,
+            verbs: [Verb::Read].into(),
+            only: vec![it.clone()],
+        };
+        let role = Role { description: String::new(), rules: clusters.iter().map(rule).collect() };
+        Self { role: Arc::new(role), ..Self::nobody() }
     }
 
     /// How it has proved who it is.

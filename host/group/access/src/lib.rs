@@ -8,6 +8,7 @@
 //! * `token`, `holder`, `identity`: credentials, and who shows them. `remedy`: the command that a refusal suggests.
 //! * `access`: all of this on one member. `cache` is its copy of the tokens and roles in the store, so that a
 //!   request costs one hash and no read. `follow` keeps the copy up to date, and `changes` changes the store.
+//! * `oidc` checks a sign-in with an identity provider, and `sessions` makes a token for it.
 //! * `clearance`: a change is checked against the store itself, because the copy may be old.
 //! * `first`: the first administrator's token, between `portolan init` and the first leader.
 //! * `limits`, `logins`: how much one client may have running, and how slowly wrong tokens are refused.
@@ -32,10 +33,12 @@ mod identity;
 mod limits;
 mod logins;
 mod memory;
+mod oidc;
 mod options;
 mod remedy;
 mod role;
 mod scope;
+mod sessions;
 mod settings;
 mod summary;
 #[cfg(test)]
@@ -55,6 +58,7 @@ pub use identity::{Identity, IdentityKind, Refusal};
 pub use limits::{Permit, TooManyRunning};
 pub use logins::LoginThrottled;
 pub use memory::{MemoryUse, RequestMemory};
+pub use oidc::{AuthorizationCode, OidcOptions, SignIn, SignInAttempt, SignInError};
 pub use options::{AccessOptions, LimitOptions, OptionError};
 pub use role::{BUILT_IN, Pattern, Role, Rule, SITE_ROLE, built_in};
 pub use scope::{Scope, Verb};

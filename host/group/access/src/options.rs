@@ -6,6 +6,7 @@ use portolan_types::ToMessage;
 use portolan_types::text::SecretText;
 use serde::{Deserialize, Serialize};
 
+use crate::oidc::OidcOptions;
 use crate::token::TokenHash;
 
 /// The shortest token that a file may hold. Bytes.
@@ -28,6 +29,8 @@ pub struct AccessOptions {
     pub audit_keep: usize,
     /// What one client may have running.
     pub limits: LimitOptions,
+    /// Who may sign in through OpenID Connect.
+    pub oidc: OidcOptions,
 }
 
 impl Default for AccessOptions {
@@ -39,6 +42,7 @@ impl Default for AccessOptions {
             group_settings: None,
             audit_keep: 10_000,
             limits: LimitOptions::default(),
+            oidc: OidcOptions::default(),
         }
     }
 }
@@ -87,6 +91,15 @@ pub enum OptionError {
     /// A limit that would let nobody in.
     #[error("access.limits.{option} is 0, so no request could be answered; it must be 1 or more")]
     Zero { option: &'static str },
+    /// A wrong option of `[access.oidc]`.
+    #[error("access.oidc.{option}: {reason}")]
+    Oidc { option: &'static str, reason: String },
+}
+
+impl OptionError {
+    pub(crate) fn oidc(option: &'static str, reason: impl ToString) -> Self {
+        Self::Oidc { option, reason: reason.to_string() }
+    }
 }
 
 impl AccessOptions {

@@ -2,7 +2,7 @@
 //! functions find the troubles in it.
 
 mod backups;
-mod certificate;
+pub(crate) mod certificate;
 pub(crate) mod clusters;
 pub(crate) mod credential_files;
 mod dns;

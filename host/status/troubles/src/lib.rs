@@ -30,6 +30,7 @@ mod site_alarms;
 mod status;
 mod webhooks;
 
+pub use domains::certificate::ApiCertificate;
 pub use domains::group::{MemberRole, MemberStatus};
 pub use domains::plugins::{DifferingPlugin, PluginFact, differing_from, short_digest};
 pub use error::WebhooksError;

@@ -22,6 +22,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::conditions::Conditions;
+use crate::domains::certificate::ApiCertificate;
 use crate::domains::{Dns, group};
 use crate::gauges::{MemberGauges, TroubleGauges};
 use crate::notifier::{Findings, Notifier};
@@ -63,6 +64,8 @@ pub struct Domains {
     pub sites: Arc<Sites>,
     /// This member's data directory.
     pub data: PathBuf,
+    /// The operator's certificate that clients see.
+    pub api_certificate: ApiCertificate,
 }
 
 /// The status of the whole system. Any member has it, also without a leader: it asks the other members for their

@@ -72,6 +72,7 @@ impl Report {
         let not_ready = found.add(Conditions::of(member, id).await);
         let backup_ms = found.add(Conditions::of(&*domains.backups, id).await);
         found.add(Conditions::of(&domains.lines, id).await);
+        found.add(Conditions::of(&domains.api_certificate, id).await);
         found.add(Conditions::of(&CredentialFiles(&domains.steering), id).await);
         Self {
             not_ready: not_ready.unwrap_or_else(|| {

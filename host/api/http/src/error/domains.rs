@@ -3,7 +3,7 @@
 
 use http::StatusCode;
 use portolan_access::{
-    AccessError, ClearanceError, LoginError, LoginThrottled, Refusal, TooManyRunning,
+    AccessError, ClearanceError, LoginError, LoginThrottled, Refusal, SignInError, TooManyRunning,
 };
 use portolan_consensus::documents::DocumentError;
 use portolan_consensus::{Error as StoreError, TrustError};
@@ -127,13 +127,29 @@ impl From<LoginError> for ApiError {
         let (status, code) = match &error {
             LoginError::NotReady => (StatusCode::SERVICE_UNAVAILABLE, "starting"),
             LoginError::Missing => (StatusCode::UNAUTHORIZED, "no_token"),
-            LoginError::Expired { .. } => (StatusCode::UNAUTHORIZED, "expired_token"),
+            LoginError::Expired { .. } | LoginError::SessionExpired => {
+                (StatusCode::UNAUTHORIZED, "expired_token")
+            }
             LoginError::Stranger { .. }
             | LoginError::Unknown
             | LoginError::NoRole { .. }
             | LoginError::Malformed => (StatusCode::UNAUTHORIZED, "bad_token"),
         };
         Self::new(status, code, error.to_message())
+    }
+}
+
+impl From<SignInError> for ApiError {
+    fn from(error: SignInError) -> Self {
+        match error {
+            SignInError::Refused(reason) => {
+                Self::new(StatusCode::UNAUTHORIZED, "sign_in_refused", reason)
+            }
+            SignInError::Provider(reason) => {
+                Self::new(StatusCode::BAD_GATEWAY, "identity_provider", reason)
+            }
+            SignInError::Access(error) => error.into(),
+        }
     }
 }
 

@@ -19,7 +19,9 @@ pub(super) fn operations() -> Vec<Route> {
             .get(health::root, "Get the front page")
             .also(health::describe_root),
         route("/healthz", Scope::Public).get(health::healthz, "Check liveness"),
-        route("/readyz", Scope::Public).get(health::readyz, "Check readiness"),
+        route("/readyz", Scope::Public)
+            .get(health::readyz, "Check readiness")
+            .also(|it| it.query::<health::ReadyQuery>()),
         route("/metrics", Scope::Metrics)
             .get(metrics::by_accept, "Get metrics")
             .also(|it| it.answers_with("text/plain"))
@@ -99,6 +101,9 @@ pub(super) fn access() -> Vec<Route> {
     let at = |path| route(format!("/api/v1/access{path}"), Scope::Access);
     vec![
         route("/api/v1/access/me", Scope::Own).get(access::me, "Identify the client"),
+route("/api/v1/access/sign-in", Scope::Public).get(access::sessions::provider, "Get the identity provider").post(access::sessions::sign_in, "Sign in")
+.also(|it| it.takes::<portolan_access::SignIn>()).also(|it| it.answers::<CreatedToken>(201)),
+route("/api/v1/access/session", Scope::Own).delete(access::sessions::sign_out, "Sign out"),
         at("/tokens")
             .get(access::tokens, "List tokens")
             .post(access::create_token, "Create a token")

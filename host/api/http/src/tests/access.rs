@@ -82,6 +82,9 @@ POST   /api/v1/members/{id}/promote                           admin
 POST   /api/v1/members/{id}/demote                            admin
 POST   /api/v1/members/{id}/transfer                          admin
 GET    /api/v1/access/me                                      metrics reader operator admin
+GET    /api/v1/access/sign-in                                 - metrics reader operator admin
+POST   /api/v1/access/sign-in                                 - metrics reader operator admin
+DELETE /api/v1/access/session                                 metrics reader operator admin
 GET    /api/v1/access/tokens                                  admin
 POST   /api/v1/access/tokens                                  admin
 DELETE /api/v1/access/tokens/{name}                           admin
@@ -355,8 +358,10 @@ fn what_changes_something_is_a_write_and_the_rest_reads() {
         let reads = is_get
             || ["/read", "/api/v1/desired-state/diff", "/v1/getClusterInfo"].contains(&&*template);
         assert_eq!(verb == Verb::Read, reads, "{method} {template}");
-        // A new member has no token yet: its request has a secret of its own.
-        let has_secret = ["/api/v1/members/join", "/api/v1/members/welcome"].contains(&&*template);
+        // New members, and people who sign in, have no token yet: their requests have secrets of their own.
+        let has_secret =
+            ["/api/v1/members/join", "/api/v1/members/welcome", "/api/v1/access/sign-in"]
+                .contains(&&*template);
         let is_native = template.starts_with("/api/");
         assert_eq!(has_secret, is_native && scope == Scope::Public, "{template} is public");
     }

@@ -143,6 +143,7 @@ impl Daemon {
             adopter: Default::default(),
         };
         let domains = Domains {
+            api_certificate: portolan_troubles::ApiCertificate(Box::new(|| None)),
             member: member.clone(),
             shards,
             sites: Sites::new(member.clone(), ports, &registry).unwrap(),

@@ -20,8 +20,9 @@ fn the_copy_of_the_description_is_current() {
 
 #[test]
 fn no_route_is_without_its_description() {
-    // Their bodies are a component, a file of networks or records, or messages between members.
-    const WITHOUT_EXAMPLE: [&str; 5] = [
+    // Their bodies are a component, a file of networks or records, messages between members, or a proof of identity.
+    const WITHOUT_EXAMPLE: [&str; 6] = [
+        "sign_in",
         "import_networks",
         "import_records",
         "install_plugin",

@@ -1,6 +1,8 @@
 //! Names for groups, in a file in the user's configuration directory.
 
+mod browser;
 mod command;
+mod login;
 
 use std::collections::BTreeMap;
 use std::env;

@@ -33,6 +33,11 @@ pub trait Clusters: Send + Sync {
     /// The addresses of the nodes that a service follows.
     async fn nodes(&self, target: &ClusterTarget) -> Result<Vec<IpAddr>, NodesUnknown>;
 
+    /// Returns when the host name of such a node may point elsewhere, which the store does not show.
+    async fn hosts_moved(&self) {
+        std::future::pending().await
+    }
+
     /// All nodes of those shards, whatever their role. Empty if they are not known.
     async fn placement(&self, _target: &ClusterTarget) -> Vec<PlacedNode> {
         Vec::new()

@@ -116,6 +116,8 @@ impl Scheduler {
             let mut watch = member.watch(Space::Steering, "", from);
             let mut topologies = member.watch(Space::Shards, "", from);
             let mut resources = member.watch(Space::System, RESOURCE_STATES, from);
+            let clusters = Arc::clone(&self.reconciler.planner.clusters);
+            let mut hosts_moved = clusters.hosts_moved();
             loop {
                 self.start_due();
                 self.worker.progress(self.running.len(), self.tasks.len());
@@ -128,15 +130,19 @@ impl Scheduler {
                         Err(WatchError::Closed) => return,
                     },
                     event = topologies.next() => match event {
-                        Ok(event) => self.follow_clusters(&event.key).await,
+                        Ok(event) => self.follow_clusters(Some(&event.key)).await,
                         Err(WatchError::Compacted { .. }) => break,
                         Err(WatchError::Closed) => return,
                     },
                     event = resources.next() => match event {
-                        Ok(event) => self.follow_clusters(&event.key).await,
+                        Ok(event) => self.follow_clusters(Some(&event.key)).await,
                         Err(WatchError::Compacted { .. }) => break,
                         Err(WatchError::Closed) => return,
                     },
+                    () = &mut hosts_moved => {
+                        hosts_moved = clusters.hosts_moved();
+                        self.follow_clusters(None).await;
+                    }
                     changed = plugins.changed(), if more_plugins => match changed {
                         Ok(()) => {
                             self.reconciler.connections.forget_pauses();
@@ -318,8 +324,8 @@ impl Scheduler {
     }
 
     /// A cluster or a resource has changed. Services that follow other nodes now are due.
-    async fn follow_clusters(&mut self, key: &str) {
-        for service in self.moved_clusters(Some(key)).await {
+    async fn follow_clusters(&mut self, key: Option<&str>) {
+        for service in self.moved_clusters(key).await {
             self.service_due(service.as_str(), Priority::Failover);
         }
     }

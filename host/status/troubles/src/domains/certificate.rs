@@ -1,13 +1,22 @@
-//! The certificate that a member presents to the others.
+//! The certificates that a member presents to the others and to its clients.
+
+use std::convert::Infallible;
+use std::ops::Range;
 
 use portolan_consensus::Member;
-use portolan_types::{Message, Trouble, TroubleKind, message, now_ms};
+use portolan_tls::CertificateInfo;
+use portolan_types::{MemberId, Message, Trouble, TroubleKind, message, now_ms};
 
-const HOUR_MS: u64 = 3_600_000;
+use crate::conditions::{ConditionSource, Conditions};
+
+const HOUR_S: u64 = 3_600;
+const DAY_S: u64 = 24 * HOUR_S;
+/// Without this limit, an authority of ten years would be in trouble for a whole year.
+const EARLIEST_S: u64 = 30 * DAY_S;
 
 /// A certificate is in trouble in the last part of its lifetime, one of this many. Tools renew theirs when a third
 /// is left, whether that is hours or months.
-pub(super) const LAST_OF: u64 = 10;
+const LAST_OF: u64 = 10;
 
 /// The trouble with this member's certificate, if there is one.
 pub(crate) fn trouble(member: &Member) -> Option<Trouble> {
@@ -23,7 +32,7 @@ pub(crate) fn trouble(member: &Member) -> Option<Trouble> {
             if left_ms > lifetime_ms / LAST_OF {
                 return None;
             }
-            let hours = left_ms.div_ceil(HOUR_MS);
+            let hours = left_ms.div_ceil(HOUR_S * 1_000);
             message!(
                 "status-certificate-member-ends-within-h",
                 "the certificate of member {id} ends within {hours} h; the others refuse it then"
@@ -31,4 +40,61 @@ pub(crate) fn trouble(member: &Member) -> Option<Trouble> {
         }
     };
     Some(Trouble::new(TroubleKind::MemberCertificate, id, text))
+}
+
+/// Reads the option `tls.certificate` as the listener has last loaded it.
+pub struct ApiCertificate(pub Box<dyn Fn() -> Option<CertificateInfo> + Send + Sync>);
+
+impl ConditionSource for ApiCertificate {
+    const SUBJECT: &'static str = "the certificate for clients";
+    type View = ();
+    type Error = Infallible;
+
+    async fn conditions(&self, id: MemberId) -> Result<((), Conditions), Infallible> {
+        let end = self.0()
+            .and_then(|it| near_end(it.begins_ms / 1_000..it.expires_ms / 1_000, now_ms() / 1_000));
+        let text = end.map(|end| {
+            message!(
+                "status-api-certificate-ends",
+                "the certificate that member {id} shows to clients (tls.certificate) {end}"
+            )
+        });
+        let trouble =
+            text.map(|it| Trouble::new(TroubleKind::MemberCertificate, format!("{id} api"), it));
+        Ok(((), trouble.into_iter().collect()))
+    }
+}
+
+/// When a certificate ends, in words; none if that is far away for its lifetime.
+pub(super) fn near_end(valid_s: Range<u64>, now_s: u64) -> Option<Message> {
+    let lifetime_s = valid_s.end.saturating_sub(valid_s.start);
+    match valid_s.end.saturating_sub(now_s) {
+        0 => Some(message!("status-has-ended-replace-it", "has ended: replace it")),
+        left_s if left_s > (lifetime_s / LAST_OF).min(EARLIEST_S) => None,
+        left_s if left_s > 2 * DAY_S => Some(message!(
+            "status-ends-within-days",
+            "ends within {left_s} days: replace it",
+            left_s = left_s.div_ceil(DAY_S)
+        )),
+        left_s => Some(message!(
+            "status-ends-within-h-replace",
+            "ends within {left_s} h: replace it",
+            left_s = left_s.div_ceil(HOUR_S)
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn soon_depends_on_the_lifetime() {
+        let end = |days, now_s| near_end(0..days * DAY_S, now_s);
+        assert_eq!(end(1, 21 * HOUR_S), None);
+        assert_eq!(end(1, 22 * HOUR_S).unwrap(), "ends within 2 h: replace it");
+        assert_eq!(end(1, 25 * HOUR_S).unwrap(), "has ended: replace it");
+        assert_eq!(end(3_650, 3_619 * DAY_S), None);
+        assert_eq!(end(3_650, 3_620 * DAY_S).unwrap(), "ends within 30 days: replace it");
+    }
 }

@@ -5,8 +5,9 @@ use std::path::{self, Path, PathBuf};
 use clap::Subcommand;
 use serde_json::{Value, json};
 
+use super::login::{Login, logout};
 use super::{Context, Contexts, FINGERPRINT, unknown};
-use crate::session::connection::{Connection, ServerOptions};
+use crate::session::connection::{Connection, ServerOptions, block_on};
 use crate::session::error::ClientError;
 use crate::session::input::unreadable;
 use crate::session::outline::outline;
@@ -42,6 +43,13 @@ pub enum ContextCommand {
         #[arg(long, conflicts_with = "name")]
         none: bool,
     },
+    /// Sign in with your company's account, or as a CI job, and store a short-lived token for a context
+    Login(Login),
+    /// End the session of a context
+    Logout {
+        /// The context [default: the current one]
+        name: Option<String>,
+    },
     /// Delete a context; its token's file stays
     Delete {
         /// The context
@@ -49,7 +57,7 @@ pub enum ContextCommand {
     },
 }
 
-fn new_name(text: &str) -> Result<String, String> {
+pub(super) fn new_name(text: &str) -> Result<String, String> {
     let is_allowed = |it: char| it.is_alphanumeric() || matches!(it, '-' | '_' | '.');
     match (1..=MAX_NAME).contains(&text.chars().count()) && text.chars().all(is_allowed) {
         true => Ok(text.to_owned()),
@@ -60,9 +68,11 @@ fn new_name(text: &str) -> Result<String, String> {
 }
 
 impl ContextCommand {
-    /// Runs the command, which asks no server.
+    /// Runs the command.
     pub fn run(self, connection: &Connection) -> Result<(), ClientError> {
         let (text, json) = match self {
+            Self::Login(login) => return block_on(login.run(connection)),
+            Self::Logout { name } => return block_on(logout(name, connection)),
             Self::List => list(&Contexts::read()?, connection.named_context()),
             Self::Show { name } => show(&Contexts::read()?, name, connection.named_context())?,
             Self::Set { name } => {

@@ -1,0 +1,34 @@
+//! Whether a member that is not ready is still the best that its group has.
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_consensus::Member;
+use reqwest::Client;
+use reqwest::redirect::Policy;
+
+/// Asks as a load balancer does. The members' protocol and certificates may be the very reason why this member is not ready.
+static PROBER: LazyLock<Option<Client>> = LazyLock::new(|| {
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    Client::builder()
+        .tls_danger_accept_invalid_certs(true)
+        .no_proxy()
+        .redirect(Policy::none())
+        .pool_max_idle_per_host(0)
+        .timeout(Duration::from_secs(2))
+        .build()
+        .ok()
+});
+
+pub(super) async fn is_needed(member: &Member) -> bool {
+    let mut others = member.addresses();
+    // A member outside of the group has no records to serve.
+    let (Some(_), Some(prober)) = (others.remove(&member.id()), &*PROBER) else {
+        return false;
+    };
+    let probes = Vec::from_iter(
+        others.into_values().map(|it| prober.get(format!("https://{it}/readyz")).send()),
+    );
+    !join_all(probes).await.iter().flatten().any(|it| it.status().is_success())
+}

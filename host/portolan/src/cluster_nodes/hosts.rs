@@ -1,0 +1,88 @@
+//! The addresses of nodes that have host names. They are resolved ahead of time, so that a failover waits for no resolver.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use parking_lot::Mutex;
+use tokio::net::lookup_host;
+use tokio::time::{Instant, sleep, timeout};
+
+const RESOLVE_EVERY: Duration = Duration::from_secs(2);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+const LOOKUPS_AT_ONCE: usize = 16;
+/// Only the leader resolves in the background. Any other member looks a name up again after this time.
+const FRESH_FOR: Duration = Duration::from_secs(30);
+/// How often the leader is made to ask for all names. One that nobody has asked for in twice this time is forgotten.
+const ROLL_CALL: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+pub(super) struct HostAddresses(Mutex<BTreeMap<String, Host>>);
+
+struct Host {
+    /// The last answer. A name that stops resolving is no evidence that its node has moved.
+    addresses: Vec<IpAddr>,
+    tried: Option<Instant>,
+    wanted: Instant,
+}
+
+impl HostAddresses {
+    /// Has a name resolved in the background from now on.
+    pub(super) fn follow(&self, name: &str) {
+        if name.parse::<IpAddr>().is_err() {
+            let new = Host { addresses: Vec::new(), tried: None, wanted: Instant::now() };
+            self.0.lock().entry(name.to_owned()).or_insert(new).wanted = Instant::now();
+        }
+    }
+
+    /// The addresses of an IP literal or a followed name; empty if the name has never resolved.
+    pub(super) async fn of(&self, name: &str) -> Vec<IpAddr> {
+        if let Ok(address) = name.parse() {
+            return vec![address];
+        }
+        let tried = self.0.lock().get(name).and_then(|it| it.tried);
+        if tried.is_none_or(|it| it.elapsed() > FRESH_FOR) {
+            self.resolve(name.to_owned()).await;
+        }
+        self.0.lock().get(name).map(|it| it.addresses.clone()).unwrap_or_default()
+    }
+
+    /// Resolves the followed names again and again. Returns when one has moved, or for the roll call.
+    pub(super) async fn moved(&self) {
+        let began = Instant::now();
+        self.0.lock().retain(|_, it| it.wanted.elapsed() < 2 * ROLL_CALL);
+        loop {
+            sleep(RESOLVE_EVERY).await;
+            let names = Vec::from_iter(self.0.lock().keys().cloned());
+            let is_roll_call = !names.is_empty() && began.elapsed() >= ROLL_CALL;
+            let lookups =
+                stream::iter(names).map(|it| self.resolve(it)).buffer_unordered(LOOKUPS_AT_ONCE);
+            if is_roll_call || lookups.collect::<Vec<_>>().await.contains(&true) {
+                return;
+            }
+        }
+    }
+
+    /// Returns whether the name has moved.
+    async fn resolve(&self, name: String) -> bool {
+        let found = lookup(&name).await.unwrap_or_default();
+        let mut hosts = self.0.lock();
+        let Some(host) = hosts.get_mut(&name) else { return false };
+        host.tried = Some(Instant::now());
+        let has_moved = !found.is_empty() && found != host.addresses;
+        if has_moved {
+            host.addresses = found;
+        }
+        has_moved
+    }
+}
+
+async fn lookup(name: &str) -> io::Result<Vec<IpAddr>> {
+    let mut found =
+        Vec::from_iter(timeout(LOOKUP_TIMEOUT, lookup_host((name, 0))).await??.map(|it| it.ip()));
+    found.sort();
+    found.dedup();
+    Ok(found)
+}
