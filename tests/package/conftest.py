@@ -3,11 +3,15 @@
 import os
 import shutil
 from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
 from commands import PACKAGE, VERSION, run
 from containers import Host
 from harness import PORTOLAN
+from kubernetes import Cluster
+
+HERE = Path(__file__).parent
 
 
 def pytest_configure():
@@ -61,3 +65,18 @@ def image(packages):
 def host(image, tmp_path):
     with ExitStack() as stack:
         yield Host(stack, tmp_path, image)
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with ExitStack() as stack:
+        cluster = Cluster(stack, tmp_path_factory.mktemp("cluster"))
+        cluster.client("kubectl", "apply", "--filename", HERE / "service-monitors.yaml")
+        cluster.client("kubectl", "wait", "--for=condition=Established", "--filename", HERE / "service-monitors.yaml")
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def chart(packages):
+    (file,) = packages.glob("*.tgz")
+    return file

@@ -14,8 +14,10 @@ from commands import conda, curl, run
 from containers import new_network, wait_for_group
 from harness import Process, eventually
 
+IMAGE = "--set=image.repository=registry.example/portolan"
+NAMES = [f"portolan-{ordinal}" for ordinal in range(3)]
 SERVER = "https://127.0.0.1:6443"
-CONTROLLERS = "statefulset,garbagecollector,serviceaccount,pvc-protection"
+CONTROLLERS = "statefulset,garbagecollector,serviceaccount,pvc-protection,endpoint"
 
 
 class Cluster:
@@ -63,6 +65,8 @@ class Cluster:
         eventually("the API server", lambda: self.request("/readyz"))
         manager = self.programs["kube-apiserver"].with_name("kube-controller-manager")
         options = ["--leader-elect=false", "--secure-port=0", f"--controllers={CONTROLLERS}"]
+        # As in real clusters, each controller has a name of its own.
+        options.append("--use-service-account-credentials")
         start("controllers", manager, f"--kubeconfig={self.config}", *options)
 
     def request(self, path, *options):
@@ -159,11 +163,16 @@ class Namespace:
         """Kills a pod. The controller makes a new one."""
         pod = self.get(f"pods/{name}")
         self.containers.pop(pod["metadata"]["uid"]).kill()
-        self.kubectl("delete", "pod", name)
+        self.kubectl("delete", "pod", "--force", name)
 
     def synchronize(self):
         """Stops what the controller has deleted, starts what it has created, and reports the pods that are ready."""
         pods = {pod["metadata"]["uid"]: pod for pod in self.get("pods")["items"]}
+        for uid, pod in list(pods.items()):
+            if "deletionTimestamp" in pod["metadata"]:
+                del pods[uid]
+                path = f"/api/v1/namespaces/{self.name}/pods/{pod['metadata']['name']}"
+                self.cluster.request(f"{path}?gracePeriodSeconds=0", "--request", "DELETE")
         for uid in self.containers.keys() - pods.keys():
             self.containers.pop(uid).stop()
         containers = [self.container(pod) for pod in pods.values()]
@@ -179,12 +188,26 @@ class Namespace:
             url = f"{get['scheme']}://{container.address}:{port_of(pod, get['port'])}{get['path']}"
             # A kubelet checks no certificate either.
             curl(self.host.network, "--insecure", url)
-        ready = {"type": "Ready", "status": "True", "lastTransitionTime": f"{datetime.now(UTC):%FT%TZ}"}
+        name = pod["metadata"]["name"]
+        if "nodeName" not in pod["spec"]:
+            # Only a pod on a node can be the endpoint of a Service.
+            binding = json.dumps({"metadata": {"name": name}, "target": {"name": "node"}})
+            self.cluster.request(f"/api/v1/namespaces/{self.name}/pods/{name}/binding", "--json", binding)
+        self.report(name, True, podIP=container.address, podIPs=[{"ip": container.address}])
+
+    def report(self, name, is_ready, **status):
+        """Stores a pod's readiness, as its kubelet does, or the controller of nodes when that kubelet is silent."""
+        ready = {"type": "Ready", "status": str(is_ready), "lastTransitionTime": f"{datetime.now(UTC):%FT%TZ}"}
         self.cluster.request(
-            f"/api/v1/namespaces/{self.name}/pods/{pod['metadata']['name']}/status",
+            f"/api/v1/namespaces/{self.name}/pods/{name}/status",
             *["--request", "PATCH", "--header", "Content-Type: application/merge-patch+json"],
-            *["--data", json.dumps({"status": {"phase": "Running", "conditions": [ready]}})],
+            *["--data", json.dumps({"status": {"phase": "Running", "conditions": [ready], **status}})],
         )
+
+    def served_by(self, service):
+        """The pods to which the real controller has a Service send its traffic."""
+        subsets = self.get(f"endpoints/{service}").get("subsets", [])
+        return sorted(it["targetRef"]["name"] for subset in subsets for it in subset.get("addresses", []))
 
     def roll_out(self, name):
         """Runs the pods until all have the newest template of the StatefulSet and are one group."""

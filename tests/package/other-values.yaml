@@ -5,7 +5,7 @@ storage: {size: 1Gi, className: fast}
 backup: {className: slow}
 service: {type: NodePort, annotations: {example.com/note: api}}
 dns:
-  service: {type: LoadBalancer}
+  service: {type: LoadBalancer, separateTcp: true}
 podAnnotations: {example.com/note: pod}
 nodeSelector: {disk: ssd}
 tolerations: [{key: dedicated, operator: Exists}]

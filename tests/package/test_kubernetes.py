@@ -1,33 +1,15 @@
 """The chart of the release, installed by Helm at a real API server. Its pods are containers of the image."""
 
 import json
-from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 from commands import curl, run
 from containers import get, publish_a_record, put, wait_for_the_record
 from harness import eventually
-from kubernetes import Cluster, Namespace
+from kubernetes import IMAGE, NAMES, Namespace
 
 HERE = Path(__file__).parent
-IMAGE = "--set=image.repository=registry.example/portolan"
-NAMES = [f"portolan-{ordinal}" for ordinal in range(3)]
-
-
-@pytest.fixture(scope="module")
-def cluster(tmp_path_factory):
-    with ExitStack() as stack:
-        cluster = Cluster(stack, tmp_path_factory.mktemp("cluster"))
-        cluster.client("kubectl", "apply", "--filename", HERE / "service-monitors.yaml")
-        cluster.client("kubectl", "wait", "--for=condition=Established", "--filename", HERE / "service-monitors.yaml")
-        yield cluster
-
-
-@pytest.fixture(scope="module")
-def chart(packages):
-    (file,) = packages.glob("*.tgz")
-    return file
 
 
 def request(container, name, port, authority, token, path):
@@ -197,6 +179,8 @@ def test_the_api_server_accepts_the_other_values(cluster, chart, host):
     assert pod["containers"][0]["image"] == "registry.example/portolan:other"
     assert space.get("persistentvolumeclaims/backups-portolan-shop-4")["spec"]["storageClassName"] == "slow"
     assert space.get("services/portolan-shop-dns")["spec"]["externalTrafficPolicy"] == "Local"
+    for service, protocol in {"dns": "UDP", "dns-tcp": "TCP"}.items():
+        assert [it["protocol"] for it in space.get(f"services/portolan-shop-{service}")["spec"]["ports"]] == [protocol]
 
 
 @pytest.mark.parametrize(

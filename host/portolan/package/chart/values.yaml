@@ -14,6 +14,10 @@ replicas: 3
 # and when the group has members outside of this release.
 found: true
 
+# Whether a rollout waits while a pod is down, so that it cannot take the quorum away. It needs Kubernetes 1.30, and the
+# right to create a ValidatingAdmissionPolicy, which belongs to no namespace.
+rolloutGuard: true
+
 # The members' configuration file, in TOML. `portolan config show --default` describes every option. The other values
 # of this chart override it. A change restarts the members, one after another.
 config: |
@@ -68,6 +72,9 @@ dns:
   service:
     type: ClusterIP
     annotations: {}
+    # For clouds that refuse UDP and TCP in one LoadBalancer: TCP gets the Service NAME-dns-tcp. Both need the same
+    # address, so set your cloud's annotation for sharing one.
+    separateTcp: false
 
 # The port for clients of Redis Sentinel, 26379 of the Service NAME-sentinel.
 sentinel:

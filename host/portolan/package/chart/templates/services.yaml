@@ -27,35 +27,42 @@ spec:
   ports:
     - {name: https, port: 8420, targetPort: https}
 {{- if .Values.dns.enabled }}
+{{- $service := .Values.dns.service }}
+{{- $udp := dict "name" "dns" "port" 53 "targetPort" "dns" "protocol" "UDP" }}
+{{- $tcp := dict "name" "dns-tcp" "port" 53 "targetPort" "dns-tcp" "protocol" "TCP" }}
+{{- $services := dict "dns" (list $udp $tcp) }}
+{{- if $service.separateTcp }}
+{{- $services = dict "dns" (list $udp) "dns-tcp" (list $tcp) }}
+{{- end }}
+{{- range $suffix, $ports := $services }}
 ---
-# The embedded DNS server. It answers without a leader, too, when no member is ready.
+# The embedded DNS server.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}-dns
-  labels: {{- include "portolan.labels" . | nindent 4 }}
-  annotations: {{ toJson .Values.dns.service.annotations }}
+  name: {{ $name }}-{{ $suffix }}
+  labels: {{- include "portolan.labels" $ | nindent 4 }}
+  annotations: {{ toJson $service.annotations }}
 spec:
-  type: {{ .Values.dns.service.type }}
-  {{- if ne .Values.dns.service.type "ClusterIP" }}
+  type: {{ $service.type }}
+  {{- if ne $service.type "ClusterIP" }}
   externalTrafficPolicy: Local
   {{- end }}
-  publishNotReadyAddresses: true
-  selector: {{- include "portolan.selector" . | nindent 4 }}
-  ports:
-    - {name: dns, port: 53, targetPort: dns, protocol: UDP}
-    - {name: dns-tcp, port: 53, targetPort: dns-tcp, protocol: TCP}
+  # Explicit, so that it also changes in a Service that the chart takes over.
+  publishNotReadyAddresses: false
+  selector: {{- include "portolan.selector" $ | nindent 4 }}
+  ports: {{ toJson $ports }}
+{{- end }}
 {{- end }}
 {{- if .Values.sentinel.enabled }}
 ---
-# The Sentinel port. It names masters without a leader, too.
+# The Sentinel port.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-sentinel
   labels: {{- include "portolan.labels" . | nindent 4 }}
 spec:
-  publishNotReadyAddresses: true
   selector: {{- include "portolan.selector" . | nindent 4 }}
   ports:
     - {name: sentinel, port: 26379, targetPort: sentinel}

@@ -110,9 +110,10 @@ spec:
             httpGet: {path: /healthz, port: https, scheme: HTTPS}
             timeoutSeconds: 5
             failureThreshold: 6
+          # Without a quorum, the pods that still run stay ready, because they answer DNS and Sentinel clients.
           readinessProbe:
-            httpGet: {path: /readyz, port: https, scheme: HTTPS}
-            periodSeconds: 5
+            httpGet: {path: "/readyz?last_resort=true", port: https, scheme: HTTPS}
+            periodSeconds: 2
             timeoutSeconds: 5
           resources: {{ toJson .Values.resources }}
           securityContext:
