@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::topology::GOSSIP;
 use super::turns::Turn;
-use super::view::{GossipEntry, GossipView};
+use super::view::GossipView;
 use super::{LOOK_AGAIN, REPLICATES_OPEN_SLOTS, Redis, stranger};
 use crate::commands::EngineCommands;
 use crate::engine::Engine;
@@ -82,31 +82,7 @@ impl Redis {
         if old.is_there() && !is_decided {
             return Err(replaced_by(addr));
         }
-        // Only an automatic failover has given up the master's last writes. A manual one must lose none, even if the
-        // master is out of reach just now.
-        let mut histories = topology.histories.iter();
-        let is_given_up = histories.any(|it| it.id == old.id && it.shared_up_to.is_some());
-        // Such a master may start again at any moment, and its successor would copy whatever it has left.
-        let is_held_here = is_decided
-            && is_given_up
-            && self.is_held(node).await == Ok(false)
-            && self.invalidate_password(node).await.is_ok();
-        let replaced = self.replace(node, (old, addr), topology, is_decided, is_given_up).await;
-        if is_held_here || is_given_up && replaced.is_ok() {
-            self.restore_password(node).await?;
-        }
-        replaced
-    }
-
-    /// Takes the place of the old master in the way that its state allows.
-    async fn replace(
-        &self,
-        node: &NodeAccess,
-        (old, addr): (&GossipEntry, &NodeAddr),
-        topology: &Topology,
-        is_decided: bool,
-        is_given_up: bool,
-    ) -> Result<Pushed, NodeError> {
+        let is_given_up = has_given_up_master(view, topology);
         let is_gone = async { is_given_up && self.is_silent(addr).await };
         let (found, is_gone) = tokio::join!(self.who_is_at(addr, &old.id, node), is_gone);
         // A machine that has just returned accepts connections, too. Unlike a busy master, it has reset its replica's link.
@@ -376,6 +352,13 @@ impl Redis {
             sleep(WHILE_PAUSED).await;
         }
     }
+}
+
+/// Whether an automatic failover has given up the last writes of this replica's master. A manual one must lose none, even if the
+/// master is out of reach just now.
+pub(super) fn has_given_up_master(view: &GossipView, topology: &Topology) -> bool {
+    let master = view.me().master.as_ref();
+    topology.histories.iter().any(|it| Some(&it.id) == master && it.shared_up_to.is_some())
 }
 
 fn replaced_by(master: &NodeAddr) -> NodeError {

@@ -6,6 +6,7 @@ use portolan_types::{Message, message};
 use redis::Cmd;
 use tokio::time::{Instant, sleep};
 
+use super::promote::has_given_up_master;
 use super::view::GossipView;
 use super::{LOOK_AGAIN, Redis};
 use crate::link::command;
@@ -55,7 +56,29 @@ impl Redis {
                 "{id} is not in its topology"
             ))
         })?;
-        let mut view = self.view_of(node, id).await?;
+        let view = self.view_of(node, id).await?;
+        // A lost master may start again at any moment, and its successor would copy whatever it has left.
+        let is_exposed = topology.appointed.contains(id) && has_given_up_master(&view, topology);
+        let is_held_here = is_exposed
+            && self.is_held(node).await == Ok(false)
+            && self.invalidate_password(node).await.is_ok();
+        let pushed = self.align(node, view, member, topology, force).await;
+        if is_held_here || is_exposed && pushed.is_ok() {
+            self.restore_password(node).await?;
+        }
+        pushed
+    }
+
+    /// Brings a node's peers, role and slots in line with the topology.
+    async fn align(
+        &self,
+        node: &NodeAccess,
+        mut view: GossipView,
+        member: &TopologyNode,
+        topology: &Topology,
+        force: bool,
+    ) -> Result<Pushed, NodeError> {
+        let id = &member.id;
         self.disable_replica_migration(node).await?;
         if force && self.part(node, &view, topology).await? == Pushed::Changed {
             view = self.view_of(node, id).await?;
