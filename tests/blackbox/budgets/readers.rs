@@ -107,7 +107,7 @@ const READERS: &[(&str, Trial)] = &[
     ("cli/commands/src/demo/clients/visitor.rs cli/commands/src/gateways/server.rs dns/health/src/check/prober/request.rs
       cli/commands/src/demo/input.rs clusters/engine/src/link/socket.rs dns/health/src/detect/command.rs
       dns/health/src/detect/sources.rs status/alerts/src/sender.rs wasm/sandbox/src/guard/tunnel/connect.rs
-      wasm/sandbox/src/guard/tunnel/socks.rs dns/health/src/check/prober/visitor.rs",
+      wasm/sandbox/src/guard/tunnel/socks.rs dns/health/src/check/prober/visitor.rs group/access/src/oidc/issuer.rs",
      Own("they read a short beginning, and no more")),
     ("api/types/src/client/stream.rs cli/commands/src/backup.rs cli/commands/src/demo/proxy.rs", Own("they pass each piece on")),
     ("cli/commands/src/plugin/oci/login.rs cli/commands/src/demo/directory.rs cli/commands/src/session/terminal.rs
