@@ -38,6 +38,8 @@ pub struct Checkpoint {
     catalogue: Catalogue,
     rows: RowsFile,
     entry: CatalogueEntry,
+    /// Whether a failed write may have left a later entry than `entry` in the catalogue.
+    is_in_doubt: bool,
 }
 
 impl Checkpoint {
@@ -67,7 +69,8 @@ impl Checkpoint {
         };
         state.applied = entry.applied;
         state.membership = entry.membership.clone().into();
-        let checkpoint = Self { root: root.to_path_buf(), catalogue, rows, entry };
+        let checkpoint =
+            Self { root: root.to_path_buf(), catalogue, rows, entry, is_in_doubt: false };
         checkpoint.remove_others()?;
         Ok((checkpoint, state))
     }
@@ -120,8 +123,9 @@ impl Checkpoint {
     }
 
     /// Appends what changed since the last commit or rewrite; returns when it is on disk. After an error
-    /// the checkpoint is unchanged.
+    /// the changes have to be committed again.
     pub(crate) fn commit(&mut self, changes: &Changes) -> Result<(), CheckpointError> {
+        self.withdraw_doubtful_entry()?;
         let rows =
             changes.rows.iter().map(|((space, key), record)| (*space, key.clone(), record.clone()));
         let extent = self.rows.append(self.entry.extent, rows)?;
@@ -138,6 +142,7 @@ impl Checkpoint {
     /// # Errors
     /// When it cannot be written.
     pub fn rewrite(&mut self, state: &State) -> Result<(), CheckpointError> {
+        self.withdraw_doubtful_entry()?;
         let number = self.entry.file + 1;
         let mut rows = RowsFile::create(&rows_path(&self.root, number))?;
         let all = state.iter().map(|(space, key, record)| (space, key, Some(record)));
@@ -155,8 +160,17 @@ impl Checkpoint {
 
     /// Writes the entry to the catalogue, which makes its rows the valid ones.
     fn enter(&mut self, entry: CatalogueEntry) -> Result<(), CheckpointError> {
+        self.is_in_doubt = true;
         self.catalogue.write(&entry)?;
-        self.entry = entry;
+        (self.entry, self.is_in_doubt) = (entry, false);
+        Ok(())
+    }
+
+    /// The next write overwrites the rows of a doubtful entry, so a crash must not find that entry in the catalogue.
+    fn withdraw_doubtful_entry(&mut self) -> Result<(), CheckpointError> {
+        if self.is_in_doubt {
+            self.enter(self.entry.clone())?;
+        }
         Ok(())
     }
 

@@ -229,3 +229,32 @@ fn a_damaged_checkpoint_is_put_aside_and_a_new_one_begun() {
     assert_eq!(loaded.rows(), 0);
     assert!(aside.exists());
 }
+
+#[test]
+fn rows_are_not_overwritten_while_a_failed_write_may_have_entered_them() {
+    for rewrites in [false, true] {
+        let (temp, root) = root();
+        let mut living = filled(10);
+        let (mut checkpoint, _) = Checkpoint::open(&root).unwrap();
+        living.commit(&mut checkpoint);
+        // sled goes on with its open file, and the fsync of its directory fails.
+        let [moved, first] = ["moved", "first"].map(|it| temp.path().join(it));
+        fs::rename(root.join(CATALOGUE), &moved).unwrap();
+        let mut fail = |value| {
+            living.put(Space::User, "key", value);
+            let written = if rewrites {
+                checkpoint.rewrite(&living.state)
+            } else {
+                checkpoint.commit(&living.changes)
+            };
+            written.unwrap_err();
+            living.state.clone()
+        };
+        let entered = fail("one");
+        catalogue::copy(&moved, &first).unwrap();
+        fail("two");
+        // A crash loses the second attempt's write to the catalogue.
+        fs::rename(first, root.join(CATALOGUE)).unwrap();
+        assert_holds(&root, &entered);
+    }
+}
