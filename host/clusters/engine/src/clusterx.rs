@@ -17,7 +17,7 @@ use crate::topology::{Pushed, ReplicaHistory, Role, StrayWrites, Topology};
 
 /// How long the logs of a node and its master may take to be compared. The node may be taking writes meanwhile.
 const COMPARE: Duration = Duration::from_millis(500);
-/// The same for a node that has become a replica, where a comparison that fails is reported as a loss.
+/// The same for a node that takes no writes any more, where a comparison that fails makes the reported loss wrong.
 const COMPARE_AFTERWARDS: Duration = Duration::from_secs(2);
 
 /// How a node gets a topology.
@@ -31,6 +31,8 @@ pub(crate) struct PushMode {
 
 /// The replication of a node right after it has applied a topology.
 pub(crate) struct Applied {
+    /// Whether the node may have been a replica just before. Another push can demote a node after its probe.
+    pub(crate) was_replica: bool,
     pub(crate) is_linked: bool,
     pub(crate) sequence: u64,
 }
@@ -102,7 +104,6 @@ pub(crate) trait Clusterx: Engine {
         }
         let mode = PushMode { force, is_held: before.is_held || is_last_copy };
         let applied = self.set_nodes(node, id, topology, mode).await;
-        let may_have_copied = before.role == Role::Slave || applied.is_err();
         let after = match applied {
             // If only the answer was lost, no later push would look at the node's last writes.
             Err(error @ NodeError::Unreachable(_)) if limit.is_some() => {
@@ -110,7 +111,7 @@ pub(crate) trait Clusterx: Engine {
                 let now = now
                     .filter(|it| it.role == Role::Slave && id_at(it, topology).is_ok())
                     .ok_or(error)?;
-                Applied { is_linked: false, sequence: now.sequence }
+                Applied { was_replica: true, is_linked: false, sequence: now.sequence }
             }
             after => after?,
         };
@@ -131,7 +132,7 @@ pub(crate) trait Clusterx: Engine {
             limit.filter(|_| !after.is_linked && (!is_recorded || before.role == Role::Master));
         // A replica may have got the new master's writes through the old one.
         let is_relayed = async |from| {
-            may_have_copied
+            (before.role == Role::Slave || after.was_replica)
                 && self.compare_with_master(node, id, topology, from, COMPARE_AFTERWARDS).await
                     == Some(LogComparison::Contained)
         };
@@ -184,8 +185,10 @@ pub(crate) trait Clusterx: Engine {
         let (mut limit, mut taken) = (history.limit(probe)?, 0);
         if history.is_in_doubt(probe, limit) {
             let from = limit.min(probe.sequence);
+            // A master whose writes are recorded has been fenced, and this is the last look at its log.
+            let within = if history.is_recorded { COMPARE_AFTERWARDS } else { COMPARE };
             let compared =
-                self.compare_with_master(node, &history.id, topology, from, COMPARE).await;
+                self.compare_with_master(node, &history.id, topology, from, within).await;
             limit = refine(limit, probe, compared);
             if !compared.is_some_and(LogComparison::is_exact) {
                 taken = self.taken_outside(node, probe).await;
@@ -261,3 +264,6 @@ pub(crate) fn id_at<'a>(probe: &'a Probe, topology: &Topology) -> Result<&'a Nod
         NodeError::Refused(message!("node-it-has-another-topology", "it has another topology"))
     })
 }
+
+#[cfg(test)]
+mod tests;

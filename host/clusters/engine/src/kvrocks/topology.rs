@@ -27,6 +27,7 @@ impl Clusterx for Kvrocks {
         mode: PushMode,
     ) -> Result<Applied, NodeError> {
         let mut commands = Pipeline::new();
+        commands.cmd("INFO").arg("replication");
         // The id comes first: a node that does not find itself by its address serves nothing without it.
         commands.cmd("CLUSTERX").arg("SETNODEID").arg(id.as_str());
         let set = commands.cmd("CLUSTERX").arg("SETNODES");
@@ -36,9 +37,11 @@ impl Clusterx for Kvrocks {
             set.arg("force");
         }
         commands.cmd("INFO").arg("replication");
-        let (_, _, info): (String, String, String) = self.links.ask_all(node, &commands).await?;
+        let (before, _, _, info): (String, String, String, String) =
+            self.links.ask_all(node, &commands).await?;
         let after = replication(&info)?;
-        Ok(Applied { is_linked: after.is_linked, sequence: after.sequence })
+        let was_replica = replication(&before).is_ok_and(|it| it.role == Role::Slave);
+        Ok(Applied { was_replica, is_linked: after.is_linked, sequence: after.sequence })
     }
 
     async fn replace_topology(

@@ -112,7 +112,11 @@ impl Standalone {
             let link = NodeConnections::single(CLIENT_NAME, node).await?;
             let changed = async {
                 let Reading { mark, probe, .. } = read(self.kind(), &link, node).await?;
-                let after = Applied { is_linked: probe.is_linked, sequence: probe.sequence };
+                let after = Applied {
+                    was_replica: probe.role == Role::Slave,
+                    is_linked: probe.is_linked,
+                    sequence: probe.sequence,
+                };
                 let mut session =
                     Session { engine: self, link: &link, node, mark, before: probe, after };
                 session.run(change).await.map(|()| session.after)
@@ -270,7 +274,7 @@ impl Session<'_> {
         }
         // Kvrocks does not report its replication while it loads a full copy.
         if let Ok(now) = replication(&info) {
-            self.after = Applied { is_linked: now.is_linked, sequence: now.sequence };
+            self.after = Applied { is_linked: now.is_linked, sequence: now.sequence, ..self.after };
         }
         Ok(())
     }

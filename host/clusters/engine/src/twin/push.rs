@@ -74,6 +74,7 @@ impl Clusterx for Twin {
                 if lost == Some(Lost::Request) {
                     return Err(broken());
                 }
+                let was_replica = node.role() == crate::topology::Role::Slave;
                 let pushed = node.considers(id, &topology, mode.force)?;
                 if pushed == Pushed::Changed {
                     node.apply(id, topology, mode.is_held);
@@ -87,15 +88,15 @@ impl Clusterx for Twin {
                 }
                 match lost {
                     Some(_) => Err(broken()),
-                    None => Ok((node.probe(), node.busy_until())),
+                    None => Ok((was_replica, node.probe(), node.busy_until())),
                 }
             });
             set.ok_or_else(gone)?
         });
-        let (after, busy_until) = set.await?;
+        let (was_replica, after, busy_until) = set.await?;
         if let Some(until) = busy_until {
             tokio::time::sleep_until(until).await;
         }
-        Ok(Applied { is_linked: after.is_linked, sequence: after.sequence })
+        Ok(Applied { was_replica, is_linked: after.is_linked, sequence: after.sequence })
     }
 }
