@@ -1,5 +1,6 @@
 """What the chart's clients get while a node of Kubernetes is down."""
 
+import json
 import re
 
 import pytest
@@ -99,7 +100,9 @@ def test_a_name_follows_databases_that_return_at_new_addresses(cluster, chart, h
     reaches("read", "db-0", "get round", "2")
 
     # Without a replica there is no failover, so only the host name shows the move.
-    member.execute("portolan", "node", "delete", "shop/cache", "0", "db-0:6379")
+    nodes = json.loads(member.execute("portolan", "node", "list", "shop/cache", "0", "--json"))["nodes"]
+    (replica,) = [it["id"] for it in nodes if it["addr"] == "db-0:6379"]
+    member.execute("portolan", "node", "delete", "shop/cache", "0", replica)
     second.kill()
     start("db-1")
     reaches("write", "db-1", "get round", "2")
@@ -117,3 +120,16 @@ def test_the_end_of_a_certificate_like_that_of_the_chart_is_a_trouble(tmp_path, 
     with Daemon(tmp_path, **files) as daemon:
         troubles = daemon.call("GET", "/api/v1/status")["troubles"]
         assert re.findall(r"ends within \d+ days", str([it["message"] for it in troubles])) == warnings
+
+
+def test_a_member_is_the_last_resort_only_when_no_other_is_ready(tmp_path):
+    with Daemon(tmp_path / "first") as first, Daemon(tmp_path / "second", "--join", first.address) as second:
+
+        def probe():
+            return run("curl", "--silent", "--noproxy", "*", f"{second.url}/readyz?last_resort=true")
+
+        (second.folder / "data").rename(tmp_path / "elsewhere")
+        eventually("the second member is not ready", lambda: "not_ready" in probe())
+        (tmp_path / "elsewhere").rename(second.folder / "data")
+        first.kill()
+        eventually("the last resort", lambda: "last-resort" in probe())
