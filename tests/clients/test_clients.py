@@ -29,6 +29,8 @@ def run(tmp_path_factory):
     section = (ROOT / "docs/http.md").read_text().split("\n## Generate a client\n")[1]
     commands = re.search(r"```bash\n(.*?)```", section, re.DOTALL)[1]
     with Daemon(folder / "daemon") as daemon:
+        # The daemon makes the description at the first request, and one generator waits only five seconds.
+        daemon.call("GET", "/openapi.json")
         run(commands.replace("http://127.0.0.1:8420", daemon.url))
     return run
 

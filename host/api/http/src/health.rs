@@ -53,7 +53,8 @@ pub(crate) async fn readyz(
 ) -> Result<Json<Ready>, ApiError> {
     // Probes may send other parameters, which are ignored.
     let query = Query::<ReadyQuery>::try_from_uri(request.uri());
-    let accepts_last_resort = query.is_ok_and(|it| it.last_resort);
+    let accepts_last_resort =
+        query.map_err(|it| ApiError::bad_request(Message::verbatim(it.body_text())))?.last_resort;
     let has_details = may_read_details(&state.access, request).await?;
     let not_ready = |reason: Message| {
         let reason = match has_details {

@@ -101,9 +101,14 @@ pub(super) fn access() -> Vec<Route> {
     let at = |path| route(format!("/api/v1/access{path}"), Scope::Access);
     vec![
         route("/api/v1/access/me", Scope::Own).get(access::me, "Identify the client"),
-route("/api/v1/access/sign-in", Scope::Public).get(access::sessions::provider, "Get the identity provider").post(access::sessions::sign_in, "Sign in")
-.also(|it| it.takes::<portolan_access::SignIn>()).also(|it| it.answers::<CreatedToken>(201)),
-route("/api/v1/access/session", Scope::Own).delete(access::sessions::sign_out, "Sign out"),
+        route("/api/v1/access/sign-in", Scope::Public)
+            .get(access::sessions::provider, "Get the identity provider")
+            .also(|it| it.fails(&[404, 502]))
+            .post(access::sessions::sign_in, "Sign in")
+            .also(|it| it.takes::<portolan_access::SignIn>())
+            .also(|it| it.fails(&[401, 502]))
+            .also(|it| it.answers::<CreatedToken>(201)),
+        route("/api/v1/access/session", Scope::Own).delete(access::sessions::sign_out, "Sign out"),
         at("/tokens")
             .get(access::tokens, "List tokens")
             .post(access::create_token, "Create a token")

@@ -56,7 +56,7 @@ impl Default for OidcOptions {
 impl OidcOptions {
     /// Checks the options without reading a file or asking an issuer.
     pub fn check(&self) -> Result<(), OptionError> {
-        if self.issuer.is_some() != self.client_id.is_some()
+        if self.issuer.is_some() != self.client_id.as_ref().is_some_and(|it| !it.is_empty())
             || self.issuer.is_none() && !self.people.is_empty()
         {
             return Err(OptionError::oidc(
@@ -98,6 +98,12 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn an_empty_client_id_is_refused() {
+        let options = json!({"issuer": "https://login.example", "client_id": ""});
+        assert!(serde_json::from_value::<OidcOptions>(options).unwrap().check().is_err());
+    }
 
     #[test]
     fn a_rule_that_would_admit_strangers_is_refused() {
