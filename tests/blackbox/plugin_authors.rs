@@ -80,8 +80,7 @@ async fn a_new_provider_changes_a_record(language: &str) {
     assert!(said.contains("passes the conformance suite"), "{said}");
 
     let (_service, url, token) = service(&folder).await;
-    let compiled = format!("{cache}/portolan");
-    let mut member = Daemon::new(home.path(), 1).variable("PORTOLAN_SANDBOX_CACHE_DIR", &compiled);
+    let mut member = Daemon::new(home.path(), 1).variable("XDG_CACHE_HOME", cache);
     member.start_ready().await;
     let server = member.address();
     let shell = [

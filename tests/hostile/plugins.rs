@@ -243,6 +243,11 @@ fn version(name: &str, version: &str) -> Vec<u8> {
     component(&manifest)
 }
 
+/// A version whose code is in no cache, because it has one more module.
+fn uncompiled(name: &str, number: &str) -> Vec<u8> {
+    [&version(name, number)[..], b"\x01\x08\0asm\x01\0\0\0"].concat()
+}
+
 /// A sandbox that takes what the cache has, and has everything else compiled by this shell script.
 fn compiled_by(script: &str) -> Arc<Sandbox> {
     let compiler = Compiler::new("/bin/sh", &["-c", script]);
@@ -257,7 +262,7 @@ async fn a_plugin_that_takes_for_ever_to_compile_holds_nothing_up() {
     let quick = version("quick", "1.0.0");
     sandbox(options()).load(quick.clone()).await.unwrap();
     put(dir, "quick.wasm", &quick);
-    put(dir, "endless.wasm", &version("endless", "1.0.0"));
+    put(dir, "endless.wasm", &uncompiled("endless", "1.0.0"));
     let sandbox = compiled_by("exec sleep 1000");
     let plugins = Plugins::open(sandbox, Some(dir.to_owned())).await.unwrap();
 
@@ -276,7 +281,7 @@ async fn a_plugin_that_takes_for_ever_to_compile_holds_nothing_up() {
     assert!(refused.to_string().contains("`endless` is being compiled"), "{refused}");
 
     // The old version serves while a new one is compiled.
-    put(dir, "quick.wasm", &version("quick", "2.0.0"));
+    put(dir, "quick.wasm", &uncompiled("quick", "2.0.0"));
     let replaced = eventually("quick 2 is being compiled", || {
         status(&plugins, "quick.wasm").filter(|status| status.compiling_ms.is_some())
     })
@@ -299,7 +304,7 @@ async fn a_plugin_that_takes_for_ever_to_compile_holds_nothing_up() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_compiler_that_crashes_ends_one_plugin_and_one_that_is_missing_none() {
     let crash = compiled_by("echo no such register >&2; kill -SEGV $$");
-    let error = refused(&crash, version("crash", "1.0.0")).await.to_string();
+    let error = refused(&crash, uncompiled("crash", "1.0.0")).await.to_string();
     assert!(
         error.starts_with("it cannot be compiled: the compiler crashed (signal: 11"),
         "{error}"

@@ -242,6 +242,7 @@ async fn start(
     let settings = Settings::new(member.clone(), config.access.group_settings);
     let access = Access::new(member.clone(), config.access, lets_all_in, own_data.clone())?;
     let sandbox = Sandbox::with_compiler(sandbox, &registry, plugins::compiler())?;
+    sandbox.reuse_user_cache();
     // In this order, so that old backups give way before compiled plugins do.
     let backups = Backups::new(member.clone(), config.backup, &registry)?;
     plugins::put_cache_under(member.lifecycle().disk_budget(), &sandbox);

@@ -115,6 +115,7 @@ impl Compile {
         let cache = cache_dir(&config.sandbox, &config.data);
         let options = SandboxOptions { cache_dir: Some(cache.clone()), ..config.sandbox };
         let sandbox = Sandbox::with_compiler(options, &Registry::new(), compiler())?;
+        sandbox.reuse_user_cache();
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
@@ -163,7 +164,8 @@ fn files(paths: Vec<PathBuf>) -> anyhow::Result<Vec<PathBuf>> {
 
 async fn load(sandbox: &Arc<Sandbox>, file: &Path) -> anyhow::Result<Plugin> {
     let component = portolan_types::text::read_component(file).context("cannot read it")?;
-    Ok(sandbox.load(component).await?)
+    Ok(portolan_commands::session::with_spinner("compiling the plugin", sandbox.load(component))
+        .await?)
 }
 
 /// `powerdns 0.1.0: 2.1 s`, `powerdns 0.1.0: cached`, or the file and what is wrong with it.

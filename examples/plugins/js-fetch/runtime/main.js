@@ -2,6 +2,7 @@
 
 import "./console.js";
 import "./body.js";
+import "./placeholders.js";
 import { wrap } from "./exports.js";
 import * as plugin from "../provider.js";
 

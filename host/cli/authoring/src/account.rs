@@ -1,12 +1,12 @@
 //! A plugin in a sandbox of its own, bound to the account that the flags describe.
 
 use std::collections::BTreeMap;
-use std::env;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
 use portolan_commands::flags::{self, AccessFlags, CredentialSources};
+use portolan_commands::session::with_spinner;
 use portolan_dns::{BindingName, DnsProvider, UnsealedAccess, UnsealedBinding, ZoneName};
 use portolan_sandbox::{Grants, Plugin, Sandbox, SandboxOptions, Tape};
 use portolan_steering::connect_to;
@@ -66,7 +66,9 @@ impl AccountFlags {
     pub(crate) async fn load(&self, sandbox: &Arc<Sandbox>) -> Result<Plugin, AuthorError> {
         let component = portolan_types::text::read_component(&self.file)
             .map_err(AuthorError::file("read", &self.file))?;
-        sandbox.load(component).await.map_err(AuthorError::component(&self.file))
+        with_spinner("compiling the plugin", sandbox.load(component))
+            .await
+            .map_err(AuthorError::component(&self.file))
     }
 
     pub(crate) fn settings(&self, plugin: &Plugin) -> Map<String, Value> {
@@ -159,12 +161,4 @@ impl AccountFlags {
 
 fn made_up(name: &str) -> (String, SecretString) {
     (name.to_owned(), format!("a-made-up-{name}").into())
-}
-
-/// The user's own cache. It holds native code, so it must not be in a folder that came from somebody else.
-pub(crate) fn cache_dir() -> Option<PathBuf> {
-    let named = env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
-    let usual = env::home_dir().map(|home| home.join(".cache"));
-    let cache = named.into_iter().chain(usual).find(|it| it.is_absolute())?;
-    Some(cache.join("portolan"))
 }

@@ -7,11 +7,11 @@ use portolan_alerts::{Alert, BoundNotifier, Condition, Digest, MessageState, Web
 use portolan_dns::UnsealedBinding;
 use portolan_dns::suite::Broken;
 use portolan_sandbox::notify::NotifyError;
-use portolan_sandbox::{Exchange, Plugin, Sandbox, Tape};
+use portolan_sandbox::{Exchange, Plugin, Sandbox, Tape, user_cache_dir};
 use secrecy::ExposeSecret as _;
 use serde_json::{Map, Value, json};
 
-use crate::account::{AccountFlags, TapeFlags, cache_dir, sandbox};
+use crate::account::{AccountFlags, TapeFlags, sandbox};
 use crate::error::{AuthorError, BINDING, with_flags};
 
 /// Always the same, so that a recording can be replayed.
@@ -124,7 +124,7 @@ pub(crate) async fn test(
     // A sandbox has one tape.
     let mut faulty = Vec::new();
     for (status, ..) in FAULTS {
-        let own = sandbox(cache_dir())?;
+        let own = sandbox(user_cache_dir())?;
         own.use_tape(Arc::new(Tape::replaying(vec![reply(status); REPLIES])));
         faulty.push(account.load(&own).await?);
     }

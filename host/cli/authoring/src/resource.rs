@@ -6,12 +6,12 @@ use std::time::Duration;
 use portolan_sandbox::resource::{
     Instance, Order, Proof, ResourceError, ResourcePlugin, Role, Scenario,
 };
-use portolan_sandbox::{Plugin, Sandbox, Tape};
+use portolan_sandbox::{Plugin, Sandbox, Tape, user_cache_dir};
 use portolan_site_model::SiteResource;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use crate::account::{AccountFlags, TapeFlags, cache_dir, sandbox};
+use crate::account::{AccountFlags, TapeFlags, sandbox};
 use crate::error::{AuthorError, BINDING, with_flags};
 use crate::notifier::{broken, reply, webhook};
 use crate::run::Items;
@@ -235,7 +235,7 @@ pub(crate) async fn test(
     // A sandbox has one tape.
     let mut faulty = Vec::new();
     for status in FAULTS {
-        let own = sandbox(cache_dir())?;
+        let own = sandbox(user_cache_dir())?;
         own.use_tape(Arc::new(Tape::replaying(vec![reply(status); REPLIES])));
         faulty.push(account.load(&own).await?);
     }

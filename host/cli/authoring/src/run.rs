@@ -7,10 +7,11 @@ use portolan_dns::suite::Place;
 use portolan_dns::{DnsProvider, DomainName, ProviderError, ZoneName, all_zones, observe, suite};
 use portolan_sandbox::PluginKind;
 use portolan_sandbox::migration::{Budget, MigrationPolicy};
+use portolan_sandbox::user_cache_dir;
 use serde_json::{Value, json};
 use tokio::signal::ctrl_c;
 
-use crate::account::{AccountFlags, TapeFlags, cache_dir, sandbox};
+use crate::account::{AccountFlags, TapeFlags, sandbox};
 use crate::error::{AuthorError, BINDING};
 use crate::notifier;
 use crate::output::Output;
@@ -66,7 +67,7 @@ pub(crate) type Items = Vec<(String, Value)>;
 
 impl Run {
     pub(crate) async fn run(self) -> Result<String, AuthorError> {
-        let (account, tape, sandbox) = (self.account, self.tape, sandbox(cache_dir())?);
+        let (account, tape, sandbox) = (self.account, self.tape, sandbox(user_cache_dir())?);
         let missing = || AuthorError::Argument("name a zone with --zone".to_owned());
         let zone = self.zone.ok_or_else(missing);
         let items = match self.function {
@@ -181,7 +182,7 @@ pub struct Test {
 
 impl Test {
     pub(crate) async fn run(self) -> Result<String, AuthorError> {
-        let sandbox = sandbox(cache_dir())?;
+        let sandbox = sandbox(user_cache_dir())?;
         let (account, tape) = (self.account, self.tape);
         let in_use = tape.zone_in_use()?.map(|it| (it, Place::Subtree));
         let zone = in_use.or(self.zone.map(|it| (it, Place::Zone)));

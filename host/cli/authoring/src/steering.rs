@@ -5,10 +5,10 @@ mod snapshots;
 use std::path::Path;
 
 use portolan_sandbox::steering::{Proposal, Share, Snapshot, SteeringPolicy};
-use portolan_sandbox::{CallError, Plugin, PluginKind, PolicyError};
+use portolan_sandbox::{CallError, Plugin, PluginKind, PolicyError, user_cache_dir};
 use serde_json::{Value, json};
 
-use crate::account::{AccountFlags, cache_dir, sandbox};
+use crate::account::{AccountFlags, sandbox};
 use crate::error::{AuthorError, BINDING};
 use crate::recording::read_json;
 
@@ -22,7 +22,7 @@ pub(crate) async fn steer(
     account: &AccountFlags,
     snapshot: &Path,
 ) -> Result<(String, Value), AuthorError> {
-    let plugin = account.load(&sandbox(cache_dir())?).await?;
+    let plugin = account.load(&sandbox(user_cache_dir())?).await?;
     let (policy, settings) = validated(account, &plugin).await?;
     let proposal = policy.steer(&read_json(snapshot)?, &settings).await?;
     let mut lines = vec!["the proposal is valid".to_owned()];
@@ -37,7 +37,7 @@ pub(crate) async fn steer(
 /// The conformance suite. For each generated service, a proposal must be valid, be the same in a second call, and settle
 /// when it is carried out. A policy may call a snapshot unusable, but not all of them.
 pub(crate) async fn test(account: &AccountFlags) -> Result<(String, Value), AuthorError> {
-    let plugin = account.load(&sandbox(cache_dir())?).await?;
+    let plugin = account.load(&sandbox(user_cache_dir())?).await?;
     if plugin.kind() == PluginKind::DnsProvider {
         return Err(AuthorError::Argument("name a zone with --zone".to_owned()));
     }

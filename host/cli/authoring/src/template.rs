@@ -11,12 +11,13 @@ const POLICY: Files = files!("examples/plugins/policy": "Makefile", "snapshot.js
 const NOTIFIER: Files = files!("examples/plugins/notifier": "Makefile", "chat.py");
 
 const RUST: Files = files!("examples/plugins/rust": "build.mk", "Cargo.toml");
-const PYTHON: Files = files!("examples/plugins/python": "build.mk");
+const PYTHON: Files =
+    files!("examples/plugins/python": "build.mk", "requirements.txt", "portolan_requests.py");
 const GO: Files = files!("examples/plugins/go": "README.md", "build.mk", "go.mod", "portolan/go.mod",
     "portolan/internal/abi/abi.go", "portolan/internal/abi/heap_native.go", "portolan/internal/abi/heap_wasm.go",
     "portolan/log/log.go", "portolan/log/imports_native.go", "portolan/log/imports_wasm.go");
 /// What a plugin that sends requests needs besides [`GO`].
-const GO_HOST: Files = files!("examples/plugins/go": "portolan/host/host.go", "portolan/host/http.go",
+const GO_HOST: Files = files!("examples/plugins/go": "portolan/host/host.go", "portolan/host/http.go", "portolan/host/placeholders.go",
     "portolan/host/credentials.go", "portolan/host/imports_native.go", "portolan/host/imports_wasm.go");
 const JS: Files =
     files!("examples/plugins/js": "runtime/console.js", "runtime/exports.js", "runtime/log.js");
@@ -63,7 +64,7 @@ pub(crate) fn files(world: World, language: Language) -> Option<Vec<File<'static
         ],
         (World::RecordsProvider, Language::JsFetch) => &[
             files!("examples/plugins/js-fetch": "provider.js", "build.mk", "package.json", "runtime/main.js",
-                "runtime/body.js"),
+                "runtime/body.js", "runtime/placeholders.js"),
             JS,
         ],
         (World::RecordsProvider, Language::C) => {

@@ -17,6 +17,7 @@ mod error;
 mod group;
 pub mod input;
 pub mod outline;
+mod spinner;
 pub mod table;
 pub mod terminal;
 
@@ -26,3 +27,4 @@ pub use connection::{
 };
 pub use contexts::ContextCommand;
 pub use error::{ClientError, EXIT_CODES};
+pub use spinner::with_spinner;

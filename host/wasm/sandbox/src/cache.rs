@@ -1,20 +1,23 @@
 //! Compiled plugins on disk, so that a restart takes milliseconds instead of seconds.
 //!
-//! A file is named after the component and the engine it was compiled for, and begins with the
+//! A file is named after the code and the engine it was compiled for, and begins with the
 //! digest of its content. A damaged file is compiled again, never loaded.
 
-use std::fs;
+mod key;
+
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::io::{self, Read as _, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt as _, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::SystemTime;
+use std::{env, fs};
 
 use portolan_types::{Message, ToMessage as _, message};
 use wasmtime::{Engine, component::Component};
 use xxhash_rust::xxh3::xxh3_128;
 
+pub(crate) use self::key::code_key;
 use crate::{SetupError, native};
 
 /// The extension of cache files.
@@ -27,6 +30,21 @@ pub(crate) struct CodeCache {
     engine: String,
     max_bytes: u64,
     pub(crate) has_room: OnceLock<HasRoom>,
+    /// Another cache of the same user, from which missing code is copied.
+    pub(crate) fallback: OnceLock<PathBuf>,
+}
+
+/// The cache of the commands for authors. It holds native code, so it must not be in a folder that came from somebody else.
+pub fn user_cache_dir() -> Option<PathBuf> {
+    let named = env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+    let usual = env::home_dir().map(|home| home.join(".cache"));
+    let cache = named.into_iter().chain(usual).find(|it| it.is_absolute())?;
+    Some(cache.join("portolan"))
+}
+
+/// Whether only the user of this process can change a file or a directory.
+fn is_private(metadata: &fs::Metadata) -> bool {
+    metadata.uid() == rustix::process::geteuid().as_raw() && metadata.mode() & 0o022 == 0
 }
 
 /// Says whether a directory has room for so many bytes.
@@ -85,19 +103,27 @@ impl CodeCache {
         engine.precompile_compatibility_hash().hash(&mut hasher);
         DIGEST_BYTES.hash(&mut hasher);
         let engine = format!("{:016x}", hasher.finish());
-        Ok(Self { dir: dir.to_owned(), engine, max_bytes, has_room: OnceLock::new() })
+        Ok(Self {
+            dir: dir.to_owned(),
+            engine,
+            max_bytes,
+            has_room: OnceLock::new(),
+            fallback: OnceLock::new(),
+        })
     }
 
-    fn path(&self, digest: &str) -> PathBuf {
-        self.dir.join(format!("{digest}-{}.{EXTENSION}", self.engine))
+    fn path(&self, key: &str) -> PathBuf {
+        self.dir.join(format!("{key}-{}.{EXTENSION}", self.engine))
     }
 
-    /// The compiled form of the component with this digest, if the cache has an intact one.
-    pub(crate) fn load(&self, engine: &Engine, digest: &str) -> Option<Component> {
-        let path = self.path(digest);
+    /// The compiled form of the component with this [`code_key`], if the cache has an intact one.
+    pub(crate) fn load(&self, engine: &Engine, key: &str) -> Option<Component> {
+        let path = self.path(key);
         let bytes = match fs::read(&path) {
             Ok(bytes) => bytes,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return self.copy_from_fallback(engine, key);
+            }
             Err(error) => {
                 tracing::warn!(path = %path.display(), %error, "cannot read a compiled plugin");
                 return None;
@@ -121,14 +147,28 @@ impl CodeCache {
         }
     }
 
-    /// Whether the cache has code for the component with this digest.
-    pub(crate) fn has(&self, digest: &str) -> bool {
-        self.path(digest).exists()
+    fn copy_from_fallback(&self, engine: &Engine, key: &str) -> Option<Component> {
+        let dir = self.fallback.get()?;
+        fs::metadata(dir).ok().filter(is_private)?;
+        let mut file = fs::File::open(dir.join(self.path(key).file_name()?)).ok()?;
+        // The directory may have been exchanged meanwhile, but the open file cannot be.
+        file.metadata().ok().filter(is_private)?;
+        let mut bytes = Vec::new();
+        file.read_to_end(&mut bytes).ok()?;
+        let code = OwnCode::checked(bytes)?;
+        let component = native::load(engine, &code).ok()?;
+        self.store(key, &code);
+        Some(component)
+    }
+
+    /// Whether the cache has code for the component with this [`code_key`].
+    pub(crate) fn has(&self, key: &str) -> bool {
+        self.path(key).exists()
     }
 
     /// Stores the code of a component. A failure is logged; the next start then compiles again.
-    pub(crate) fn store(&self, digest: &str, code: &OwnCode) {
-        let path = self.path(digest);
+    pub(crate) fn store(&self, key: &str, code: &OwnCode) {
+        let path = self.path(key);
         let stored = self.write(&path, code).and_then(|()| self.evict());
         if let Err(error) = stored {
             tracing::warn!(path = %path.display(), %error, "cannot store a compiled plugin");
@@ -209,6 +249,21 @@ mod tests {
 
         fs::write(&path, b"short").unwrap();
         assert!(cache.load(&engine, "aa").is_none());
+    }
+
+    #[test]
+    fn code_is_copied_from_a_fallback_that_nobody_else_can_write_to() {
+        let (dir, engine) = (tempfile::tempdir().unwrap(), Engine::default());
+        let [author, daemon] = ["author", "daemon"]
+            .map(|it| CodeCache::open(&dir.path().join(it), &engine, 1 << 20).unwrap());
+        author.store("aa", &empty(&engine));
+        daemon.fallback.set(author.dir.clone()).unwrap();
+        for path in [only_file(&author.dir), author.dir] {
+            fs::set_permissions(&path, fs::Permissions::from_mode(0o770)).unwrap();
+            assert!(daemon.load(&engine, "aa").is_none());
+            fs::set_permissions(&path, fs::Permissions::from_mode(0o700)).unwrap();
+        }
+        assert!(daemon.load(&engine, "aa").is_some() && daemon.has("aa"));
     }
 
     #[test]

@@ -17,6 +17,8 @@ pub struct Inspected {
     pub imports: Vec<String>,
     /// SHA-256 of the component, in hexadecimal.
     pub digest: String,
+    /// The name of its compiled code in the cache.
+    pub(crate) code_key: String,
     /// The component's size in bytes.
     pub size: usize,
 }
@@ -91,6 +93,7 @@ pub fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
         manifest,
         imports,
         digest: digest(component),
+        code_key: crate::cache::code_key(component),
         size: component.len(),
     })
 }

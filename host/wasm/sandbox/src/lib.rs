@@ -63,6 +63,7 @@ mod wit;
 mod zone_handles;
 
 pub use access::{Access, AccessError, BindingLimits, Proxy, ProxyUrl, RotatingCredentials};
+pub use cache::user_cache_dir;
 pub use compiler::{Compiler, compile_for_parent};
 pub use dns::{
     Attribute, AttributeValue, Caps, Change, DnsLine, DnsPlugin, Facts, Features, Outcome,

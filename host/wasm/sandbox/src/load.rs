@@ -41,7 +41,7 @@ impl Sandbox {
     /// Whether the cache has the plugin's code, so that the next start need not compile it.
     pub fn has_code(&self, plugin: &Plugin) -> bool {
         let cache = self.cache.as_ref();
-        cache.is_some_and(|cache| cache.has(plugin.digest()))
+        cache.is_some_and(|cache| cache.has(&plugin.inspected().code_key))
     }
 
     /// Has the cache ask `has_room` with its directory and a size before it stores code. Only the first call counts.
@@ -51,6 +51,13 @@ impl Sandbox {
     ) {
         if let Some(cache) = &self.cache {
             let _ = cache.has_room.set(Box::new(has_room));
+        }
+    }
+
+    /// Has the cache copy code that this user's `portolan plugin test` or `run` has compiled.
+    pub fn reuse_user_cache(&self) {
+        if let Some((cache, dir)) = self.cache.as_ref().zip(crate::user_cache_dir()) {
+            let _ = cache.fallback.set(dir);
         }
     }
 
@@ -82,8 +89,8 @@ impl Sandbox {
         let checked = checked.clone();
         self.blocking(move |sandbox| {
             let cache = sandbox.cache.as_ref();
-            let digest = &checked.inspected.digest;
-            match cache.and_then(|cache| cache.load(sandbox.engine(), digest)) {
+            let key = &checked.inspected.code_key;
+            match cache.and_then(|cache| cache.load(sandbox.engine(), key)) {
                 Some(component) => sandbox.plugin(&checked, &component, None).map(Some),
                 None => Ok(None),
             }
@@ -118,7 +125,7 @@ impl Sandbox {
                 };
                 let component = native::load(sandbox.engine(), &code).map_err(refused)?;
                 if let Some(cache) = &sandbox.cache {
-                    cache.store(&checked.inspected.digest, &code);
+                    cache.store(&checked.inspected.code_key, &code);
                 }
                 sandbox.plugin(&checked, &component, Some(began.elapsed()))
             });

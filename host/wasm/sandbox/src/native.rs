@@ -12,7 +12,7 @@ pub(crate) fn load(engine: &Engine, code: &OwnCode) -> wasmtime::Result<Componen
     // created in only two places. `OwnCode::compile` has just called that function.
     // `OwnCode::checked` takes back what it wrote, and verifies the digest that goes with it: from a
     // file in a directory that only this daemon's user can write to, whose name contains the digest of
-    // the component and the compatibility hash of an engine with the same settings; or from the
+    // the code and the compatibility hash of an engine with the same settings; or from the
     // standard output of a process that this one has started with the same program. wasmtime also
     // checks its version and the engine's settings.
     unsafe { Component::deserialize(engine, code.as_bytes()) }

@@ -18,6 +18,9 @@ func init() {
 	}
 }
 
+// hopHeaders are set by the daemon itself.
+var hopHeaders = []string{"Host", "Content-Length", "Transfer-Encoding", "Connection", "Te", "Expect"}
+
 // Transport sends requests through the daemon, to granted hosts. In a header value, {{name}} stands for the
 // credential of that name. In the sandbox, it is http.DefaultTransport.
 type Transport struct{}
@@ -38,6 +41,9 @@ func (Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	}
 	var headers []Header
 	for _, name := range slices.Sorted(maps.Keys(request.Header)) {
+		if slices.Contains(hopHeaders, name) {
+			continue
+		}
 		for _, value := range request.Header[name] {
 			headers = append(headers, Header{name, value})
 		}
@@ -45,7 +51,12 @@ func (Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	// http.Client has made a header of the user, and a fragment is never sent.
 	url := *request.URL
 	url.User, url.Fragment = nil, ""
-	response, err := exchange(httpSend, request.Method, url.String(), headers, body)
+	var response *http.Response
+	if hasPlaceholders() {
+		response, err = sendWithPlaceholders(request, url.String(), headers, string(body))
+	} else {
+		response, err = exchange(httpSend, request.Method, url.String(), headers, body)
+	}
 	if err == nil {
 		response.Request = request
 	}

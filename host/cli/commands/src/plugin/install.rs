@@ -12,6 +12,7 @@ use serde_json::json;
 
 use super::source::{Pin, read};
 use super::{accepted_text, facts, version_text};
+use crate::session::with_spinner;
 use crate::{ClientError, Run, Session};
 
 /// How often a component is sent if no answer comes in time. The server goes on to compile it meanwhile.
@@ -68,14 +69,20 @@ impl Run for Install {
             return session.line("nothing was installed");
         }
         let mut attempts = 1;
-        let reply = loop {
-            let call = plugins::install(&manifest.name, self.force);
-            let (component, signature) = (package.component.clone(), package.signature.as_deref());
-            match session.api.upload(call, component, signature).await {
-                Err(CallError::Refused { status: 504, .. }) if attempts < ATTEMPTS => attempts += 1,
-                reply => break reply?,
+        let upload = async {
+            loop {
+                let call = plugins::install(&manifest.name, self.force);
+                let (component, signature) =
+                    (package.component.clone(), package.signature.as_deref());
+                match session.api.upload(call, component, signature).await {
+                    Err(CallError::Refused { status: 504, .. }) if attempts < ATTEMPTS => {
+                        attempts += 1
+                    }
+                    reply => break reply,
+                }
             }
         };
+        let reply = with_spinner("the group receives and compiles the plugin", upload).await?;
         let reply = reply.map(|accepted| {
             let fields = accepted.as_object().cloned().unwrap_or_default();
             let changes = ("changes".to_owned(), changes);
