@@ -219,6 +219,12 @@ OTHERS = [
         options="--run-ignored all --test-threads 3",
     ),
     python(
+        "libraries",
+        minutes=10,
+        subject="plugins/lexicon examples/plugins/python examples/plugins/go examples/plugins/js-fetch",
+        files="wit tests/conda.sh",
+    ),
+    python(
         "console",
         minutes=3,
         subject="host/api/console host/api/types host/group/access host/cli/commands/src/session/contexts*",

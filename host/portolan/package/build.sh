@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Packs a daemon that is already built in the given formats, and adds an SBOM and checksums. The formats are deb, rpm,
-# tar (the program alone), image (an OCI archive), chart (for Helm) and compose. `all` stands for all of them.
+# tar (the program alone), image (an OCI archive), chart (for Helm) and compose. `all` stands for all of them. The
+# format lexicon adds the plugin of that name.
 #
 #   PORTOLAN               the daemon; one for another architecture needs qemu-user-static [target/packaged/portolan]
 #   PORTOLAN_PLUGIN_FILES  a directory of plugins to pack beside those that the daemon includes [none]
@@ -16,12 +17,12 @@ fail() {
   exit 2
 }
 
-[ $# -ge 2 ] || fail "usage: $0 DIRECTORY all|deb|rpm|tar|image|chart|compose..."
+[ $# -ge 2 ] || fail "usage: $0 DIRECTORY all|deb|rpm|tar|image|chart|compose|lexicon..."
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(realpath "$here/../../..")
 output=$(realpath -m "$1")
 formats=("${@:2}")
-[ "${formats[*]}" != all ] || formats=(deb rpm tar image chart compose)
+[ "$2" != all ] || formats=(deb rpm tar image chart compose "${@:3}")
 daemon=${PORTOLAN:-$root/target/packaged/portolan}
 revision=${PACKAGE_REVISION:-1}
 compression=${PACKAGE_COMPRESSION:-xz}
@@ -37,8 +38,8 @@ for format in "${formats[@]}"; do
         command -v $tool >/dev/null || fail "an image needs $tool: build it on Debian, with the packages umoci and busybox"
       done
       ;;
-    tar | chart | compose) ;;
-    *) fail "there is no format $format, only deb, rpm, tar, image, chart and compose" ;;
+    tar | chart | compose | lexicon) ;;
+    *) fail "there is no format $format, only deb, rpm, tar, image, chart, compose and lexicon" ;;
   esac
 done
 case $compression in
@@ -160,6 +161,12 @@ pack_compose() {
   sed -E "s|(localhost/portolan:)[^}]*|\1$release|" "$here/compose.yaml" >"$output/portolan-$release.compose.yaml"
 }
 
+pack_lexicon() {
+  local folder=$root/plugins/lexicon
+  make --silent -C "$folder" component.wasm >&2
+  "${run[@]}" plugin pack "$folder/component.wasm" --manifest "$folder/manifest.json" --output "$output/lexicon.wasm" >&2
+}
+
 mkdir -p "$output"
 stage
 for format in "${formats[@]}"; do
@@ -167,5 +174,5 @@ for format in "${formats[@]}"; do
 done
 cp "$tree/usr/share/portolan/sbom.cdx.json" "$output/portolan-$version.cdx.json"
 cd "$output"
-find . -maxdepth 1 \( -name "portolan[-_]$version*" -o -name "portolan-$release*" \) -printf '%P\0' |
+find . -maxdepth 1 \( -name "portolan[-_]$version*" -o -name "portolan-$release*" -o -name lexicon.wasm \) -printf '%P\0' |
   sort -z | xargs -0 sha256sum | tee SHA256SUMS

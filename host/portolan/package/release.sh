@@ -14,6 +14,6 @@ for architecture in "$@"; do
   [ -d "$(rustc --print target-libdir --target "$target")" ] || rustup target add "$target"
   PATH=$(dirname "$python"):$PATH RUSTC_WORKSPACE_WRAPPER='' \
     cargo zigbuild --locked --profile packaged --package portolan --target "$target.2.17"
-  PORTOLAN=target/$target/packaged/portolan $here/build.sh "$built/$architecture" all
+  PORTOLAN=target/$target/packaged/portolan $here/build.sh "$built/$architecture" all lexicon
 done
 $here/merge.sh target/release-files $built/*

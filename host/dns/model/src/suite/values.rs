@@ -5,6 +5,8 @@ use crate::{AttributeType, AttributeValue, Attributes, Details, ProviderError, R
 
 /// Longer than the smallest TTL of any provider.
 const TTLS: [u32; 2] = [3_600, 7_200];
+/// For a provider that takes only the TTLs of a list, and refuses two hours.
+const SIX_HOURS: u32 = 21_600;
 
 impl Suite<'_> {
     pub(super) async fn adds_and_removes_values(&self) -> Checked {
@@ -32,13 +34,22 @@ impl Suite<'_> {
         set.data.ttl = TTLS[0];
         let first = self.create(STEP, &set).await?;
         set.data.ttl = TTLS[1];
+        if let [Err(ProviderError::Unsupported(_))] =
+            self.try_normal(STEP, std::slice::from_ref(&set)).await?[..]
+        {
+            set.data.ttl = SIX_HOURS;
+        }
+        let wanted = [TTLS[0], set.data.ttl];
         let second = self.replace(STEP, &set).await?;
         ensure(STEP, first.data.values == second.data.values, || {
             format!("{} became {}", first.data, second.data)
         })?;
-        let is_kept = (first.data.ttl, second.data.ttl) == (TTLS[0], TTLS[1]);
+        let is_kept = [first.data.ttl, second.data.ttl] == wanted;
         ensure(STEP, is_kept, || {
-            format!("{TTLS:?} were wanted, the zone has {} and {}", first.data.ttl, second.data.ttl)
+            format!(
+                "{wanted:?} were wanted, the zone has {} and {}",
+                first.data.ttl, second.data.ttl
+            )
         })?;
         // It is kept, or changed to the TTL that the provider reports.
         set.data.ttl = 0;
