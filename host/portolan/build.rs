@@ -1,15 +1,16 @@
 //! Finds the commit that is built, and gathers the examples for the help of commands. Only this crate knows the commit,
-//! so that a new one recompiles no other.
+//! so that a new commit recompiles no other crate.
 
 use std::path::Path;
 use std::process::Command;
 use std::{env, fs, io};
 
-/// Names the commit where the sources come without their repository, as in a container's build.
+/// The environment variable that names the commit when the sources come without their repository, as in a container
+/// build.
 const VARIABLE: &str = "SOURCE_COMMIT";
 /// `git archive` puts the commit here: see `.gitattributes`.
 const ARCHIVED: &str = "$Format:%H$";
-/// How many digits are shown.
+/// How many hex digits of the commit are shown.
 const DIGITS: usize = 7;
 
 fn main() -> io::Result<()> {
@@ -23,7 +24,7 @@ fn main() -> io::Result<()> {
     join_examples()
 }
 
-/// Joins the scripts in `help/`, so that a new one needs no entry anywhere.
+/// Concatenates all scripts in `help/`, so that a new script need not be registered anywhere.
 fn join_examples() -> io::Result<()> {
     println!("cargo::rerun-if-changed=help");
     let files = fs::read_dir("help")?.map(|entry| Ok(entry?.path()));
@@ -36,13 +37,13 @@ fn join_examples() -> io::Result<()> {
 }
 
 fn checked_out() -> Option<String> {
-    // Otherwise git would answer for a repository that the sources happen to lie in.
+    // Require our own `.git`, or git would report the commit of an unrelated repository that contains the sources.
     if !Path::new("../../.git").exists() {
         return None;
     }
     for name in ["HEAD", "refs/heads", "reftable"] {
         let path = git(&["rev-parse", "--git-path", name])?;
-        // For cargo, a missing file has always changed.
+        // Watch only paths that exist: cargo treats a missing file as always changed.
         if Path::new(&path).exists() {
             println!("cargo::rerun-if-changed={path}");
         }

@@ -10,15 +10,15 @@ use std::time::{Duration, Instant};
 use libmimalloc_sys::{mi_malloc, mi_realloc};
 use mimalloc::MiMalloc;
 
-/// mimalloc, asked for an alignment only if its blocks may lack it. Its aligned calls are slower, and take a larger block
-/// whenever they find no free one at once.
+/// mimalloc, using its aligned calls only for alignments above a word. Those calls are slower, and allocate a larger
+/// block whenever no suitable one is free.
 pub struct Allocator;
 
-/// Every block is aligned to so many bytes.
+/// The alignment that every mimalloc block has, in bytes.
 const WORD: usize = align_of::<usize>();
 
-// SAFETY: all blocks are mimalloc's, which frees and resizes them whichever of its calls has made them. The calls without
-// an alignment are used only for those that every block has.
+// SAFETY: all blocks come from mimalloc, which can free and resize a block whichever of its functions allocated it. The
+// unaligned functions are used only for alignments that every block has.
 unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         match layout.align() {
@@ -45,16 +45,18 @@ unsafe impl GlobalAlloc for Allocator {
 
 const EVERY: Duration = Duration::from_secs(2);
 
-/// For a thread that is about to wait. Most calls only read the clock.
+/// Returns this thread's free memory to the system, at most once per `EVERY`. Call it before a thread goes idle. Most
+/// calls only read the clock.
 ///
-/// mimalloc returns memory only while it allocates. A daemon that has become idle would keep what its last large piece
-/// of work has freed.
+/// By itself, mimalloc returns memory only during allocations, so an idle daemon would keep the memory that its last
+/// large task freed.
 pub(crate) fn release_free_memory() {
     thread_local!(static RELEASED: Cell<Option<Instant>> = const { Cell::new(None) });
     let now = Instant::now();
     if RELEASED.get().is_none_or(|released| now - released >= EVERY) {
         RELEASED.set(Some(now));
-        // SAFETY: it takes no pointer, any thread may call it at any time, and it leaves allocated blocks alone.
+        // SAFETY: `mi_collect` takes no pointer, may be called from any thread at any time, and leaves allocated blocks
+        // alone.
         unsafe { libmimalloc_sys::mi_collect(false) };
     }
 }

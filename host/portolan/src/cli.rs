@@ -1,7 +1,7 @@
 //! The command line.
 //!
-//! * `tree`: the commands as help shows them, and how a line is read.
-//! * `examples`: the examples in that help. `overview`: the help of the program itself.
+//! * `tree`: the command tree as the help shows it, and the parsing of a command line.
+//! * `examples`: the examples in the help. `overview`: the top-level help.
 
 mod examples;
 mod overview;
@@ -39,7 +39,7 @@ Exit codes: 0 success; 1 failed at run time, or the server refused the request; 
 configuration is wrong; 3 not found; 4 conflict with the current state; 5 the server cannot be reached; \
 6 `diff` has found a difference.";
 
-/// The commands that ask no server, with all that are below them.
+/// The commands that do not contact a server. Their subcommands are included.
 const LOCAL: &[&str] = &[
     "serve",
     "demo",
@@ -80,7 +80,7 @@ const LOCAL: &[&str] = &[
 #[derive(Debug, Parser)]
 #[command(name = "portolan", version = VERSION, after_help = EXIT_CODES)]
 pub struct Cli {
-    /// What to do.
+    /// The command to run.
     #[command(subcommand)]
     pub command: Command,
     /// Which group to ask, and whether to print JSON.
@@ -88,7 +88,7 @@ pub struct Cli {
     pub connection: Connection,
 }
 
-/// What to do.
+/// The top-level commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Run the daemon
@@ -96,9 +96,10 @@ pub enum Command {
     Serve(Options),
     /// Run two sites with clients on this machine, to kill or evacuate one; Ctrl-C removes everything
     Demo(portolan_commands::demo::DemoArgs),
-    /// Found a group without starting it, and print the first administrator's token
+    /// Create a group without starting it, and print the first administrator's token
     Init(Init),
-    /// Help a group without a majority: start a new one from one member's data, or find members that have moved
+    /// Recover a group that has lost its majority: start a new group from one member's data, or find members that have
+    /// moved
     Recover(Recover),
     /// Start a new group from a backup
     Restore(Restore),
@@ -111,7 +112,7 @@ pub enum Command {
     /// Check or print the configuration
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Name groups with their addresses, authority and token, and choose among them
+    /// Manage contexts: named settings with a group's addresses, certificate authority and token
     #[command(subcommand)]
     Context(ContextCommand),
     /// Manage sites, see what the loss of one would do, and move its traffic and its data away and back
@@ -129,7 +130,7 @@ pub enum Command {
     },
     /// Write a manual page for each command
     Man {
-        /// Where to; it is created if it is missing
+        /// The output directory; it is created if it is missing
         directory: PathBuf,
     },
 }

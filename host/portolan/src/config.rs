@@ -50,17 +50,17 @@ pub struct Config {
     pub plugins_trust: TrustMode,
     /// The keys that are trusted to sign plugins.
     pub plugins_keys: Vec<PublicKey>,
-    /// Whether only plugins run that one of these keys has signed.
+    /// Whether a plugin must be signed with one of `plugins_keys` to run.
     pub plugins_require_signature: bool,
     /// An invitation, or members of the group to join, when the data directory is empty.
     pub join: Vec<String>,
     /// Wait for a group to add this member when the data directory is empty.
     pub standby: bool,
-    /// Speak in clear beyond loopback, too.
+    /// Allow unencrypted connections beyond loopback, too.
     pub insecure: bool,
-    /// The threads of the listener, of Raft and of the users' keys; 0 for half of the cores.
+    /// The number of threads for the listener, Raft and the key-value store; 0 for half of the cores.
     pub store_threads: usize,
-    /// Who is let in.
+    /// Authentication and authorization of clients.
     pub access: AccessOptions,
     /// The operator's certificates.
     pub tls: TlsFiles,
@@ -82,7 +82,7 @@ pub struct Config {
     pub shards: ShardsOptions,
     /// The port for clients of Redis Sentinel.
     pub sentinel: SentinelOptions,
-    /// The secret that other DNS nodes must send to this one.
+    /// The secret that other DNS nodes must send with requests to the CocoaSyncer-compatible API `/v1`.
     pub contract: ContractOptions,
     /// DNS steering.
     pub steering: SteeringOptions,
@@ -212,7 +212,7 @@ impl Config {
         }
     }
 
-    /// Whether the listener serves plain HTTP: nobody else can listen, or the operator allows it.
+    /// Whether the listener serves plain HTTP: it is on loopback, or `insecure` is set.
     pub(crate) fn is_open(&self) -> bool {
         self.is_open_at(self.listen)
     }
@@ -222,13 +222,14 @@ impl Config {
         self.insecure || listen.ip().to_canonical().is_loopback()
     }
 
-    /// Whether every client without credentials is an administrator, whether it speaks TLS or not. Only such a
-    /// member speaks in clear with others: their protocol can read and change everything.
+    /// Whether every client without credentials is an administrator, over TLS or not. Only such a member talks to other
+    /// members without TLS, because the members' protocol can read and change everything.
     pub(crate) fn lets_all_in(&self) -> bool {
         self.is_open() && !self.access.required
     }
 
-    /// The member's certificates, still empty, with the names at which clients reach its listeners.
+    /// Creates the member's TLS state, without certificates yet, but with the names at which clients reach its
+    /// listeners.
     pub(crate) fn certificates(&self) -> Result<Tls, ConfigError> {
         let mut listeners = vec![self.listen.ip()];
         listeners.extend(self.sentinel.listen.map(|it| it.ip()));
@@ -270,9 +271,9 @@ pub enum ConfigError {
     File {
         /// The file.
         path: PathBuf,
-        /// From 1.
+        /// The line number, from 1.
         line: usize,
-        /// From 1.
+        /// The column number, from 1.
         column: usize,
         /// What is wrong there.
         reason: String,
@@ -282,7 +283,7 @@ pub enum ConfigError {
     UnknownKey {
         /// The file.
         path: PathBuf,
-        /// From 1.
+        /// The line number, from 1.
         line: usize,
         /// The key, with its section.
         key: String,
@@ -306,15 +307,15 @@ pub enum ConfigError {
         /// The address.
         listen: SocketAddr,
     },
-    /// Not `host:port`.
+    /// An address is not of the form `host:port`.
     #[error("{option}: {reason}")]
     Address {
         /// The option.
         option: &'static str,
-        /// What is wrong with it.
+        /// What is wrong with the address.
         reason: AddressError,
     },
-    /// Not a valid host name or address.
+    /// An entry of `hosts` is not a valid host name or address.
     #[error("hosts: {0}")]
     Host(NoHost),
     /// Both `join` and `standby` are set.
@@ -322,19 +323,19 @@ pub enum ConfigError {
         "join and standby exclude one another: a standby waits for a group to add it, --join asks one"
     )]
     JoinAndStandby,
-    /// A text that begins like an invitation.
+    /// An entry of `join` begins like an invitation, but is not a valid one.
     #[error("join: {0}")]
     Invitation(BadCode),
-    /// An invitation together with other entries.
+    /// `join` has an invitation together with other entries.
     #[error("join takes one invitation and nothing else: it has the addresses of the group")]
     OneInvitation,
-    /// Only one of `tls.certificate` and `tls.key`.
+    /// Only one of `tls.certificate` and `tls.key` is set.
     #[error("tls.certificate and tls.key belong together: set both, or neither to use the group's")]
     HalfACertificate,
     /// A member's certificate without its key or its authority.
     #[error("tls.member_certificate and tls.member_key belong together, and need tls.member_ca")]
     HalfAMemberCertificate,
-    /// Certificates for members that present none.
+    /// `tls.member_ca` is set, but the members talk without TLS, so it would have no effect.
     #[error(
         "tls.member_ca has no effect, because members speak in clear on loopback and with `insecure`: \
          set access.required = true, too"
@@ -346,15 +347,15 @@ pub enum ConfigError {
          out of the configuration"
     )]
     SecretTwice,
-    /// No plugin could run.
+    /// `plugins_require_signature` is set without any `plugins_keys`, so no plugin could run.
     #[error(
         "plugins_require_signature needs public keys in plugins_keys; `portolan plugin keygen` makes one"
     )]
     NobodySigns,
-    /// An option of verification that must be positive.
+    /// An option of `[verify]` that must be positive is 0.
     #[error("verify.{0} is 0; write 1 or more, or switch verification off in the provider")]
     VerifyZero(&'static str),
-    /// Ids start at 1.
+    /// `id` is 0, but member ids start at 1.
     #[error("id = 0 is not a member id; they start at 1")]
     IdZero,
     /// An option of `[access]` is wrong.
@@ -372,9 +373,9 @@ pub enum ConfigError {
          or directives such as \"info,portolan_consensus=debug\""
     )]
     LogLevel {
-        /// What was given.
+        /// The configured log level.
         level: String,
-        /// What is wrong with it.
+        /// Why the log level cannot be parsed.
         reason: String,
     },
 }

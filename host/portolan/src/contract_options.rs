@@ -1,4 +1,4 @@
-//! The secret of the contract `/v1`, from a file or from the configuration itself.
+//! The secret of the CocoaSyncer-compatible API `/v1`, from a file or from the configuration itself.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -7,7 +7,7 @@ use portolan_api::ContractSecret;
 use portolan_types::text::SecretText;
 use serde::{Deserialize, Serialize};
 
-/// The secret that other DNS nodes must send to this one.
+/// The secret that other DNS nodes must send with requests to the CocoaSyncer-compatible API `/v1`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ContractOptions {
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn it_stands_in_a_file_or_nowhere() {
+    fn the_secret_is_optional_but_its_file_must_exist_and_not_be_empty() {
         let set = |secret: ContractSecret| format!("{secret:?}") == "set";
         assert!(set(of_file("cocoa\n").unwrap()));
         assert!(!set(ContractOptions::default().read().unwrap()));
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn debug_does_not_show_it() {
+    fn debug_output_does_not_show_the_secret() {
         let options =
             ContractOptions { secret: Some(Secret("cocoa".to_owned())), secret_file: None };
         assert!(!format!("{options:?}").contains("cocoa"));

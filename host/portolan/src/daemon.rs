@@ -93,7 +93,8 @@ impl Daemon {
         self,
         shutdown: BoxFuture<'static, ()>,
     ) -> BoxFuture<'static, Result<(), DaemonError>> {
-        // Behind `dyn`, the daemon is compiled in this library, and not once more in the program and in the tests.
+        // Box the future, so that the daemon's code is compiled once in this library, and not again in the binary and
+        // the tests.
         Box::pin(self.run_until(shutdown))
     }
 
@@ -101,7 +102,7 @@ impl Daemon {
         let Self { mut config, registry, listener, address, store } = self;
         let follower = SettingsFollower::new(&mut config);
         let is_open = config.is_open();
-        // The first steps show no token.
+        // Print the greeting only if no token is needed, because its example commands use none.
         let is_greeted = config.log.is_at_terminal() && config.lets_all_in();
         let tls = config.certificates()?;
         let certificates = Certificates::open(tls.clone(), config.tls.clone())?;
@@ -237,13 +238,14 @@ async fn start(
         tls,
         registry: registry.clone(),
     };
-    // Loading blocks this thread, while those of the store answer that the daemon is starting.
+    // Load the member on this thread, which it blocks, so that the store's threads can keep answering that the daemon
+    // is starting.
     let member = within(store, Member::start_as(options, versions)).await?;
     let settings = Settings::new(member.clone(), config.access.group_settings);
     let access = Access::new(member.clone(), config.access, lets_all_in, own_data.clone())?;
     let sandbox = Sandbox::with_compiler(sandbox, &registry, plugins::compiler())?;
     sandbox.reuse_user_cache();
-    // In this order, so that old backups give way before compiled plugins do.
+    // Register backups with the disk budget first, so that old backups are evicted before compiled plugins.
     let backups = Backups::new(member.clone(), config.backup, &registry)?;
     plugins::put_cache_under(member.lifecycle().disk_budget(), &sandbox);
     let signers =
@@ -349,7 +351,7 @@ async fn start(
     Ok((state, nameserver, downloader))
 }
 
-/// A new group whose members require credentials needs somebody who has some.
+/// Refuses to create a new group that requires credentials if no administrator's token is configured.
 fn refuse_to_lock_everybody_out(config: &Config, start: &StartMode) -> Result<(), DaemonError> {
     let founds = *start == StartMode::Bootstrap;
     let has_administrator = config.access.admin_token_file.is_some();

@@ -19,7 +19,7 @@ pub struct Extract {
     /// The plugins [default: all]
     #[arg(value_name = "NAME")]
     names: Vec<String>,
-    /// Replace files that have another content
+    /// Overwrite existing files whose content differs
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -27,7 +27,7 @@ pub struct Extract {
 }
 
 impl Extract {
-    /// Writes the files, and prints their names. Writes none if one is refused.
+    /// Writes the plugin files, and prints their names. Writes nothing if any file would need `--force`.
     pub(crate) fn run(self) -> anyhow::Result<()> {
         let known = Vec::from_iter(COMPONENTS.iter().map(|it| it.name));
         if let Some(name) = self.names.iter().find(|it| !known.contains(&it.as_str())) {

@@ -127,7 +127,7 @@ Or try in another terminal:
     }
 
     #[test]
-    fn every_command_of_ours_is_one() {
+    fn each_portolan_command_in_the_greeting_parses() {
         for api in ["127.0.0.1:8420", "127.0.0.1:9000"] {
             let text = steps(api, Some("127.0.0.1:8453"), 1);
             let ours = text.lines().filter_map(|line| {

@@ -28,7 +28,7 @@ pub struct Init {
     /// The address that the daemon will listen on [default: 127.0.0.1:8420]
     #[arg(long, value_name = "IP:PORT")]
     listen: Option<SocketAddr>,
-    /// The address at which other members and clients will reach it [default: the listen address]
+    /// The address at which other members and clients will reach the daemon [default: the listen address]
     #[arg(long, value_name = "HOST:PORT")]
     advertise: Option<String>,
     /// The first member's id [default: 1]
@@ -37,7 +37,7 @@ pub struct Init {
 }
 
 impl Init {
-    /// Founds the group. Returns the lines for a shell that talks to it; what to do with them goes to stderr.
+    /// Creates the group. Returns the `export` lines that let a shell connect to it, and prints instructions to stderr.
     ///
     /// # Errors
     /// If an option is wrong, or the data directory is not empty or cannot be written.
@@ -53,7 +53,8 @@ impl Init {
         };
         let config = options.load()?.config;
         let founding = Founding::begin(&config.data)?;
-        // Before the group is founded: if this ends in between, the same command works again.
+        // Write the token before the group is created, so that the command can be repeated if it is interrupted in
+        // between.
         let token = FirstToken::leave_in(founding.path())
             .with_context(|| format!("cannot write into {}", config.data.display()))?;
         let founded = founding.finish(config.id)?;
@@ -99,7 +100,7 @@ impl Init {
     }
 }
 
-/// A word that a shell takes as it is.
+/// Quotes `text` for a shell, if it has special characters.
 fn quoted(text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._:-[]".contains(c);
     match text.chars().all(is_plain) {
@@ -124,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn the_command_to_start_it_has_what_was_given() {
+    fn the_suggested_serve_command_repeats_the_given_flags() {
         let given = init(&["--data", "/var/lib/my data", "--listen", "127.0.0.1:1"]);
         let command = "portolan serve --data '/var/lib/my data' --listen 127.0.0.1:1";
         assert_eq!(given.serve_command(), command);

@@ -1,7 +1,7 @@
 //! Log lines as entries of the journal, with their fields (systemd.io/JOURNAL_NATIVE_PROTOCOL).
 //!
-//! The message has the fields, too. `tracing-journald` leaves them out, so that `journalctl` would show that
-//! something fails, and not what or why.
+//! The fields are also appended to the message. `tracing-journald` does not do that, so `journalctl` would show that
+//! something fails, but not what or why.
 
 use std::env;
 use std::fmt::{Debug, Write as _};
@@ -25,7 +25,7 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    /// The journal, if stderr leads there.
+    /// Opens a socket for journald, if stderr is connected to the journal.
     pub(crate) fn of_stderr() -> Option<Self> {
         logs_to_journal().then(|| Self::at(SOCKET.into()))?
     }
@@ -36,7 +36,8 @@ impl Journal {
     }
 }
 
-/// Whether stderr leads to the journal. The variable alone may be inherited (systemd.exec(5)).
+/// Whether stderr is connected to the journal. Compares it with `JOURNAL_STREAM`, because that variable alone may just
+/// be inherited (systemd.exec(5)).
 fn logs_to_journal() -> bool {
     let file = stderr().as_fd().try_clone_to_owned();
     let file = file.and_then(|file| File::from(file).metadata());
@@ -61,7 +62,7 @@ impl<S: Subscriber> Layer<S> for Journal {
         entry.add("SYSLOG_IDENTIFIER", "portolan");
         entry.add("TARGET", event.metadata().target());
         if self.socket.send_to(&entry.fields, &self.path).is_err() {
-            // Too large for a datagram, or the socket is out of reach.
+            // Fall back to stderr: the entry is too large for a datagram, or the socket is unreachable.
             let _ = writeln!(stderr(), "<{priority}>{message}");
         }
     }
@@ -74,7 +75,7 @@ struct JournalEntry {
 }
 
 impl JournalEntry {
-    /// Each value has its length before it, so it may have line breaks.
+    /// Adds a field in the length-prefixed format, so that its value may contain line breaks.
     fn add(&mut self, name: &str, value: &str) {
         let length = (value.len() as u64).to_le_bytes();
         self.fields.extend([name.as_bytes(), b"\n", &length, value.as_bytes(), b"\n"].concat());

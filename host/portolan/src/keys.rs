@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 
 use crate::passphrase::PassphraseSource;
 
-/// What to do with the cluster key.
+/// The subcommands of `portolan key`.
 #[derive(Debug, Subcommand)]
 pub enum KeyCommand {
     /// Show the ids of the keys in a data directory
@@ -31,7 +31,7 @@ pub enum KeyCommand {
 /// The flags of `portolan key show`.
 #[derive(Debug, Args)]
 pub struct Show {
-    /// A member's data directory; its daemon may run
+    /// A member's data directory; its daemon may be running
     #[arg(long, value_name = "DIR")]
     data: PathBuf,
 }
@@ -39,7 +39,7 @@ pub struct Show {
 /// The flags of `portolan key export`.
 #[derive(Debug, Args)]
 pub struct Export {
-    /// A member's data directory; its daemon may run
+    /// A member's data directory; its daemon may be running
     #[arg(long, value_name = "DIR")]
     data: PathBuf,
     /// The file to write [default: stdout]

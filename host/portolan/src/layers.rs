@@ -1,9 +1,8 @@
 //! The layers of the configuration: flags win over `PORTOLAN_*` variables, variables over the file, the file
 //! over the defaults.
 //!
-//! Each layer is a set of TOML values under dotted paths (`raft.heartbeat_ms`). The paths come from
-//! [`Config`] itself: an option that a crate adds to its part has its file key and its variable without a
-//! change here.
+//! Each layer is a set of TOML values under dotted paths (`raft.heartbeat_ms`). The paths come from [`Config`] itself,
+//! so an option that another crate adds gets its file key and its variable without a change here.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -48,11 +47,11 @@ pub struct Flag {
     pub path: &'static str,
     /// The flag's name.
     pub name: &'static str,
-    /// What it sets.
+    /// The value that the flag gives the option.
     pub value: Value,
 }
 
-/// A checked configuration that knows where each option comes from.
+/// A validated configuration, with the source of each option.
 #[derive(Debug)]
 pub struct Loaded {
     /// The options.
@@ -238,7 +237,7 @@ fn fits(path: &str, value: Value) -> Result<(), String> {
 }
 
 fn parse(table: Table) -> Result<Config, ConfigError> {
-    // Every layer was checked against `Config` when it was added.
+    // This cannot fail, because every layer was checked against `Config` when it was added.
     table.try_into().map_err(|error: toml::de::Error| ConfigError::Value {
         source_: Source::Default,
         reason: error.message().to_owned(),

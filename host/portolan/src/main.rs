@@ -74,14 +74,14 @@ fn refuse(line: &[OsString], error: &clap::Error) -> ExitCode {
     if !error.use_stderr() || !flags.any(|word| word == "--json") {
         error.exit();
     }
-    // Its first paragraph; the usage and the tips follow.
+    // Keep only the first paragraph of clap's error, without the usage and the tips.
     let text = error.render().to_string();
     let first = text.trim_start_matches("error: ").split("\n\n").next();
     let message = Vec::from_iter(first.unwrap_or_default().split_whitespace()).join(" ");
     fail(&ClientError::Usage(message), true)
 }
 
-/// A wrong configuration ends like a wrong command line.
+/// Maps an error to a `ClientError`, which decides the exit code. A configuration error exits like a usage error.
 fn classify(error: anyhow::Error) -> ClientError {
     let is_daemons = error.downcast_ref().is_some_and(DaemonError::is_configuration);
     if is_daemons || error.is::<ConfigError>() {
@@ -149,7 +149,7 @@ fn print(text: &[u8]) -> anyhow::Result<()> {
 fn demo(arguments: portolan_commands::demo::DemoArgs) -> anyhow::Result<()> {
     let runtime = runtimes::work().context("cannot start the runtime")?;
     let outcome = runtime.block_on(portolan_commands::demo::run(arguments));
-    // A read of the terminal must not hold up the end.
+    // Limit the wait, so that a blocked read of the terminal does not delay the exit.
     runtime.shutdown_timeout(Duration::from_secs(1));
     outcome
 }
@@ -157,15 +157,15 @@ fn demo(arguments: portolan_commands::demo::DemoArgs) -> anyhow::Result<()> {
 fn serve(options: &Options) -> anyhow::Result<()> {
     portolan_types::group_clock::start();
     let loaded = options.load()?;
-    // This only fails if a provider is installed already, and none is at this point.
+    // This fails only if a crypto provider is already installed, and none is at this point.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let config = &loaded.config;
     let instance = config.advertise.clone();
     let instance = instance.unwrap_or_else(|| config.listen.to_string());
     let traces = Export::start(&config.trace, instance)?;
     telemetry::start(&config.log, traces.as_ref())?;
-    // Huge pages nearly double the resident memory of many small values, for a few per cent of speed. A kernel
-    // without them is not an error.
+    // Disable transparent huge pages: they nearly double the resident memory of many small values, for a few per cent
+    // of speed. Errors are ignored, because a kernel may lack the feature.
     let _ = nix::sys::prctl::set_thp_disable(true);
     raise_open_files();
     for warning in loaded.warnings {
@@ -188,8 +188,8 @@ fn serve(options: &Options) -> anyhow::Result<()> {
     outcome
 }
 
-/// Takes as many open files as this process may have. Most systems begin with 1,024, for the sake of old programs, and
-/// every connection is one.
+/// Raises the soft limit of open files to the hard limit. Most systems default to 1,024, for the sake of old programs,
+/// and every connection needs a descriptor.
 fn raise_open_files() {
     let files = Resource::RLIMIT_NOFILE;
     let raised = getrlimit(files).and_then(|(_, most)| setrlimit(files, most, most));

@@ -8,7 +8,7 @@ use toml::de::{DeTable, DeValue};
 pub(crate) struct OldName {
     pub(crate) old: &'static str,
     pub(crate) new: &'static str,
-    /// Turns a text that the old option had into what the new one means by it.
+    /// Converts a value of the old option to the equivalent value of the new one.
     pub(crate) convert: fn(&str) -> &str,
 }
 
@@ -19,7 +19,8 @@ pub(crate) const OLD_NAMES: &[OldName] = &[OldName {
 }];
 
 impl OldName {
-    /// Gives the option its new name in a file. Returns its offset in bytes, and whether it is ignored.
+    /// Renames the option in a parsed file. Returns the old key's byte offset, and whether it is ignored because the
+    /// new name is also set. None if the file lacks the old name.
     pub(crate) fn rename(&self, file: &mut DeTable<'_>) -> Option<(usize, bool)> {
         let mut sections = self.old.split('.');
         let (old, new) = (sections.next_back()?, self.new.rsplit('.').next()?);
@@ -40,13 +41,13 @@ impl OldName {
     }
 }
 
-/// `grant_url` was the URL of the providers, and `server` is that of the daemon.
+/// Converts `grant_url`, which was the URL of the providers' API, to `server`, which is the daemon's base URL.
 fn without_path_of_providers(url: &str) -> &str {
     let url = url.trim_end_matches('/');
     url.strip_suffix("/api/v1/dns/providers").unwrap_or(url)
 }
 
-/// What the operator is told about an old name. If both names are set, the new one counts.
+/// The warning for an option's old name. If both names are set, the new one wins.
 pub(crate) fn note(old: &str, new: &str, is_ignored: bool) -> String {
     match is_ignored {
         true => format!("{old} is ignored, because its new name {new} is set, too"),

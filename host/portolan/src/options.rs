@@ -47,7 +47,7 @@ pub struct Options {
     /// Start empty and wait for a group to add this member
     #[arg(long)]
     pub standby: bool,
-    /// Speak plain HTTP beyond loopback, too, and with other members: only for a private network
+    /// Allow plain HTTP beyond loopback and between members; use this only on a private network
     #[arg(long)]
     pub insecure: bool,
     /// The format of log lines [default: human]
@@ -61,8 +61,8 @@ pub struct Options {
 impl Options {
     /// Loads the configuration from these flags, the environment and the file.
     pub fn load(&self) -> Result<Loaded, ConfigError> {
-        // A variable that is not Unicode cannot set an option, but the path of the configuration file may be
-        // one.
+        // Skip variables that are not Unicode, which cannot set an option. The path of the configuration file is read
+        // separately, because it need not be Unicode.
         let variables = std::env::vars_os().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         });

@@ -1,4 +1,4 @@
-//! Counts and logs panics. One ends its task; the daemon ends, too, if that was one of its main parts.
+//! Counts and logs panics. A panic ends its task, and also the daemon if that task is one of its main parts.
 
 use std::any::Any;
 use std::backtrace::{Backtrace, BacktraceStatus};
@@ -32,8 +32,8 @@ pub fn install(registry: &Registry) -> Result<(), prometheus::Error> {
     Ok(())
 }
 
-/// A task may wait for a timer of another runtime, which ends before its own. When the daemon exits with requests
-/// under way, Tokio ends such a task with a panic, a moment before it would be dropped.
+/// Whether a panic is Tokio's report of a runtime that has shut down. It occurs harmlessly when the daemon exits with
+/// requests under way: a task waits for a timer of another runtime, which ends just before the task is dropped.
 fn is_end_of_runtime(payload: &(dyn Any + Send)) -> bool {
     message(payload) == "A Tokio 1.x context was found, but it is being shutdown."
 }
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn both_kinds_of_message_are_read() {
+    fn a_panic_message_is_read_from_str_and_string_payloads() {
         assert_eq!(message(&"text"), "text");
         assert_eq!(message(&String::from("owned")), "owned");
         assert_eq!(message(&5), "without a message");

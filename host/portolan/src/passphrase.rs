@@ -53,7 +53,8 @@ impl PassphraseSource {
         };
         let passphrase = SecretText::read(file)
             .with_context(|| format!("cannot read the passphrase in {}", file.display()))?;
-        // A key may have been exported with a file that holds only a byte order mark.
+        // A file with only a byte order mark does not count as empty, because a key may have been exported with such a
+        // file.
         let is_empty = passphrase.spellings() == [""];
         ensure!(!is_empty, "{} is empty", file.display());
         Ok(Some(passphrase))

@@ -25,13 +25,13 @@ use crate::telemetry::{self, LogOptions};
 /// The directory of compiled plugins within the data directory, unless the configuration names another one.
 const PLUGIN_CACHE: &str = "plugin-cache";
 
-/// This very program, even if an upgrade has replaced its file.
+/// The path of the running executable, which stays valid if an upgrade replaces the file.
 const THIS_PROGRAM: &str = "/proc/self/exe";
 
-/// What to do with plugins.
+/// The subcommands of `portolan plugin`.
 #[derive(Debug, Subcommand)]
 pub enum PluginCommand {
-    /// Compile plugins into the cache of a daemon, so that its next start has them at once
+    /// Compile plugins into a daemon's cache, so that its next start need not compile them
     Compile(Compile),
     /// Write the plugins that this program includes to files
     Extract(Extract),
@@ -53,13 +53,13 @@ pub enum PluginCommand {
 /// The flags of `portolan plugin compile`.
 #[derive(Debug, Args)]
 pub struct Compile {
-    /// Plugins, or directories of them [default: the daemon's, those in its data directory included]
+    /// Plugins, or directories of them [default: the daemon's plugins, including those in its data directory]
     #[arg(value_name = "DIR|FILE")]
     paths: Vec<PathBuf>,
     /// The daemon's configuration file (TOML) [env: PORTOLAN_CONFIG]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// The daemon's data directory, which has the cache; the daemon may run [default: ./portolan-data]
+    /// The daemon's data directory, which has the cache; the daemon may be running [default: ./portolan-data]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
     #[command(flatten)]
@@ -78,7 +78,8 @@ impl PluginCommand {
             Self::Compiler => Ok(compile_for_parent()?),
             Self::Client(command) => Ok(command.run(connection)?),
             Self::Author(command) => {
-                // Only what plugins log and print. The sandbox's warnings are in the command's own error.
+                // Show only what plugins log and print. The sandbox's warnings are already part of the command's own
+                // error.
                 let level = "warn,portolan_sandbox=error,portolan::plugin=info".to_owned();
                 let log = LogOptions { level, ..LogOptions::default() };
                 telemetry::start(&log, None)?;
@@ -90,7 +91,7 @@ impl PluginCommand {
 }
 
 impl Compile {
-    /// Tries all plugins, and prints a line for each.
+    /// Compiles each plugin, even after a failure, and prints a line for each.
     fn run(self) -> anyhow::Result<()> {
         let options = Options { config: self.config, data: self.data, ..Options::default() };
         let config = options.load()?.config;
@@ -98,7 +99,7 @@ impl Compile {
         let mut paths = self.paths;
         if paths.is_empty() {
             paths.extend(config.plugins);
-            // Trusted versions do not have to be there.
+            // Also compile the accepted versions in the data directory, which need not be in the plugin directory.
             let kept = component_dir(&config.data);
             paths.extend(Some(kept).filter(|kept| kept.is_dir()));
         }
@@ -107,7 +108,8 @@ impl Compile {
             bail!("there are no plugins to compile; name their files, or directories of them");
         }
 
-        // A wrong directory would be filled in vain, and could not be restored to any more.
+        // Do not create a missing data directory: it is probably the wrong one, and a backup could not be restored into
+        // it once it has a cache.
         if config.sandbox.cache_dir.is_none() && !config.data.is_dir() {
             let data = config.data.display();
             bail!("there is no data directory {data}; name the daemon's with --data or --config");
@@ -136,7 +138,7 @@ impl Compile {
         if broken > 0 {
             bail!("{broken} of {} plugins cannot be used", files.len());
         }
-        // The cache drops the oldest code when it is full.
+        // Check that all code is still cached, because a full cache evicts its oldest entries.
         let lost = compiled.iter().filter(|plugin| !sandbox.has_code(plugin));
         match lost.count() {
             0 => Ok(()),
@@ -168,7 +170,7 @@ async fn load(sandbox: &Arc<Sandbox>, file: &Path) -> anyhow::Result<Plugin> {
         .await?)
 }
 
-/// `powerdns 0.1.0: 2.1 s`, `powerdns 0.1.0: cached`, or the file and what is wrong with it.
+/// The result line for a plugin: `powerdns 0.1.0: 2.1 s`, `powerdns 0.1.0: cached`, or the file and its error.
 fn line(file: &Path, plugin: &anyhow::Result<Plugin>) -> String {
     let plugin = match plugin {
         Ok(plugin) => plugin,
@@ -182,12 +184,12 @@ fn line(file: &Path, plugin: &anyhow::Result<Plugin>) -> String {
     format!("{} {}: {time}", manifest.name, manifest.version)
 }
 
-/// Has plugins compiled by this program, in processes of their own.
+/// A compiler that runs this program in a separate process for each plugin.
 pub(crate) fn compiler() -> Compiler {
     Compiler::new(THIS_PROGRAM, &["plugin", "compiler"])
 }
 
-/// Has compiled plugins take only the room that the store leaves.
+/// Puts the cache of compiled plugins under the disk budget, so that it only uses the space that the store leaves.
 pub(crate) fn put_cache_under(budget: Arc<DiskBudget>, sandbox: &Arc<Sandbox>) {
     let weak = Arc::downgrade(sandbox);
     budget.may_remove(move || weak.upgrade().map(|it| it.cached_files()).unwrap_or_default());
@@ -208,7 +210,7 @@ mod tests {
     use crate::cli::{Cli, Command};
 
     #[test]
-    fn the_daemon_finds_its_compiler_and_nobody_else_is_told_of_it() {
+    fn the_compiler_subcommand_parses_but_is_hidden_from_help() {
         let parsed = Cli::try_parse_from(["portolan", "plugin", "compiler"]).unwrap();
         let is_compiler = matches!(parsed.command, Command::Plugin(PluginCommand::Compiler));
         assert!(is_compiler, "{parsed:?}");

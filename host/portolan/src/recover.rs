@@ -1,5 +1,5 @@
-//! `portolan recover`: helps a group without a majority. One stopped data directory becomes a group of its own,
-//! or the members learn where the others have moved to.
+//! `portolan recover`, for a group that has lost its majority. It either turns one stopped member's data directory into
+//! a new group, or tells a member the new addresses of the others.
 
 use std::path::PathBuf;
 
@@ -19,8 +19,8 @@ pub struct Recover {
     /// The member's new address [default: its old one]
     #[arg(long, value_name = "HOST:PORT")]
     pub advertise: Option<String>,
-    /// Keep the group, and tell this member where members have moved to; for a group of which a majority has
-    /// moved at once. Run the same on every member
+    /// Keep the group, and give this member the new addresses of members; use this when a majority has moved at once.
+    /// Run the same command on every member
     #[arg(
         long,
         value_name = "ID=HOST:PORT",
@@ -29,7 +29,7 @@ pub struct Recover {
         conflicts_with = "advertise"
     )]
     pub moved: Vec<(MemberId, String)>,
-    /// Carry it out; without this flag, only print what would happen
+    /// Perform the recovery; without this flag, only print what would happen
     #[arg(long)]
     pub yes: bool,
 }
@@ -78,7 +78,7 @@ impl Recover {
     }
 }
 
-/// `2=10.0.0.2:8420`
+/// Parses a member's new address, such as `2=10.0.0.2:8420`.
 fn moved(text: &str) -> Result<(MemberId, String), String> {
     let expected = || "expected ID=HOST:PORT".to_owned();
     let (id, address) = text.split_once('=').ok_or_else(expected)?;

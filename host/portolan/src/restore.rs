@@ -1,4 +1,4 @@
-//! `portolan restore`: founds a new group on a backup.
+//! `portolan restore`: creates a new group from a backup.
 
 use std::collections::BTreeMap;
 use std::io::{Write as _, stdout};
@@ -32,13 +32,13 @@ pub struct Restore {
     /// The address at which the member will be reached
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8420")]
     advertise: String,
-    /// The member's id; sites that belong to a member keep it if it has the same one
+    /// The member's id; a site stays assigned to this member if the id is the same as in the old group
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     id: u64,
     /// The old group's key, from `portolan key export`; without it, the secrets in the backup stay sealed
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
-    /// With watch, the new group changes no cluster, zone or resource and calls no hook, as a staging copy needs
+    /// With watch, the new group changes no cluster, zone or resource and calls no hook; use this for a staging copy
     #[arg(long, value_name = "watch|manage", default_value_t)]
     mode: Mode,
     #[command(flatten)]
@@ -46,7 +46,7 @@ pub struct Restore {
 }
 
 impl Restore {
-    /// Founds the group, and prints what it has.
+    /// Creates the group from the backup, and prints a summary of what was restored.
     ///
     /// # Errors
     /// When the backup is damaged or the directory has something in it. No member was made then.

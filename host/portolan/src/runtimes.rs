@@ -1,7 +1,7 @@
 //! The daemon's threads.
 //!
-//! The store has a runtime of its own. So a large plan or a hundred thousand probes delay no heartbeat, and a write is
-//! passed between few threads.
+//! The store has a runtime of its own, so that a large plan or a hundred thousand probes cannot delay a Raft heartbeat,
+//! and a write passes through few threads.
 
 use std::io;
 use std::thread::available_parallelism;
@@ -10,8 +10,8 @@ use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::allocator::release_free_memory;
 
-/// Starts the threads of the listener, of Raft and of the users' keys. 0 stands for half of the cores: the log's thread
-/// and the kernel work beside them.
+/// Starts the runtime for the listener, Raft and the key-value store. `threads` = 0 means half of the cores, which
+/// leaves room for the log's thread and the kernel.
 pub fn store(threads: usize) -> io::Result<Runtime> {
     let threads = match threads {
         0 => cores().div_ceil(2),
@@ -25,7 +25,7 @@ pub fn work() -> io::Result<Runtime> {
     start("work", cores())
 }
 
-/// The thread of Sentinel's clients. Thousands of them wake at a failover, and must not delay it.
+/// A separate thread for Sentinel clients. Thousands of them wake up at a failover, and must not delay it.
 pub(crate) struct SentinelRuntime {
     pub(crate) handle: Handle,
     runtime: Option<Runtime>,
@@ -40,7 +40,7 @@ impl SentinelRuntime {
 
 impl Drop for SentinelRuntime {
     fn drop(&mut self) {
-        // Its owner is a task, which must not wait for a thread.
+        // Shut down in the background: this is dropped inside an async task, which must not block.
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }

@@ -2,7 +2,8 @@
 
 use portolan_keyring::SealedDocuments;
 
-/// A crate that seals secrets must be in this list: a rotation of the key loses all others.
+/// All kinds of document with sealed secrets. Every crate that seals secrets must be listed here, or a key rotation
+/// makes its secrets unreadable.
 pub(crate) fn sealed_documents() -> Vec<SealedDocuments> {
     let by_crate: [&[SealedDocuments]; 8] = [
         &portolan_keyring::SEALED,

@@ -43,7 +43,7 @@ pub struct Sign {
 pub struct Verify {
     /// The component (.wasm), with its signature beside it
     file: PathBuf,
-    /// The public key that must have signed it [default: one of the configuration's `plugins_keys`]
+    /// The public key that must have signed the component [default: one of the configuration's `plugins_keys`]
     #[arg(long, value_name = "KEY")]
     public_key: Option<PublicKey>,
     /// The daemon's configuration file (TOML) [env: PORTOLAN_CONFIG]

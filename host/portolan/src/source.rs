@@ -8,16 +8,16 @@ use std::path::PathBuf;
 pub enum Source {
     /// Not set anywhere.
     Default,
-    /// In the file.
+    /// The option was set in the configuration file.
     File {
         /// The file.
         path: PathBuf,
-        /// From 1.
+        /// The line number, from 1.
         line: usize,
     },
-    /// In this environment variable.
+    /// The option was set by this environment variable.
     Variable(String),
-    /// With this flag.
+    /// The option was set by this flag.
     Flag(&'static str),
 }
 

@@ -10,7 +10,8 @@ use tokio::time::sleep;
 /// How often the line in `systemctl status` is brought up to date.
 const STATUS_EVERY: Duration = Duration::from_secs(5);
 
-/// The member serves. It does not wait for a leader: the first of three members to start has none.
+/// Tells systemd that the daemon is ready. This does not wait for a leader, because the first of three members to start
+/// has none.
 pub(crate) fn started() {
     notify(NotifyState::Ready);
 }
@@ -19,8 +20,8 @@ pub(crate) fn stopping() {
     notify(NotifyState::Stopping);
 }
 
-/// Keeps the status current, and the watchdog calm while the runtime runs. A restart brings back no lost majority,
-/// so the watchdog does not depend on one.
+/// Keeps systemd's status line current, and pings its watchdog while the runtime runs. The watchdog does not depend on
+/// a quorum, because a restart would not bring one back.
 pub(crate) async fn report(member: Member) {
     if env::var_os("NOTIFY_SOCKET").is_none() {
         return;

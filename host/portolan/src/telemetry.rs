@@ -11,10 +11,10 @@ use tracing_subscriber::{EnvFilter, Layer, fmt};
 
 use crate::journal::Journal;
 
-/// Dependencies whose messages the daemon reports in its own words. Their errors still show.
+/// Log directives that limit some dependencies to errors, because the daemon reports their events in its own words.
 const QUIET: &str = "openraft=error,chunked_wal=error,raft_log=error,rustls=error,sled=error";
 
-/// The crates that have logged in earlier releases, and the modules that they are now. Directives may name either.
+/// Log targets of earlier releases, each with the module that replaced that crate. Directives may use either name.
 const FORMER_CRATES: [(&str, &str); 3] = [
     ("portolan_connections", "portolan_steering::connections"),
     ("portolan_line_data", "portolan_steering::line_data"),
@@ -25,7 +25,7 @@ const FORMER_CRATES: [(&str, &str); 3] = [
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LogOptions {
-    /// For people or for machines.
+    /// Whether log lines are human-readable or JSON.
     pub format: LogFormat,
     /// A level, or directives such as `info,portolan_consensus=debug`.
     pub level: String,
@@ -54,7 +54,8 @@ impl LogOptions {
     }
 }
 
-/// The directives of `log.level`, after those that quiet some modules. A directive that names such a module wins.
+/// Builds the log filter from `log.level`, on top of defaults that quiet some dependencies. A directive that names such
+/// a dependency overrides the default.
 pub fn filter(level: &str) -> Result<EnvFilter, ParseError> {
     let spans = portolan_trace::TARGET;
     let level = Vec::from_iter(level.split(',').map(with_present_target)).join(",");
@@ -71,8 +72,8 @@ fn with_present_target(directive: &str) -> String {
 /// Starts logging. Only the first call in a process succeeds.
 pub fn start(options: &LogOptions, traces: Option<&Export>) -> Result<(), TelemetryError> {
     let lines = fmt::layer()
-        // They would report on stderr that stderr cannot be written, and panic when that fails: a full disk
-        // below the log would end the task that logs first.
+        // The logger would report a failed write to stderr on stderr, and panic when that fails too. A full disk under
+        // the log would then end the first task that logs.
         .log_internal_errors(false)
         .with_writer(stderr);
     let lines = match (options.format, Journal::of_stderr()) {

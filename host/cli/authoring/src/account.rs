@@ -17,7 +17,7 @@ use serde_json::{Map, Value, json};
 use crate::error::{AuthorError, BINDING};
 use crate::recording::{Recording, read_json};
 
-/// A plugin and an account, as `portolan dns provider set` takes it.
+/// The flags that name a plugin file and describe its account, in the form that `portolan dns provider set` takes.
 #[derive(Debug, Args)]
 pub(crate) struct AccountFlags {
     /// The plugin (.wasm)
@@ -28,7 +28,7 @@ pub(crate) struct AccountFlags {
     /// A host that the plugin may reach, over HTTPS unless it has another scheme; may be given several times
     #[arg(long = "host", value_name = "[http://]HOST[:PORT]")]
     hosts: Vec<String>,
-    /// The names of these hosts may lead to private addresses
+    /// Allow the hosts of --host to resolve to private addresses
     #[arg(long)]
     private: bool,
     #[command(flatten)]
@@ -37,19 +37,19 @@ pub(crate) struct AccountFlags {
     access: Box<AccessFlags>,
 }
 
-/// Whether requests go to the service, and whether they are kept.
+/// The flags that record a plugin's HTTP exchanges to a file, or replay them from one.
 #[derive(Debug, Default, Args)]
 pub(crate) struct TapeFlags {
     /// Write the account and all HTTP exchanges to this file, with credentials, tokens and signatures masked
     #[arg(long, value_name = "FILE", conflicts_with = "replay")]
     record: Option<PathBuf>,
-    /// Take the account and all responses from such a file, and send nothing
+    /// Take the account and all responses from a file that --record wrote, and send no requests
     #[arg(long, value_name = "FILE")]
     replay: Option<PathBuf>,
 }
 
 impl TapeFlags {
-    /// The zone of a replay, if that is a report of `portolan dns provider test`.
+    /// The zone named in the `--replay` file, if that file is a report of `portolan dns provider test`.
     pub(crate) fn zone_in_use(&self) -> Result<Option<ZoneName>, AuthorError> {
         let recording: Option<Recording> = self.replay.as_deref().map(read_json).transpose()?;
         Ok(recording.and_then(|it| it.zone_in_use))
@@ -86,7 +86,7 @@ impl AccountFlags {
         })
     }
 
-    /// Loads a provider, has it check its settings, and works with it.
+    /// Loads a DNS provider plugin, has it validate its settings, and runs `work` with the provider.
     pub(crate) async fn with_provider<T>(
         self,
         sandbox: &Arc<Sandbox>,
@@ -101,7 +101,8 @@ impl AccountFlags {
         self.with_account(sandbox, tape, work).await
     }
 
-    /// Loads a plugin, and works with it and its account. A recording is written even if that fails.
+    /// Loads a plugin and runs `work` with the plugin and its account. With `--record`, the recording is written even
+    /// if `work` fails.
     pub(crate) async fn with_account<T>(
         self,
         sandbox: &Arc<Sandbox>,
@@ -127,7 +128,7 @@ impl AccountFlags {
         result
     }
 
-    /// Adds the flags to the account of a recording, and returns it.
+    /// Merges the flags into the account stored in `recording`, and returns the resulting account.
     fn account(
         self,
         plugin: &Plugin,

@@ -13,7 +13,8 @@ use crate::error::{AuthorError, BINDING};
 use crate::output::Output;
 use crate::run::MAX_PAGES;
 
-/// How often a plugin is loaded from the cache, and a zone is read: services have quotas.
+/// How many times the benchmark loads a plugin from the cache and reads a zone. Kept small because DNS services have
+/// quotas.
 const FEW: usize = 5;
 const CALLS: usize = 1_000;
 
@@ -57,7 +58,7 @@ impl Bench {
             (PluginKind::SiteResource, None) => {
                 let unfit = |error| AuthorError::Argument(format!("{error}; see --setting"));
                 let resource = plugin.resource(grants).map_err(unfit)?;
-                // Nothing is granted, so the call ends at its first request.
+                // The plugin has no host granted, so the call ends at its first HTTP request.
                 median(CALLS, async || {
                     Ok::<_, portolan_sandbox::CallError>(resource.observe().await)
                 })

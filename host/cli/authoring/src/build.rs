@@ -35,7 +35,7 @@ pub struct Build {
 pub struct Dev {
     #[command(flatten)]
     build: Build,
-    /// Copy each version to this plugin directory [default: `portolan plugin install`]
+    /// Copy each new build to this plugin directory [default: install it with `portolan plugin install`]
     #[arg(long, value_name = "DIR")]
     into: Option<PathBuf>,
 }
@@ -69,12 +69,13 @@ impl Build {
 }
 
 impl Dev {
-    /// Runs until it is interrupted, or nobody reads its output. After a failure, the daemon keeps its version.
+    /// Rebuilds the plugin on each change, until interrupted or until stdout is closed. After a failed build, the
+    /// daemon keeps the previous version.
     pub(crate) fn run(self, connection: &Connection) -> Result<String, AuthorError> {
         self.build.check_folder()?;
         let (mut built_from, mut running) = (BTreeMap::new(), String::new());
         loop {
-            // Before the build, so that what is saved during it is built next.
+            // Read the modification times before the build, so that a file saved during the build triggers another one.
             let now = sources(&self.build.folder);
             if now != built_from {
                 built_from = now;
@@ -88,7 +89,7 @@ impl Dev {
         }
     }
 
-    /// Builds the plugin, and hands it to the daemon unless it has the digest that is `running`.
+    /// Builds the plugin and hands it to the daemon, unless its digest equals `running`.
     fn swap(
         &self,
         running: &mut String,
@@ -131,7 +132,7 @@ fn run(name: &str, command: &mut Command) -> Result<(), AuthorError> {
     }
 }
 
-/// When each of an author's files was last changed.
+/// The modification time of each source file in `folder`, without hidden files and build output.
 fn sources(folder: &Path) -> BTreeMap<PathBuf, Option<SystemTime>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {

@@ -1,4 +1,4 @@
-//! The commands.
+//! The `portolan plugin` subcommands for plugin authors.
 
 use clap::Subcommand;
 use portolan_commands::session::Connection;
@@ -11,24 +11,25 @@ use crate::new::New;
 use crate::run::{Run, Test};
 use crate::wit::Wit;
 
-/// What authors do with plugins.
+/// The subcommands for plugin authors.
 #[derive(Debug, Subcommand)]
 pub enum AuthorCommand {
     /// Create a folder with a plugin that builds and passes its tests, to start from
     New(New),
-    /// Write the interfaces of a world to a folder, for the tools of any language
+    /// Write the WIT interfaces of a plugin world to a folder, for the binding generator of any language
     Wit(Wit),
-    /// Build plugin.wasm in such a folder
+    /// Build plugin.wasm in a folder from `portolan plugin new`
     Build(Build),
-    /// Build it whenever a file changes, and have a daemon run each new version
+    /// Rebuild the plugin whenever a file changes, and have a daemon run each new version
     Dev(Dev),
     /// Put a manifest into a component or a core module, which makes it a plugin
     Pack(Pack),
-    /// Show what a plugin is and what it asks for, without running it
+    /// Show a plugin's manifest, imports and requested permissions, without running it
     Inspect(Inspect),
     /// Call a plugin in the sandbox, without a daemon
     Run(Run),
-    /// Run the conformance suite on a DNS provider, in a zone that it may change, a notifier, a steering policy or a site resource
+    /// Run the conformance suite on a DNS provider (in a zone that the suite may change), a notifier, a steering policy
+    /// or a site resource
     Test(Test),
     /// Measure how long a plugin takes to load, and to be called
     Bench(Bench),

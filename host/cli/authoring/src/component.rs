@@ -13,7 +13,8 @@ use crate::error::AuthorError;
 use crate::module;
 use crate::output::Output;
 
-/// What standard libraries import whether a plugin uses it or not. In the sandbox it reaches nothing but the log.
+/// The WASI interfaces that standard libraries import whether a plugin uses them or not. In the sandbox they give
+/// access only to the log.
 const INERT: [&str; 4] = ["wasi:cli/", "wasi:filesystem/", "wasi:io/", "wasi:sockets/"];
 
 /// The flags of `portolan plugin pack`.
@@ -24,7 +25,7 @@ pub struct Pack {
     /// The manifest (JSON)
     #[arg(long, value_name = "FILE", default_value = "manifest.json")]
     manifest: PathBuf,
-    /// The interfaces, for a core module that does not have their types
+    /// The folder of WIT interfaces, for a core module that does not embed their types
     #[arg(long, value_name = "DIR", default_value = "wit")]
     wit: PathBuf,
     /// Where the plugin goes [default: NAME.wasm, with the name in the manifest]
@@ -35,7 +36,7 @@ pub struct Pack {
 }
 
 impl Pack {
-    /// Writes nothing unless the result passes the daemon's checks.
+    /// Adds the manifest to the component. Writes no file unless the result passes the daemon's checks.
     pub(crate) fn run(self) -> Result<String, AuthorError> {
         let manifest = || {
             let text = portolan_types::text::read(&self.manifest, Kind::Json);
@@ -112,7 +113,8 @@ impl Inspect {
             ("digest", plugin.digest.clone()),
             ("signature", signature.to_owned()),
         ];
-        // A foreign manifest must not add rows, or steer the terminal.
+        // Replace control characters, so that an untrusted manifest cannot add rows or send escape sequences to the
+        // terminal.
         let rows =
             rows.map(|(name, value)| format!("{name:15}{}", value.replace(char::is_control, " ")));
         let json = json!({

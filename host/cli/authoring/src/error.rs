@@ -17,16 +17,16 @@ pub enum AuthorError {
     /// A file or a folder cannot be used.
     #[error("cannot {action} {}: {error}", path.display())]
     File {
-        /// What was tried.
+        /// The operation that failed, such as `read`.
         action: &'static str,
-        /// With what.
+        /// The file or folder.
         path: PathBuf,
         error: io::Error,
     },
     /// The daemon would refuse the component.
     #[error("{}: {error}", path.display())]
     Component {
-        /// Its file.
+        /// The component's file.
         path: PathBuf,
         error: LoadError,
     },
@@ -42,10 +42,10 @@ pub enum AuthorError {
     /// The provider has failed.
     #[error("{}", with_flags(.0))]
     Provider(ProviderError),
-    /// A call has failed.
+    /// A call into the plugin failed.
     #[error(transparent)]
     Call(#[from] CallError),
-    /// Another program has failed, and has said why.
+    /// An external program failed, and has already printed its own error.
     #[error("`{0}` has failed")]
     Program(String),
     /// The conformance suite has failed.
@@ -54,7 +54,7 @@ pub enum AuthorError {
     /// The sandbox cannot be started.
     #[error(transparent)]
     Sandbox(#[from] SetupError),
-    /// Its threads cannot be started.
+    /// The async runtime cannot be started.
     #[error("cannot start the runtime: {0}")]
     Runtime(io::Error),
 }
@@ -76,7 +76,8 @@ impl From<ProviderError> for AuthorError {
     }
 }
 
-/// A denial names the command that changes an account of a daemon. Here, flags do that.
+/// Rewrites the hint in a permission error: it names a daemon command such as `portolan dns provider grant`, but
+/// authors use flags such as `--host`.
 pub(crate) fn with_flags(error: &impl ToString) -> String {
     error
         .to_string()

@@ -1,11 +1,11 @@
-//! Files that the program carries, and the new folders that it writes them to.
+//! The template files embedded in the program, and how they are written to a new folder.
 
 use std::fs;
 use std::path::Path;
 
 use crate::error::AuthorError;
 
-/// Where a file goes in a folder, and its text.
+/// A file's path relative to the folder, and its content.
 pub(crate) type File<'a> = (&'a str, &'a str);
 
 pub(crate) type Files = &'static [File<'static>];
@@ -18,7 +18,7 @@ macro_rules! files {
 }
 pub(crate) use files;
 
-/// Refuses a folder that has anything in it, so nobody's work is overwritten.
+/// Writes `files` into `folder`. Refuses a folder that is not empty, so that nothing is overwritten.
 pub(crate) fn create(folder: &Path, files: &[File<'_>]) -> Result<(), AuthorError> {
     fs::create_dir_all(folder).map_err(AuthorError::file("create", folder))?;
     let mut entries = fs::read_dir(folder).map_err(AuthorError::file("read", folder))?;

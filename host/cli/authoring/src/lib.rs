@@ -1,14 +1,13 @@
 //! The commands for authors of plugins. Only `dev` needs a daemon.
 //!
-//! * `command`: [`AuthorCommand`], all of them. `output`: what they print, for people or as JSON.
-//! * `new`: a folder with a plugin to start from; `template` has its files. `wit`: the interfaces of a world.
-//!   `folder` writes both. `build`: `build` and `dev`.
-//! * `component`: `pack` puts the manifest into a component, and `inspect` shows what it is. `module`: makes a
-//!   component of a core module.
-//! * `run`: `run` calls a plugin, and `test` has a provider take the conformance suite. `bench`: times it.
-//!   `notifier`: the first two for notifiers.
-//!   `steering`: `run` and `test` for a steering policy.
-//! * `account` binds a provider for these. `recording`: the files of `--record` and `--replay`.
+//! * `command`: [`AuthorCommand`], which lists the commands. `output`: their output, as text or JSON.
+//! * `new`: creates a starter plugin from the files in `template`. `wit`: writes the interfaces of a world. `folder`:
+//!   writes the files for both. `build`: the commands `build` and `dev`.
+//! * `component`: `pack` adds the manifest to a component, and `inspect` describes a plugin. `module`: converts a core
+//!   module to a component.
+//! * `run`: the command `run` calls a plugin, and `test` runs the conformance suite. `notifier`, `steering` and
+//!   `resource` implement both commands for their kind of plugin. `bench`: times a plugin.
+//! * `account`: binds a plugin to the account in the flags. `recording`: the files of `--record` and `--replay`.
 
 #![allow(clippy::disallowed_methods, reason = "commands run in real time")]
 #![forbid(unsafe_code)]

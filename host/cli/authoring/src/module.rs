@@ -12,7 +12,8 @@ use wasmparser::{Parser, Payload, Validator};
 use wit_component::{ComponentEncoder, StringEncoding, embed_component_metadata};
 use wit_parser::Resolve;
 
-/// A provider gets WASI through the standard adapter. A policy must not import clocks or randomness, so it gets stubs.
+/// Converts a core module to a component. A provider gets WASI through the standard adapter. A policy must not import
+/// clocks or randomness, so it gets stubs.
 pub(crate) fn to_component(
     mut module: Vec<u8>,
     world: &str,
@@ -48,8 +49,8 @@ fn has_types(module: &[u8]) -> bool {
     )
 }
 
-/// The functions of WASI that a module imports: no arguments, no environment, no files, a clock that only pauses
-/// advance, and random bytes that stay as they were. What the module prints goes to the log.
+/// Builds stubs for the WASI functions that a module imports: no arguments, no environment, no files, a clock that only
+/// advances by sleeping, and a `random_get` that leaves the buffer unchanged. The module's output goes to the log.
 fn stubs(module: &[u8]) -> Result<Vec<u8>, String> {
     let types = Validator::new().validate_all(module).map_err(with_causes)?;
     let mut functions = BTreeMap::new();
@@ -97,7 +98,8 @@ fn with_causes(error: impl Display) -> String {
 mod tests {
     use super::*;
 
-    /// The names of what the component of a module imports, which imports this function of WASI.
+    /// Converts a module that imports one WASI function to a component, and returns the names of the component's
+    /// imports.
     fn imports(package: &str, function: &str, signature: &str) -> String {
         let module = wat::parse_str(format!(
             r#"(module (import "{WASI}" "{function}" (func {signature})) (memory (export "memory") 1))"#

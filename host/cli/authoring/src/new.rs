@@ -18,10 +18,10 @@ pub struct New {
     /// The folder to create; its name is the plugin's
     #[arg(value_name = "NAME")]
     folder: PathBuf,
-    /// The language to write it in
+    /// The language to write the plugin in
     #[arg(long, default_value = "rust")]
     lang: Language,
-    /// What it implements
+    /// The kind of plugin: the WIT world that it implements
     #[arg(long, default_value = "records-provider")]
     world: World,
     /// Short for `--world migration-policy`
@@ -78,7 +78,7 @@ fn no_example(world: World, language: Language) -> AuthorError {
     ))
 }
 
-/// A value as it is typed.
+/// The spelling of an enum value on the command line.
 fn word(value: &impl ValueEnum) -> String {
     let value = value.to_possible_value();
     value.map(|it| it.get_name().to_owned()).unwrap_or_default()

@@ -14,21 +14,22 @@ use serde_json::{Map, Value, json};
 use crate::account::{AccountFlags, TapeFlags, sandbox};
 use crate::error::{AuthorError, BINDING, with_flags};
 
-/// Always the same, so that a recording can be replayed.
+/// The start time of every test alarm. It is fixed so that a recording can be replayed.
 const SINCE_MS: u64 = 1_770_000_000_000;
-/// What breaks a body that is not escaped, and what chat services take for markup. The mentions name nobody.
+/// Test text with characters that break an unescaped body or that chat services treat as markup. Its mention refers to
+/// no real user.
 const ODD_TEXT: &str = "a test of \"quotes\", a \\, 100% & <b>tags</b>, *stars*, _lines_, [brackets](, {{braces}}, \
                         <@no-such-user>, 上海 🌏\nand a second line";
-/// More alarms than fit into a message.
+/// The number of alarms in the storm test: more than fit into one message.
 const STORM: usize = 600;
-/// More requests than one delivery makes.
+/// How many canned replies the tape holds: more than the requests of one delivery.
 const REPLIES: usize = 32;
 const RETRY_AFTER: Duration = Duration::from_secs(120);
 
-/// Whether a failure is of the right kind.
+/// A predicate that checks whether a failed delivery has the expected kind of error.
 type Expectation = fn(&NotifyError) -> bool;
 
-/// The statuses that any HTTP service or a proxy before it can answer with, and what they must become.
+/// HTTP statuses that any service or proxy can return, each with the error that the plugin must report for it.
 const FAULTS: [(u16, &str, Expectation); 4] = [
     (
         429,
@@ -63,7 +64,7 @@ impl Trial {
         self.notifier.deliver(&self.webhook, digest).await
     }
 
-    /// The service must take each kind of notification.
+    /// Delivers an alarm, a storm of alarms and a resolved alarm. The service must accept each.
     async fn deliveries(&self) -> Result<(), AuthorError> {
         let storm = (0..STORM).map(|number| alarm(MessageState::Firing, number, ODD_TEXT));
         let resolved = alarm(MessageState::Resolved, 0, ODD_TEXT);
@@ -85,7 +86,7 @@ impl Trial {
         Ok(())
     }
 
-    /// A delivery must fail, and in this way.
+    /// Sends a test message, and checks that the delivery fails with an error that `is_right` accepts.
     async fn fails(
         &self,
         step: &'static str,
@@ -115,13 +116,14 @@ pub(crate) async fn deliver(
     account.with_account(sandbox, tape, work).await
 }
 
-/// The conformance suite. The service gets three messages. Failures are played to the plugin without it.
+/// Runs the conformance suite for a notifier. The real service gets three messages. Failures are simulated with canned
+/// replies.
 pub(crate) async fn test(
     account: AccountFlags,
     live: &Arc<Sandbox>,
     tape: TapeFlags,
 ) -> Result<(), AuthorError> {
-    // A sandbox has one tape.
+    // A sandbox replays only one tape, so each simulated status needs its own sandbox.
     let mut faulty = Vec::new();
     for (status, ..) in FAULTS {
         let own = sandbox(user_cache_dir())?;
@@ -177,7 +179,7 @@ fn test_message() -> Digest {
     Digest::alone(alarm(MessageState::Firing, 0, summary))
 }
 
-/// The answer of a proxy to any request.
+/// A proxy's error response with this status, which matches any request.
 pub(crate) fn reply(status: u16) -> Exchange {
     let wait = ("retry-after".to_owned(), RETRY_AFTER.as_secs().to_string());
     Exchange {

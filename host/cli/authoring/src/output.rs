@@ -6,7 +6,7 @@ use clap::Args;
 use portolan_sandbox::Inspected;
 use serde_json::{Value, json};
 
-/// The flag that all commands have.
+/// The `--json` flag, which all author commands share.
 #[derive(Debug, Args)]
 pub struct Output {
     /// Print JSON
@@ -15,7 +15,7 @@ pub struct Output {
 }
 
 impl Output {
-    /// Says which plugin a file is.
+    /// Formats a plugin file's name, plugin name and version, as text or JSON.
     pub(crate) fn plugin(&self, file: &Path, plugin: &Inspected) -> String {
         let (name, version) = (&plugin.manifest.name, &plugin.manifest.version);
         let file = file.display().to_string();
@@ -23,7 +23,7 @@ impl Output {
         self.choose(format!("{file} is the plugin {name} {version}"), &json)
     }
 
-    /// One of the two forms of a result.
+    /// Returns `json` if `--json` is set, and otherwise `text`.
     pub fn choose(&self, text: String, json: &Value) -> String {
         match self.json {
             true => format!("{json:#}"),

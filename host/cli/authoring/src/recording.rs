@@ -18,13 +18,13 @@ use crate::error::AuthorError;
 pub(crate) struct Recording {
     pub(crate) settings: Map<String, Value>,
     pub(crate) hosts: Vec<Value>,
-    /// Only their names.
+    /// The names of the credentials, without their values.
     pub(crate) credentials: Vec<String>,
     pub(crate) exchanges: Vec<Exchange>,
-    /// Where `portolan dns provider test` has run the suite.
+    /// The zone in which `portolan dns provider test` ran the suite.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) zone_in_use: Option<ZoneName>,
-    /// What that command has found, for people.
+    /// The result of `portolan dns provider test`, for human readers only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) result: Option<Value>,
 }

@@ -16,12 +16,12 @@ use crate::error::{AuthorError, BINDING, with_flags};
 use crate::notifier::{broken, reply, webhook};
 use crate::run::Items;
 
-/// How long the manager may take for a move, or to make a standby ready.
+/// How long the resource's manager, such as Patroni, may take for a move or to make a standby ready.
 const PATIENCE: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(250);
-/// What a proxy before the manager can answer to everything.
+/// The HTTP statuses that a failing proxy in front of the resource's manager returns for every request.
 const FAULTS: [u16; 2] = [502, 401];
-/// More than one call makes.
+/// How many canned replies the tape holds: more than the requests of one plugin call.
 const REPLIES: usize = 512;
 const NOBODY: &str = "no-such-instance";
 
@@ -129,13 +129,14 @@ impl Trial {
         }
     }
 
-    /// Whether the plugin finds nothing against a scenario.
+    /// Whether the plugin's readiness check for `scenario` succeeds with no finding that `is_in_the_way` flags.
     async fn approves(&self, scenario: Scenario, is_in_the_way: fn(Proof) -> bool) -> bool {
         let assessment = self.resource.readiness(scenario).await;
         assessment.is_ok_and(|it| !it.findings.iter().any(|it| is_in_the_way(it.state)))
     }
 
-    /// Moves as the daemon does: it asks for the readiness, orders the move, and repeats both until it observes the result.
+    /// Moves the resource to `target` as the daemon does: checks readiness, orders the move, and repeats both until
+    /// `target` is the only active instance.
     async fn move_to(&mut self, step: &'static str, target: &str) -> Result<(), AuthorError> {
         let (deadline, mut last) = (Instant::now() + PATIENCE, String::new());
         while self.active(step).await? != [target] {
@@ -168,7 +169,8 @@ impl Trial {
         Ok(())
     }
 
-    /// Returns the name of the standby that it has used.
+    /// Runs the steps of the suite that use the real resource manager. Returns the name of the standby that it moved
+    /// the resource to.
     async fn with_the_manager(&mut self) -> Result<String, AuthorError> {
         let all = self.resource.observe().await.map_err(|it| broken("observe", it.to_string()))?;
         let healthy =
@@ -205,7 +207,8 @@ impl Trial {
         Ok(second)
     }
 
-    /// Nothing may look well while the manager cannot be reached.
+    /// Checks that the plugin reports no active instance, proven readiness or successful move while the resource's
+    /// manager is unreachable.
     async fn without_the_manager(
         &mut self,
         step: &'static str,
@@ -226,13 +229,14 @@ impl Trial {
     }
 }
 
-/// The conformance suite. It moves the resource to a standby and back. Failures are played to the plugin without the manager.
+/// Runs the conformance suite for a site resource, which moves it to a standby and back. Failures are simulated with
+/// canned replies.
 pub(crate) async fn test(
     account: AccountFlags,
     live: &Arc<Sandbox>,
     tape: TapeFlags,
 ) -> Result<(), AuthorError> {
-    // A sandbox has one tape.
+    // A sandbox replays only one tape, so each simulated status needs its own sandbox.
     let mut faulty = Vec::new();
     for status in FAULTS {
         let own = sandbox(user_cache_dir())?;

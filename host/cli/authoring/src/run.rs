@@ -17,7 +17,7 @@ use crate::notifier;
 use crate::output::Output;
 use crate::recording::read_json;
 
-/// A list with more pages is taken to have no end.
+/// The most pages to read from a provider. A longer listing is treated as endless.
 pub(crate) const MAX_PAGES: usize = 1_000;
 
 /// The flags of `portolan plugin run`.
@@ -27,7 +27,7 @@ pub struct Run {
     account: AccountFlags,
     #[command(flatten)]
     tape: TapeFlags,
-    /// What to ask for
+    /// The plugin function to call
     function: Function,
     /// The zone, for `lines` and `read`
     #[arg(long, value_parser = ZoneName::parse)]
@@ -35,7 +35,7 @@ pub struct Run {
     /// Read only this name, relative to the zone
     #[arg(long)]
     name: Option<String>,
-    /// The cluster, for `propose`, or the service, for `steer`
+    /// The file with the snapshot of a cluster, for `propose`, or of a service, for `steer`
     #[arg(long, value_name = "FILE", default_value = "snapshot.json")]
     snapshot: PathBuf,
     #[command(flatten)]
@@ -58,7 +58,7 @@ enum Function {
     Steer,
     /// The instances of a site resource
     Observe,
-    /// What a site resource finds for a planned move to each of its standbys
+    /// The readiness findings of a site resource for a planned move to each standby
     Readiness,
 }
 
@@ -170,7 +170,8 @@ pub struct Test {
     account: AccountFlags,
     #[command(flatten)]
     tape: TapeFlags,
-    /// For a provider, a zone that is not in use. The suite writes at its apex and at the names suite-…, and deletes that again
+    /// For a provider: a zone that is not in use. The suite creates records at the apex and at the names suite-…, and
+    /// deletes them afterwards
     #[arg(long, value_parser = ZoneName::parse)]
     zone: Option<ZoneName>,
     /// For a site resource, allows the suite to move it to a standby and back

@@ -87,7 +87,8 @@ enum Fault {
     Flaps,
 }
 
-/// After a fault, `snapshot` is the one that shows it.
+/// Checks that the policy is deterministic and settles for one snapshot. On failure, `snapshot` holds the input that
+/// reproduces the fault.
 async fn examine(
     policy: &SteeringPolicy,
     settings: &Value,
@@ -106,7 +107,7 @@ async fn examine(
     Err(Fault::Flaps)
 }
 
-/// Gives the lines their proposed owners, as the daemon would. Returns whether that has changed any.
+/// Gives the lines their proposed owners, as the daemon would. Returns whether any line changed.
 fn carry_out(proposal: Proposal, snapshot: &mut Snapshot) -> bool {
     let mut has_changed = false;
     for assignment in proposal.assignments {
@@ -123,7 +124,7 @@ fn carry_out(proposal: Proposal, snapshot: &mut Snapshot) -> bool {
     has_changed
 }
 
-/// Keeps the snapshot, so that the author can repeat the call.
+/// Builds the error for a failed suite, and saves the snapshot to a file so that the author can repeat the call.
 fn failed(fault: &Fault, snapshot: &Snapshot) -> AuthorError {
     let keep = || {
         let file = tempfile::Builder::new().prefix("snapshot-").suffix(".json").tempfile()?;

@@ -16,16 +16,16 @@ const PYTHON: Files =
 const GO: Files = files!("examples/plugins/go": "README.md", "build.mk", "go.mod", "portolan/go.mod",
     "portolan/internal/abi/abi.go", "portolan/internal/abi/heap_native.go", "portolan/internal/abi/heap_wasm.go",
     "portolan/log/log.go", "portolan/log/imports_native.go", "portolan/log/imports_wasm.go");
-/// What a plugin that sends requests needs besides [`GO`].
+/// The files that a Go plugin needs, in addition to [`GO`], to send requests.
 const GO_HOST: Files = files!("examples/plugins/go": "portolan/host/host.go", "portolan/host/http.go", "portolan/host/placeholders.go",
     "portolan/host/credentials.go", "portolan/host/imports_native.go", "portolan/host/imports_wasm.go");
 const JS: Files =
     files!("examples/plugins/js": "runtime/console.js", "runtime/exports.js", "runtime/log.js");
 const ENCODING: Files = files!("examples/plugins/js": "runtime/encoding.js");
-/// What a plugin that sends requests needs besides these in QuickJS.
+/// The additional files that a QuickJS plugin needs to send requests.
 const QUICKJS: Files = files!("examples/plugins/js": "build.mk", "package.json", "runtime/random.js",
     "runtime/random.wit");
-/// What a policy needs instead.
+/// The build and runtime files of a JavaScript policy, which replace those in `QUICKJS`.
 const PURE_JS: Files = files!("examples/plugins/policy/js": "build.mk", "package.json", "runtime/main.js",
     "runtime/pure.js");
 

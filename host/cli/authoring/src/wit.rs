@@ -15,13 +15,13 @@ const NOTIFIERS: Files = files!("wit": "notifiers.md");
 
 const SITE: Files = files!("wit/site-0.1.0": "resource.wit");
 const SITE_RESOURCES: Files = files!("wit": "site-resources.md");
-/// What all worlds import from.
+/// The WIT files of the shared package that all worlds import.
 const IMPORTS: Files = files!("wit/dns-0.2.0":
     "deps/plugin-0.2.0/cache.wit", "deps/plugin-0.2.0/clock.wit", "deps/plugin-0.2.0/credentials.wit",
     "deps/plugin-0.2.0/dns-message.wit", "deps/plugin-0.2.0/http.wit", "deps/plugin-0.2.0/log.wit",
     "deps/plugin-0.2.0/settings.wit");
 
-/// The newest version of a world.
+/// The kinds of plugin, each as the newest version of its WIT world.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum World {
     /// A DNS service that lists, adds, updates and deletes single records
@@ -39,7 +39,7 @@ pub(crate) enum World {
 }
 
 impl World {
-    /// Its name in a manifest.
+    /// The world's identifier in a manifest.
     pub(crate) fn id(self) -> &'static str {
         match self {
             Self::RecordsProvider => "portolan:records/records-provider@0.4.0",
@@ -51,7 +51,7 @@ impl World {
         }
     }
 
-    /// Its package with `deps`, as the tools of all languages read it, and the manual.
+    /// The world's WIT package with its `deps` folder, in the layout that binding generators expect, and the manual.
     pub(crate) fn files(self) -> Vec<File<'static>> {
         let own: Files = match self {
             Self::RecordsProvider => files!("wit/records-0.4.0": "records.wit"),

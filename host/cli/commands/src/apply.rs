@@ -2,8 +2,9 @@
 //!
 //! `portolan-state-files` reads and writes the files, and the server compares and checks them.
 //!
-//! * `command`: the commands. `comparison`: from files to the server's diff, and from its problems back to their lines.
-//! * `review`: whether a diff is the one that was reviewed. `text`: a diff for people.
+//! * `command`: the commands. `comparison`: asks the server for a diff of the files, and maps its errors to file and
+//!   line.
+//! * `review`: checks that a diff is the one that was reviewed. `text`: formats a diff as text.
 
 mod command;
 mod comparison;

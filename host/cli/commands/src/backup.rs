@@ -20,13 +20,13 @@ const SNAPSHOT: &str = "/api/v1/snapshot";
 /// A download without a byte for this long counts as broken.
 const SILENCE: Duration = Duration::from_secs(30);
 
-/// A backup.
+/// The flags of `portolan backup`.
 #[derive(Debug, Args)]
 pub struct Backup {
     /// The file to write; `-` writes to stdout
     #[arg(required_unless_present = "verify")]
     file: Option<PathBuf>,
-    /// Check this backup instead; asks no server
+    /// Verify this backup file instead of making one; needs no server
     #[arg(long, value_name = "FILE", conflicts_with = "file")]
     verify: Option<PathBuf>,
 }
@@ -78,7 +78,7 @@ async fn to_stdout(session: &Session, mut download: Response) -> Result<Summary,
     reader.finish().map_err(damaged)
 }
 
-/// The next bytes of a download; none behind its end.
+/// The next chunk of a download, or none at its end.
 async fn next(session: &Session, download: &mut Response) -> Result<Option<Bytes>, ClientError> {
     match timeout(SILENCE, download.chunk()).await {
         Ok(chunk) => Ok(chunk.map_err(|error| session.api.unreachable(&error))?),
@@ -106,6 +106,7 @@ fn show(session: &Session, file: &Path, summary: &Summary) -> Result<(), ClientE
     session.line(&sentence(&file.display().to_string(), summary))
 }
 
+/// Describes a backup, such as
 /// `all.backup has 57 rows (13.20 KiB) as of revision 142, made at 2026-11-21T20:15:34.123Z`.
 fn sentence(what: &str, summary: &Summary) -> String {
     let (header, rows) = (&summary.header, summary.rows);

@@ -54,7 +54,7 @@ pub enum ClientCommand {
     /// Show and run the plans with which policies move slots
     #[command(subcommand, alias = "plan")]
     SlotPlan(PlanCommand),
-    /// Show what has happened in clusters
+    /// Show the events of clusters
     #[command(subcommand)]
     Event(EventCommand),
     /// The same as `portolan event list`
@@ -71,7 +71,7 @@ pub enum ClientCommand {
     Member(MemberCommand),
     /// Write everything in the store to a file, or check such a file
     Backup(Backup),
-    /// Manage tokens, which let clients in
+    /// Manage tokens, which authenticate clients
     #[command(subcommand)]
     Token(TokenCommand),
     /// Manage roles, which say what a token allows
@@ -94,12 +94,12 @@ pub enum ClientCommand {
     Incident(IncidentCommand),
     /// Show for how long services, sites, lines and shards were up
     Availability(Availability),
-    /// Find zones, records, sites, clusters and all else by a part of a name or an address
+    /// Find zones, records, sites, clusters and other resources by a part of a name or an address
     Search(Search),
     /// Manage webhooks, which report troubles
     #[command(subcommand)]
     Webhook(WebhookCommand),
-    /// Run a command for `portolan kv lock`, and end all that it starts
+    /// Run a command for `portolan kv lock`, and end all processes that it starts
     #[command(hide = true)]
     Supervise(Supervisor),
 }
@@ -162,20 +162,20 @@ impl KeyCommand {
 /// The commands for plugins that ask a server.
 #[derive(Debug, Subcommand)]
 pub enum PluginCommand {
-    /// Show all plugins, and versions that wait to be accepted
+    /// Show all plugins, and new versions that wait to be accepted
     List(List),
-    /// Show what a plugin requests, who uses it, how it has failed, and what a version that waits would change
+    /// Show a plugin's requested permissions, users and failures, and what a pending version would change
     Show(Show),
     /// Install a plugin, or a new version of it, on all members
     Install(Install),
-    /// Have a version run that waits in the plugin directory
+    /// Activate a new version of a plugin that waits in the plugin directory
     Accept(Accept),
-    /// Go back to the version that ran before
+    /// Go back to the previous version of a plugin
     Rollback(Rollback),
     /// Delete a plugin that nobody uses; files in plugin directories stay
     #[command(alias = "remove")]
     Delete(Remove),
-    /// Show what a plugin has logged and printed on all members, and why calls of it were ended
+    /// Show what a plugin has logged and printed on all members, and why its calls were aborted
     #[command(alias = "logs")]
     Log(Logs),
     /// Put a plugin into an OCI registry

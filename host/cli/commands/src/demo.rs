@@ -8,7 +8,8 @@
 //! * `narrator`, `screen`: what the terminal shows.
 //! * `proxy`: the console, with the demo's bar.
 //!
-//! The members are ordinary daemons, and know nothing of the demo. It uses their API and command line (`group`).
+//! The members are ordinary daemons that know nothing of the demo. The demo controls them through their API and command
+//! line (`group`).
 
 mod actions;
 mod clients;

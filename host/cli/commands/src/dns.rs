@@ -53,7 +53,7 @@ use self::zones::ZoneCommand;
 use crate::gateways::{AcmeCommand, GatewayError, WebhookProvider};
 use crate::{ClientError, Run, Session};
 
-/// What to do with DNS steering.
+/// The subcommands of `portolan dns`.
 #[derive(Debug, Subcommand)]
 pub enum DnsCommand {
     /// Make a name fail over between servers, with a health check, and show what the name servers answer
@@ -70,11 +70,11 @@ pub enum DnsCommand {
     /// Manage zones: their accounts, their files and their history
     #[command(subcommand)]
     Zone(ZoneCommand),
-    /// Take over the records that a provider has, without changing them there
+    /// Start managing the records that exist at a provider, without changing them
     Adopt(adopt::Adopt),
     /// Stop managing records, and leave them at the provider
     Release(adopt::Release),
-    /// Propose sites and a service in place of a name's records, and create them
+    /// Propose sites and a service to replace a name's fixed records; create them with --accept
     Propose(Box<adopt::Propose>),
     /// Find, change, pause and delete the record sets of a zone
     #[command(subcommand)]
@@ -85,19 +85,19 @@ pub enum DnsCommand {
     /// Import the networks of lines, and look up the line of a client
     #[command(subcommand, alias = "lines")]
     Line(LineCommand),
-    /// Show the pending changes of a zone, or of all; changes nothing
+    /// Show the pending changes of one zone or all zones; changes nothing
     #[command(alias = "plan")]
     Preview(ZoneFilter),
-    /// Make the pending changes of a zone, or of all, now, without waiting for the next retry
+    /// Send the pending changes of one zone or all zones now, without waiting for the next retry
     #[command(alias = "apply")]
     Sync(Apply),
     /// Ask the name servers what clients get, and compare that with the desired records; the exit code is 1 if it differs
     Verify(Verify),
-    /// Show what each member sees of each health check, and why
+    /// Show each member's result for each health check, with the reason
     Check(votes::Votes),
     /// Show which sites the clients of each line reach, how fast, and the outages of the last day
     Health(LineHealth),
-    /// Show the last writes to the providers of a zone, or of all, oldest first
+    /// Show the last writes to the providers of one zone or all zones, oldest first
     History(ZoneFilter),
     /// Show what has happened to sites and lines
     #[command(subcommand)]
@@ -149,7 +149,7 @@ impl Run for DnsCommand {
     }
 }
 
-/// The error of a gateway gets the exit code that other commands have for its cause.
+/// Converts a gateway's error to the client error with the usual exit code for its cause.
 fn of_gateway(error: GatewayError) -> ClientError {
     match error {
         GatewayError::Invalid(reason) => ClientError::Usage(reason),
@@ -158,7 +158,7 @@ fn of_gateway(error: GatewayError) -> ClientError {
     }
 }
 
-/// `a, b, c`.
+/// Joins items with commas, as in `a, b, c`.
 pub(crate) fn joined(items: impl IntoIterator<Item: ToString>) -> String {
     Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(", ")
 }

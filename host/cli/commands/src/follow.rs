@@ -21,15 +21,15 @@ const SILENCE: Duration = Duration::from_secs(60);
 /// Something that happened to a cluster, a site or a line. Its kind may be one of a later release.
 pub(crate) type Event = JournalEvent<String>;
 
-/// What a stream sends, one after the other.
+/// An item of an event stream, such as a journal event or an audit entry.
 pub(crate) trait StreamItem: DeserializeOwned {
-    /// Its id in the stream.
+    /// The item's id, from which the stream resumes after a reconnect.
     fn id(&self) -> String;
 
-    /// Whether it comes after another one. The server may repeat some after a lost connection.
+    /// Whether this item is newer than `last`. The server may repeat items after a lost connection.
     fn is_after(&self, last: &Self) -> bool;
 
-    /// For people.
+    /// The item as a line of text.
     fn line(&self) -> String;
 }
 
@@ -42,7 +42,7 @@ impl StreamItem for Event {
         self.number > last.number
     }
 
-    /// `time kind text`.
+    /// Formats the event as `time kind text`.
     fn line(&self) -> String {
         format!("{} {:<17} {}", time(self.at_ms), self.kind, self.text)
     }
@@ -57,7 +57,7 @@ pub(crate) async fn events<A>(
     print::<Event, A>(session, reply, "events", follow).await
 }
 
-/// The same for any stream, whose stored part is in a field of the reply.
+/// Prints the stored items in `field` of the reply and, if a path to follow is given, each new item of that stream.
 pub(crate) async fn print<T: StreamItem, A>(
     session: &Session,
     reply: &Reply<A>,
@@ -80,17 +80,17 @@ pub(crate) async fn print<T: StreamItem, A>(
     follower.follow(path).await
 }
 
-/// A line for each.
+/// Formats each item on a line of its own.
 pub(crate) fn lines<T: StreamItem>(items: &[T]) -> String {
     items.iter().map(T::line).collect::<Vec<_>>().join("\n")
 }
 
-/// Prints each event once, over as many connections as it takes.
+/// Follows an event stream, reconnects as needed, and prints each event once.
 struct Follower<'a, T> {
     session: &'a Session,
     /// The last event that was printed.
     last: Option<T>,
-    /// Whether it was ever connected. Before that, an unreachable server is an error.
+    /// Whether a connection has ever succeeded. Until then, an unreachable server is an error and is not retried.
     connected: bool,
     /// Whether the loss of the connection was already reported.
     loss_is_reported: bool,
@@ -106,7 +106,7 @@ impl<T: StreamItem> Follower<'_, T> {
                         self.loss_is_reported = true;
                     }
                 }
-                // A member that stops ends the stream.
+                // A member that shuts down ends the stream cleanly, so reconnect.
                 Ok(()) => {}
                 Err(error) => return Err(error),
             }
@@ -146,7 +146,8 @@ impl<T: StreamItem> Follower<'_, T> {
     }
 }
 
-/// The event in a message; the message's own fields stand in for those that it leaves out.
+/// Parses the event in a server-sent message. The message's id and type fill in `number` and `kind` if the event lacks
+/// them.
 fn event(message: &Message) -> Result<Value, ClientError> {
     let mut event: Value = serde_json::from_str(&message.data).map_err(|error| {
         ClientError::Failed(format!("the event {:?} is not JSON: {error}", message.data))
@@ -168,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_is_an_event_and_an_event_a_line() {
+    fn an_sse_message_is_parsed_and_printed_as_one_line() {
         let message = Message {
             id: Some("3".into()),
             event: "node-up".into(),

@@ -3,9 +3,10 @@
 //!
 //! * `webhook`: the webhook provider of external-dns.
 //! * `acme`: DNS-01 challenges, for lego and certbot.
-//! * `daemon`: the port, [`Daemon`], on the API's client. `records`: the document that it reads and writes.
-//! * `editor`: changes that document by compare-and-set; `backoff`: the pauses between attempts.
-//! * `server`: the listener and its limits; `guard`: which requests are admitted.
+//! * `daemon`: the trait [`Daemon`], implemented by the API client. `records`: the document with a zone's desired
+//!   records.
+//! * `editor`: changes that document by compare-and-set. `backoff`: the pauses between attempts.
+//! * `server`: the listener and its limits. `guard`: which requests are admitted.
 
 mod acme;
 mod backoff;

@@ -15,7 +15,7 @@ use serde_json::json;
 use crate::dns::joined;
 use crate::{ClientError, Run, Session, resource};
 
-/// What to do with the settings of the group.
+/// The subcommands of `portolan group`.
 #[derive(Debug, Subcommand)]
 pub enum GroupCommand {
     /// Show the private networks that are allowed, and the schedule of backups
@@ -26,7 +26,7 @@ pub enum GroupCommand {
     Preview,
 }
 
-/// What is not given stays the same.
+/// The flags of `portolan group set`. Omitted settings stay the same.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
 pub struct Changes {
@@ -36,7 +36,7 @@ pub struct Changes {
     /// Let health checks, webhooks and hooks reach this private network, such as 10.0.0.0/8
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network)]
     allow_network: Vec<IpNet>,
-    /// Take back a network that was allowed with --allow-network
+    /// Remove a network that was allowed with --allow-network
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network)]
     disallow_network: Vec<IpNet>,
     /// Have each member write a backup this often, to its backup.directory or else to `backups` in its data directory
@@ -45,12 +45,12 @@ pub struct Changes {
     /// How many backups each member keeps [default: 7]
     #[arg(long, value_name = "N")]
     backup_keep: Option<usize>,
-    /// End this schedule; each member then follows the one in its configuration, if it has one
+    /// Remove the group's backup schedule; each member then follows the schedule in its own configuration, if any
     #[arg(long, conflicts_with_all = ["backup_every", "backup_keep"])]
     no_backup: bool,
 }
 
-/// A network, or a single address.
+/// Parses a network in CIDR notation, or a single address.
 fn network(text: &str) -> Result<IpNet, &'static str> {
     let parsed = text.parse::<IpNet>().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
     parsed.map(|it| it.trunc()).map_err(|_| "write a network such as 10.0.0.0/8, or an address")
@@ -59,7 +59,8 @@ fn network(text: &str) -> Result<IpNet, &'static str> {
 impl Run for GroupCommand {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         let present = match session.api.call(group::settings()).await {
-            // The server would suggest the scope `access`, which lets its holder take any role.
+            // Replace the server's message, which would suggest granting the scope `access`. That scope lets its holder
+            // take any role.
             Err(error) if error.status() == Some(403) => {
                 let reason = "only an administrator may see or change the settings of the group; use a token with the role admin";
                 return Err(ClientError::refused(403, reason.to_owned()));
@@ -77,7 +78,7 @@ impl Run for GroupCommand {
             return Ok(());
         };
         let changed = changes.apply(present.read()?)?;
-        // The fields of a later release go back as they came.
+        // Start from the raw JSON, so that the fields of a later release are written back unchanged.
         let mut fields = resource::fields(&present)?;
         fields.insert("private_networks".to_owned(), json!(changed.private_networks));
         fields.insert("backup".to_owned(), json!(changed.backup));

@@ -5,7 +5,7 @@ use portolan_api_types::group;
 
 use crate::{ClientError, Run, Session};
 
-/// Whom to invite, and for how long.
+/// The flags of `portolan member invite`.
 #[derive(Debug, Args)]
 pub struct Invite {
     /// Let the new member stay a learner: it has all data, and never votes

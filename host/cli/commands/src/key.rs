@@ -7,16 +7,15 @@ use portolan_keyring::{KeyStatus, RotationStatus};
 use crate::table::{count, or_empty, time};
 use crate::{ClientError, Run, Session};
 
-/// A rotation to begin.
+/// The flags of `portolan key rotate`.
 #[derive(Debug, Args)]
 pub struct Rotate {
-    /// A member that is down, so that the rotation does not wait for it; may be given several times. It gets the
-    /// new key when it returns
+    /// Do not wait for this member, which is down and gets the new key when it returns; may be given several times
     #[arg(long, value_name = "ID")]
     without: Vec<u64>,
 }
 
-/// The state of the key.
+/// The flags of `portolan key status`.
 #[derive(Debug, Args)]
 pub struct KeyState {}
 

@@ -1,6 +1,6 @@
 //! `KEY=VALUE`, as settings and labels are given.
 
-/// A key and its text, which may be empty.
+/// Parses `KEY=VALUE`. The value may be empty.
 pub fn label(text: &str) -> Result<(String, String), String> {
     let (key, value) =
         text.split_once('=').filter(|(key, _)| !key.is_empty()).ok_or("write KEY=VALUE")?;

@@ -23,7 +23,7 @@ use crate::table::count;
 use crate::terminal::print_data;
 use crate::{ClientError, Run, Session, input};
 
-/// The users' keys.
+/// The subcommands of `portolan kv`.
 #[derive(Debug, Subcommand)]
 pub enum KvCommand {
     /// Print a key's value; with --json also its revision
@@ -32,7 +32,7 @@ pub enum KvCommand {
         /// The key
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         key: String,
-        /// Read what the server has, also without a leader
+        /// Read the member's local copy, which works without a leader but may be stale
         #[arg(long)]
         stale: bool,
     },
@@ -47,7 +47,7 @@ pub enum KvCommand {
         /// Delete all keys that begin with KEY, 128 at a time
         #[arg(long)]
         prefix: bool,
-        /// Only if the key has this revision
+        /// Delete only if the key has this revision
         #[arg(long, value_name = "N", conflicts_with = "prefix")]
         if_revision: Option<u64>,
     },
@@ -70,7 +70,7 @@ pub enum KvCommand {
         #[arg(long, value_name = "N")]
         count: Option<u64>,
     },
-    /// Run a transaction, {"compare":[…],"then":[…],"else":[…]}; exits with 4 if `else` was taken
+    /// Run a transaction, {"compare":[…],"then":[…],"else":[…]}; exits with 4 if the `else` branch ran
     Txn {
         /// The transaction in JSON; `-` reads stdin
         #[arg(default_value = "-")]
@@ -96,13 +96,13 @@ pub struct Put {
     /// The key
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     key: String,
-    /// Its new value, unless --file has it
+    /// The new value, unless --file is given
     #[arg(required_unless_present = "file", allow_negative_numbers = true)]
     value: Option<String>,
     /// Take the value from a file; `-` reads stdin
     #[arg(long, conflicts_with = "value")]
     file: Option<PathBuf>,
-    /// Only if the key has this revision; 0 if it must not exist
+    /// Write only if the key has this revision; with 0, only if it does not exist
     #[arg(long, value_name = "N")]
     if_revision: Option<u64>,
     /// Delete the key when this lease ends

@@ -1,8 +1,8 @@
 //! The commands for the maintenance of database nodes.
 //!
 //! * `node`: `portolan node drain` and `portolan node resume`.
-//! * `roll`: `portolan cluster roll`. It asks `schedule` whether a node may be taken out and which one is next, and has
-//!   `restart` run the operator's command. `progress` says what is left if it stops.
+//! * `roll`: `portolan cluster roll`, a rolling restart. `schedule` decides whether a node may be taken out and which
+//!   one is next, `restart` runs the operator's command, and `progress` reports what is left if the roll stops.
 
 mod node;
 mod progress;

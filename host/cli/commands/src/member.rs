@@ -8,44 +8,44 @@ use crate::invite::Invite;
 use crate::table::{decimal, labelled_table, or_empty, time, word};
 use crate::{ClientError, Run, Session, resource};
 
-/// What to do with members.
+/// The subcommands of `portolan member`.
 #[derive(Debug, Subcommand)]
 pub enum MemberCommand {
     /// Show the members of the group
     List,
     /// Show a member
     Show {
-        /// Its id
+        /// The member's id
         id: u64,
     },
     /// Print an invitation for one new member, which `portolan serve --join` takes
     Invite(Invite),
     /// Add a standby as a learner: it gets all data and does not vote
     Add {
-        /// The id that it was started with
+        /// The id that the standby was started with
         id: u64,
-        /// Where the group reaches it
+        /// The address at which the group reaches the standby
         #[arg(value_name = "HOST:PORT")]
         address: String,
-        /// The text in tls/standby.code of its data directory; needed if the group calls it over TLS
+        /// The text in tls/standby.code in the standby's data directory; needed if the group connects to it over TLS
         #[arg(long)]
         code: Option<String>,
     },
     /// Make a learner a voter, once it has caught up
     Promote {
-        /// Its id
+        /// The member's id
         id: u64,
     },
     /// Make a voter a learner; a leader hands over first
     Demote {
-        /// Its id
+        /// The member's id
         id: u64,
     },
     /// Remove a member from the group, whether it runs or not; a leader hands over first, and the id is never
     /// used again
     #[command(alias = "remove")]
     Delete {
-        /// Its id
+        /// The member's id
         id: u64,
     },
     /// Hand leadership over to another voter
@@ -55,18 +55,18 @@ pub enum MemberCommand {
     },
     /// Change a member's address, before or after it moves there
     Set {
-        /// Its id
+        /// The member's id
         id: u64,
-        /// Where the group reaches it from now on
+        /// The member's new address
         #[arg(long, value_name = "HOST:PORT")]
         address: String,
     },
     /// The same as `portolan member set`
     #[command(hide = true)]
     Address {
-        /// Its id
+        /// The member's id
         id: u64,
-        /// Where the group reaches it from now on
+        /// The member's new address
         #[arg(value_name = "HOST:PORT")]
         address: String,
     },

@@ -7,7 +7,8 @@ use portolan_types::text::{Kind, decode, read_bytes};
 
 use crate::{ClientError, input};
 
-/// Only the certificates of a file: a key beside them must not get into a field that is shown.
+/// Reads only the certificates from a PEM file. A private key in the same file must not end up in a field that the API
+/// shows.
 pub(crate) fn certificates(file: &Path) -> Result<String, ClientError> {
     let found = read_certificates(text(file)?.as_bytes());
     let found =
@@ -28,7 +29,7 @@ pub(crate) fn private_key(file: &Path) -> Result<String, ClientError> {
 
 fn text(file: &Path) -> Result<String, ClientError> {
     let bytes = read_bytes(input::open(file)?, Kind::Key).map_err(input::unreadable(file))?;
-    // A SEQUENCE of ASN.1 with a long length, as in the .cer and .pfx files of Windows.
+    // Detect DER, as in the .cer and .pfx files of Windows: it begins with an ASN.1 SEQUENCE with a long-form length.
     if matches!(bytes[..], [0x30, 0x80..=0x83, ..]) {
         return Err(ClientError::Usage(format!(
             "{} is in DER or PKCS #12: convert it to PEM with `openssl x509`, `openssl pkey` or `openssl pkcs12`",

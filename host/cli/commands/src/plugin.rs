@@ -1,4 +1,4 @@
-//! `portolan plugin`, as far as it asks a server: a member of the group, a web server or a registry.
+//! The `portolan plugin` commands that talk to a server: a member of the group, a web server or a registry.
 
 mod download;
 mod facts;
@@ -24,19 +24,19 @@ pub(crate) use self::{
 use crate::table::{labelled_table, or_empty, word};
 use crate::{ClientError, Run, Session};
 
-/// All plugins.
+/// The flags of `portolan plugin list`.
 #[derive(Debug, Args)]
 pub struct List {}
 
-/// A version to accept.
+/// The flags of `portolan plugin accept`.
 #[derive(Debug, Args)]
 pub struct Accept {
     /// The plugin's name
     name: String,
-    /// The digest of the version, or its beginning [default: the only version that waits]
+    /// The digest of the version, or a prefix of it [default: the only pending version]
     #[arg(long, value_name = "DIGEST", default_value = "", hide_default_value = true)]
     digest: String,
-    /// Accept it even if it does not work for all who use the plugin
+    /// Accept the version even if it would break some users of the plugin
     #[arg(long)]
     force: bool,
 }
@@ -44,9 +44,9 @@ pub struct Accept {
 /// A plugin to roll back.
 #[derive(Debug, Args)]
 pub struct Rollback {
-    /// Its name
+    /// The plugin's name
     name: String,
-    /// Go back even if the version before does not work for all who use the plugin
+    /// Roll back even if the previous version would break some users of the plugin
     #[arg(long)]
     force: bool,
 }
@@ -54,7 +54,7 @@ pub struct Rollback {
 /// A plugin to remove.
 #[derive(Debug, Args)]
 pub struct Remove {
-    /// Its name
+    /// The plugin's name
     name: String,
 }
 
@@ -103,7 +103,7 @@ fn accepted_text(accepted: Accepted) -> String {
     lines.join("\n")
 }
 
-/// `0.1.0 (ab12cd34ef56)`
+/// Formats a version with its short digest, such as `0.1.0 (ab12cd34ef56)`.
 fn version_text(version: Option<&String>, digest: Option<&String>) -> String {
     match (version, digest) {
         (Some(version), Some(digest)) => format!("{version} ({})", short_digest(digest)),
@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_that_waits_shows_what_it_would_change_and_the_command() {
+    fn a_pending_version_shows_its_changes_and_the_accept_command() {
         let mut plugins = json!([
             {"name": "alidns", "version": "0.1.0", "digest": "aaaaaaaaaaaaaaaa", "state": "ready", "error": null,
              "accepted": {"by": "admin", "at_ms": 0, "previous": null},

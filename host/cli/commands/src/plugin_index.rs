@@ -1,9 +1,10 @@
 //! A signed list of plugins: two static files that any web server can host. Only the command line reads them.
 //!
-//! The signature vouches for the list, and the digests in the list for the components. So nothing depends on the server.
+//! The signature authenticates the list, and the digests in the list authenticate the components. So the web server
+//! need not be trusted.
 //!
-//! * `index`: the document, and what is checked before it is believed. `timestamp`: its times.
-//! * `entry`: one version of a plugin. `location`: where its component is. `version`: which one is the newest.
+//! * `index`: the document and its verification. `timestamp`: the times in it.
+//! * `entry`: one version of a plugin. `location`: where its component is. `version`: the order of versions.
 //! * `directory`: the entries for the components in a directory.
 
 mod directory;

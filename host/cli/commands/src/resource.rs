@@ -1,7 +1,7 @@
 //! `list`, `show`, `set` and `delete` for every [`Resource`].
 //!
-//! `set` reads the document, changes some fields, and writes it back only if nobody else has changed it in between.
-//! It does so in JSON, so that the fields of a later release go back as they came.
+//! `set` reads the document, changes some fields, and writes it back only if nobody else has changed it in between. It
+//! works on raw JSON, so that the fields of a later release are written back unchanged.
 
 use std::path::PathBuf;
 
@@ -18,8 +18,8 @@ use crate::{ClientError, Session, input};
 /// A document's fields.
 pub type Fields = Map<String, Value>;
 
-/// Fields whose members are changed one by one; every other field is replaced as a whole. A mix of an old and
-/// a new check, or of an old and a new target, would make no sense.
+/// The object fields that are merged key by key. Every other field is replaced as a whole: a mix of an old and a new
+/// check, or of an old and a new target, would make no sense.
 const BY_MEMBER: [&str; 9] = [
     "mail",
     "capacity",
@@ -56,7 +56,7 @@ pub async fn show<R: Resource>(session: &Session, name: &str) -> Result<(), Clie
     show_fields(session, session.api.call(R::get(name)).await?.json())
 }
 
-/// The same for the item of a list that has this name in the field `key`.
+/// Prints all fields of the item in `list` whose field `key` equals `name`. Fails with 404 if there is none.
 pub(crate) fn show_listed(
     session: &Session,
     list: &Value,
@@ -127,7 +127,7 @@ pub async fn delete<R: Resource>(
     session.change(R::delete(name, options), &done).await
 }
 
-/// Reads a document that may not exist. The precondition holds as long as nobody changes or creates it.
+/// Reads a document that may not exist. Also returns the precondition that nobody has changed or created it since.
 pub async fn find<View>(
     session: &Session,
     get: Call<View>,
@@ -175,7 +175,7 @@ pub(crate) fn apply(document: &mut Fields, changes: Fields) {
     }
 }
 
-/// `null` removes a member.
+/// Merges `members` into the JSON object `inner`. A null value removes its key.
 fn apply_members(inner: &mut Value, members: Fields) {
     if !inner.is_object() {
         *inner = Fields::new().into();
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_given_stays() {
+    fn fields_that_are_not_given_stay_unchanged() {
         let site = json!({"name": "a", "fallback": 100, "addresses": {"ipv4": ["192.0.2.1"]}});
         let changes = json!({"fallback": null, "addresses": {"ipv6": ["2001:db8::1"]}});
         let both = json!({"ipv4": ["192.0.2.1"], "ipv6": ["2001:db8::1"]});
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_check_is_replaced_and_a_member_taken_away() {
+    fn a_check_is_replaced_whole_and_null_removes_a_nested_field() {
         let site = json!({"check": {"type": "http", "path": "/"},
                           "addresses": {"ipv4": ["192.0.2.1"]}});
         let changes = json!({"check": {"type": "tcp", "port": 443}, "addresses": {"ipv4": null}});

@@ -11,7 +11,7 @@ use crate::{ClientError, Run, Session};
 pub struct Search {
     /// A part of a name, an address or a record's value, in any case
     text: String,
-    /// The most hits of each kind, up to 100 [default: 10]
+    /// The maximum number of hits of each kind, up to 100 [default: 10]
     #[arg(long, value_name = "COUNT")]
     limit: Option<usize>,
 }

@@ -5,10 +5,11 @@
 //!                                                  └──────> tables for people, JSON for programs
 //! ```
 //!
-//! * `connection`, `group`: which group a command asks, and with which token. `contexts` names groups.
-//! * `calls`, `error`: its calls, what it prints of their answers, and how it fails.
-//! * [`input`], [`terminal`]: files and secrets that it reads; the one place where it prints.
-//! * [`table`], [`outline`]: layouts for people.
+//! * `connection`, `group`: which group a command connects to, and with which token. `contexts`: named connection
+//!   settings.
+//! * `calls`, `error`: a command's API calls, the printing of their answers, and its errors.
+//! * [`input`]: reads files and secrets. [`terminal`]: the only place that prints.
+//! * [`table`], [`outline`]: text layouts.
 
 mod calls;
 mod connection;

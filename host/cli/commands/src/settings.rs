@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use crate::{ClientError, Session};
 
-/// How many parts of a schema are followed for one value. References may form a circle.
+/// The most subschemas to visit for one value, because `$ref`s may form a cycle.
 const MAX_PARTS: usize = 256;
 
 /// The schema of a plugin's settings; null if it is not known, which leaves it to the server to refuse a wrong type.
@@ -18,7 +18,8 @@ pub(crate) async fn schema_of(
     if given.is_empty() {
         return Ok(Value::Null);
     }
-    // The embedded server has no manifest. Its other settings are numbers and an object.
+    // The embedded DNS server has no manifest, so declare its text settings here. Its other settings are numbers and an
+    // object, which are guessed correctly.
     if plugin == "local" {
         let (text, texts) =
             (json!({"type": "string"}), json!({"type": "array", "items": {"type": "string"}}));
@@ -46,7 +47,8 @@ pub(crate) async fn schema_of(
     Ok(asks.map(|it| it.settings).unwrap_or_default())
 }
 
-/// Gives each value the type that the schema wants for its key. `null` stays null, and JSON of that type stays as it is.
+/// Converts each `KEY=VALUE` to the type that the schema requires for its key. `null` stays null, and JSON of the right
+/// type stays as it is.
 pub fn typed_settings(schema: &Value, given: &[(String, String)]) -> Map<String, Value> {
     let objects = parts(schema, vec![schema]);
     let setting = |(key, text): &(String, String)| {
@@ -71,7 +73,7 @@ pub fn typed_settings(schema: &Value, given: &[(String, String)]) -> Map<String,
     given.iter().map(setting).collect()
 }
 
-/// Whether the text is a list that is wanted, and is written with commas and not as JSON.
+/// Whether `text` is to be read as a comma-separated list: the schema expects an array, and the text is not JSON.
 fn is_list(schemas: &[&Value], text: &str) -> bool {
     allows(schemas, &json!([]))
         && !allows(schemas, &typed(schemas, text))
@@ -85,7 +87,7 @@ fn typed(schemas: &[&Value], text: &str) -> Value {
     }
 }
 
-/// JSON where the text reads as that, otherwise the text.
+/// Parses `text` as JSON, or else returns it as a string.
 fn guess(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|_| text.into())
 }
@@ -113,7 +115,7 @@ fn type_of(value: &Value) -> &'static str {
     }
 }
 
-/// These schemas, and those that they refer to or are combined from.
+/// The given schemas, plus all that they reach through `$ref`, `allOf`, `anyOf` and `oneOf`.
 fn parts<'a>(root: &'a Value, mut found: Vec<&'a Value>) -> Vec<&'a Value> {
     for next in 0..MAX_PARTS {
         let Some(&schema) = found.get(next) else {
@@ -174,7 +176,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn text_that_is_wanted_arrives_as_it_was_typed(text in "[-+0-9a-eE.,:{}\\[\\] ]{0,12}") {
+        fn a_string_setting_arrives_exactly_as_typed(text in "[-+0-9a-eE.,:{}\\[\\] ]{0,12}") {
             prop_assert_eq!(value(json!({"type": "string"}), &text), json!(text));
         }
     }

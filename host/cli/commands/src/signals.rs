@@ -1,4 +1,4 @@
-//! The signals that would end a process and leave its command running.
+//! Handles the signals that would otherwise end this process and leave its child command running.
 
 use nix::sys::signal::Signal;
 use tokio::signal::unix::{self, SignalKind};
@@ -28,7 +28,7 @@ impl Signals {
     }
 }
 
-/// Has this process receive a signal instead of its default action.
+/// Installs a handler for `signal` in place of its default action.
 pub(crate) fn handle(signal: Signal) -> Result<unix::Signal, ClientError> {
     unix::signal(SignalKind::from_raw(signal as i32))
         .map_err(|error| ClientError::Failed(format!("cannot handle {signal}: {error}")))

@@ -1,9 +1,9 @@
 //! `portolan site`: what the loss of a site would do, and the plans that move it.
 //!
-//! * `command`: the commands. `flags`: how their values are read.
-//! * `listing`, `check`, `plan`: what stands at a site, its forecast, and its plans. `follow` waits for a plan.
-//! * `hook`, `credential`, `resource`, `window`: the documents that an operator sets. `edit` changes one.
-//! * `forecast_text`, `plan_text`, `layout`: the output for people. These are pure.
+//! * `command`: the commands. `flags`: the parsers for their values.
+//! * `listing`, `check`, `plan`: the contents of a site, its forecast, and its plans. `follow`: waits for a plan.
+//! * `hook`, `credential`, `resource`, `window`: the documents that an operator sets. `edit`: changes such a document.
+//! * `forecast_text`, `plan_text`, `layout`: pure functions that format the output.
 
 mod check;
 mod command;

@@ -1,4 +1,4 @@
-//! Server-sent events (WHATWG HTML, 9.2.6), as far as Portolan sends them.
+//! A parser for server-sent events (WHATWG HTML, 9.2.6), limited to the features that Portolan uses.
 
 /// One event.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -7,18 +7,18 @@ pub(crate) struct Message {
     pub(crate) id: Option<String>,
     /// The event's type; empty if the server sent none.
     pub(crate) event: String,
-    /// Its lines, joined.
+    /// The event's `data` lines, joined with line feeds.
     pub(crate) data: String,
 }
 
-/// Cuts a stream into messages, however it arrives.
+/// An incremental parser that splits a stream into messages, wherever its chunks begin and end.
 #[derive(Debug, Default)]
 pub(crate) struct Messages {
     /// The beginning of a line whose end is still to come.
     line: Vec<u8>,
     message: Message,
     has_data: bool,
-    /// A line feed that comes now belongs to the carriage return before it.
+    /// Whether the last byte was a carriage return, so that a following line feed is part of the same line ending.
     after_return: bool,
 }
 
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn where_the_network_cuts_it_does_not_matter() {
+    fn chunk_boundaries_do_not_change_the_parsed_messages() {
         for size in 1..8 {
             let mut messages = Messages::default();
             let pieces = STREAM.as_bytes().chunks(size);

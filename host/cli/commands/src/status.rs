@@ -30,7 +30,7 @@ operator asked for (a drained, forced or evacuated site), sites that cannot be l
 changes) and versions of plugins that wait to be accepted are shown, but do not count. `--json` has the kind \
 of each trouble, as the metric portolan_trouble has.";
 
-/// The state of the whole system.
+/// The flags of `portolan status`.
 #[derive(Debug, Args)]
 pub struct Status {}
 
@@ -51,8 +51,8 @@ impl Run for Status {
     }
 }
 
-/// The status, and whether all of it could be read. During an upgrade the troubles matter most, so a state or an event
-/// of a later release must not hide them.
+/// Parses the status, and says whether all of it could be read. If it has a state or event from a later release, the
+/// details are dropped so that the troubles can still be shown during an upgrade.
 fn read(reply: &Reply<StatusReport>) -> Result<(StatusReport, bool), CallError> {
     match reply.read() {
         Err(error) if error.is_of_later_release() => {
@@ -66,7 +66,7 @@ fn read(reply: &Reply<StatusReport>) -> Result<(StatusReport, bool), CallError> 
     }
 }
 
-/// What is in trouble first, then all parts.
+/// Formats the status screen: the troubles first, then a section for each subsystem.
 fn status_text(report: &StatusReport, width: Option<u16>) -> String {
     let parts = [
         troubles_text(&report.troubles),
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_word_of_a_later_release_hides_no_trouble() {
+    fn an_unknown_enum_value_does_not_hide_the_troubles() {
         let status = json!({
             "ok": false, "troubles": [{"kind": "new-kind", "subject": "sh", "message": "it is down"}],
             "group": {"asked": 1, "leader": 1, "term": 4, "features": 3, "members": []}, "workers": [],
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_trouble_stands_first_and_all_parts_below() {
+    fn troubles_come_first_and_the_sections_follow() {
         let group = json!({"asked": 1, "leader": 1, "term": 4, "features": 2, "members": []});
         let calm: StatusReport =
             from_value(json!({"ok": true, "troubles": [], "group": group, "workers": []})).unwrap();

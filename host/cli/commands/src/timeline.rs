@@ -23,7 +23,7 @@ pub struct Timeline {
     /// Only before this time
     #[arg(long, value_name = "TIME", conflicts_with = "watch")]
     until: Option<String>,
-    /// Only what is about this site, service, zone, cluster, node or client
+    /// Only entries about this site, service, zone, cluster, node or client
     #[arg(long, value_name = "NAME")]
     subject: Option<String>,
     /// Only these kinds: incident, site, line, record, database, member, plan, plugin, webhook, change
@@ -32,7 +32,7 @@ pub struct Timeline {
     /// How many of the last entries to show, up to 1,000 [default: 100]
     #[arg(long, value_name = "N")]
     limit: Option<usize>,
-    /// The page before another, which has named this value
+    /// Show earlier entries, with the value that the previous page printed
     #[arg(long, value_name = "PAGE", conflicts_with = "watch")]
     before: Option<String>,
     /// Keep printing new entries until Ctrl-C; with --json one object per line
@@ -80,7 +80,8 @@ impl Run for Timeline {
             }
             return follow::print::<Entry, _>(session, &reply, "entries", None).await;
         }
-        // The stream goes on by the numbers, which differ from the order of time for what was noticed late.
+        // Sort by number, because the stream resumes by number. That order differs from the order of time for entries
+        // that were noticed late.
         let mut page = reply.json().clone();
         if let Some(entries) = page["entries"].as_array_mut() {
             entries.sort_by_key(|it| it["number"].as_u64());

@@ -8,7 +8,7 @@ use crate::dns::joined;
 use crate::table::{or_empty, table, time};
 use crate::{ClientError, Run, Session};
 
-/// What to do with the group's certificates.
+/// The subcommands of `portolan tls`.
 #[derive(Debug, Subcommand)]
 pub enum TlsCommand {
     /// Show the group's certificate authority, and the certificates of its members
@@ -28,7 +28,7 @@ impl Run for TlsCommand {
                 session.query(group::certificates(), |view| text(&view, session.width())).await
             }
             Self::Show { pem: true } => {
-                // Not through `print`, which would escape its line feeds.
+                // Use `confirm`, because `print` would escape the line feeds in the PEM text.
                 let reply = session.api.call(group::certificates()).await?;
                 session.confirm(&reply, &reply.read()?.ca)
             }
@@ -45,7 +45,8 @@ impl Run for TlsCommand {
     }
 }
 
-/// Two tables, and what a rotation waits for.
+/// Formats the certificate authorities and the members' certificates as tables, followed by the members that a rotation
+/// waits for.
 fn text(certificates: &TlsView, width: Option<u16>) -> String {
     let authorities = certificates.authorities.iter().map(|it| {
         let issues = if it.issues { "issues certificates" } else { "" };

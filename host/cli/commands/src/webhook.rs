@@ -17,7 +17,7 @@ use crate::settings::{schema_of, typed_settings};
 use crate::table::{table, word};
 use crate::{ClientError, Run, Session, key_value};
 
-/// What to do with webhooks.
+/// The subcommands of `portolan webhook`.
 #[derive(Debug, Subcommand)]
 pub enum WebhookCommand {
     /// Show all webhooks, with only the hosts of their URLs
@@ -68,10 +68,10 @@ pub enum WebhookCommand {
 /// The fields of a webhook. Those that are not given stay the same.
 #[derive(Debug, Default, Args)]
 pub struct WebhookChanges {
-    /// The file with its URL, which is a secret: anybody who has it can post to the chat
+    /// The file with the webhook's URL, which is a secret: anybody who has it can post to the chat
     #[arg(long, value_name = "FILE")]
     url_file: Option<PathBuf>,
-    /// The format of the messages; a heartbeat is a call at intervals while the group has a leader
+    /// The format of the messages; `heartbeat` calls the URL at intervals while the group has a leader
     #[arg(
         long,
         value_name = "generic|slack|dingtalk|feishu|email|heartbeat",
@@ -91,7 +91,7 @@ pub struct WebhookChanges {
     /// The language of the messages
     #[arg(long, value_name = "en|zh", value_parser = ["en", "zh"], hide_possible_values = true)]
     language: Option<String>,
-    /// The time zone of the times in them, such as Asia/Shanghai [default: UTC]
+    /// The time zone of the times in messages, such as Asia/Shanghai [default: UTC]
     #[arg(long, value_name = "ZONE")]
     time_zone: Option<String>,
     /// The sender of e-mails
@@ -109,10 +109,10 @@ pub struct WebhookChanges {
     /// The kinds of trouble to report [default: all]
     #[arg(long, value_name = "KIND,...|all", value_delimiter = ',')]
     kinds: Vec<String>,
-    /// Whether its host may have a private address
+    /// Whether the webhook's host may have a private address
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", hide_possible_values = true)]
     allow_private: Option<bool>,
-    /// The notifier that delivers its messages, in place of a URL and a format
+    /// The notifier plugin that delivers the messages, instead of a URL and a format
     #[arg(long, value_name = "NAME", conflicts_with_all = ["url_file", "format", "secret_file", "allow_private"])]
     plugin: Option<String>,
     /// One of the plugin's settings, KEY=null removes it; may be given several times
@@ -134,7 +134,8 @@ enum Format {
 }
 
 impl WebhookChanges {
-    /// The changes to a stored webhook, which is null if there is none. What belongs to its former plugin or URL goes.
+    /// The changes to apply to the webhook `stored`, which is null for a new webhook. Switching the plugin, or between
+    /// a plugin and a URL, clears the fields of the old delivery method.
     async fn to(
         self,
         session: &Session,
@@ -208,7 +209,7 @@ impl WebhookChanges {
     }
 }
 
-/// The change that removes each member of an object.
+/// A change that removes every key of a JSON object, by setting each to null.
 fn removal(object: &Value) -> Value {
     let names = object.as_object().into_iter().flat_map(Fields::keys);
     Fields::from_iter(names.map(|name| (name.clone(), Value::Null))).into()

@@ -21,9 +21,9 @@ const MAX_BYTES: usize = 64 << 20;
 pub struct Mistake {
     /// The path of the file, as the command has found it.
     pub file: String,
-    /// From 1. None if it is about the whole file.
+    /// The line number, from 1. None if the error concerns the whole file.
     pub line: Option<usize>,
-    /// The field, as in `sites.a.lines[0]`. Empty if it is about none.
+    /// The path of the field, such as `sites.a.lines[0]`. Empty if the error concerns no field.
     pub field: String,
     /// What is wrong, and what to do.
     pub message: String,
@@ -38,7 +38,7 @@ impl Mistake {
         Self::of_file(path, format!("cannot be read: {error}"))
     }
 
-    /// `sites.yaml:12`, which editors and CI systems turn into a link.
+    /// The error's location, such as `sites.yaml:12`, which editors and CI systems turn into a link.
     pub fn place(&self) -> String {
         match self.line {
             Some(line) => format!("{}:{line}", self.file),
@@ -109,8 +109,8 @@ impl StateFiles {
                 let message = "expected sections, such as `sites` and `zones`";
                 return Err(wrong(document.line, message));
             };
-            // `x-` is for anchors. A section whose entries are all commented out must not count as one that is to be
-            // empty, because then `--prune` would delete everything in it.
+            // Ignore `x-` sections, which hold YAML anchors. Also ignore null sections: if all entries of a section are
+            // commented out, `--prune` must not delete everything in it.
             sections
                 .retain(|(key, it)| key != "$schema" && !key.starts_with("x-") && !it.is_null());
             join(&mut self.sections, sections, Level::Sections);
@@ -123,12 +123,13 @@ impl StateFiles {
         self.sections.iter().any(|(key, _)| key == section)
     }
 
-    /// Drops the other sections.
+    /// Drops all sections except `sections`.
     pub fn keep_only(&mut self, sections: &[String]) {
         self.sections.retain(|(key, _)| sections.contains(key));
     }
 
-    /// A mistake in the field at the end of `path`. If that is missing, it gets the line of the nearest one around it.
+    /// Builds an error for the field at `path`. If that field is missing, the error gets the line of its nearest
+    /// existing parent.
     pub fn mistake(&self, path: &[String], message: impl Into<String>) -> Mistake {
         let section = self.sections.iter().find(|it| Some(&it.0) == path.first());
         let mut node = section.map(|it| &it.1);
@@ -151,7 +152,8 @@ impl StateFiles {
         }
     }
 
-    /// The same for a value that the path does not lead to, because its key is there twice.
+    /// Builds an error at the position of `node`. Used for a duplicate key, where `path` would lead to the first
+    /// occurrence.
     pub(crate) fn mistake_at(&self, node: &Node, path: &[String], message: String) -> Mistake {
         Mistake {
             file: display(&self.paths[node.file]),
@@ -161,7 +163,7 @@ impl StateFiles {
     }
 }
 
-/// Reads a file, and takes its size from `room`.
+/// Reads a file, and subtracts its size from the remaining byte budget `room`.
 fn read_text(path: &Path, room: &mut usize) -> io::Result<String> {
     let stream: Box<dyn Read> = match path == Path::new("-") {
         true => Box::new(io::stdin()),
@@ -176,7 +178,7 @@ fn read_text(path: &Path, room: &mut usize) -> io::Result<String> {
     decode(bytes, Kind::Configuration)
 }
 
-/// How deep in the tree two documents are joined.
+/// The level of the state tree at which two documents are being merged.
 #[derive(Clone, Copy)]
 enum Level {
     Sections,
@@ -185,8 +187,8 @@ enum Level {
     Zone,
 }
 
-/// Adds the fields of a document. Sections, zones and the lists of a zone may be spread over documents. Anything else
-/// that is there already stays beside the first, to be reported.
+/// Merges a document's fields into `into`. Sections, zones and a zone's lists may be spread over documents. Any other
+/// duplicate key is kept beside the first, so that it is reported later.
 fn join(into: &mut Vec<(String, Node)>, fields: Vec<(String, Node)>, level: Level) {
     let keys = into.iter().map(|(key, _)| key.clone());
     let mut earlier: HashMap<String, usize> = keys.zip(0..).collect();

@@ -1,4 +1,4 @@
-//! The three formats, and how to tell them apart.
+//! The formats of state files (YAML, JSON and TOML), and their detection.
 
 use std::path::Path;
 use std::str::FromStr;
@@ -6,7 +6,8 @@ use std::str::FromStr;
 use crate::node::{Node, SyntaxError};
 use crate::{json, toml, yaml};
 
-/// A value takes a hundred bytes or more once it is read, however short it is.
+/// The most values in one file. This bounds memory, because each parsed value takes a hundred bytes or more, however
+/// short its text.
 const MAX_VALUES: usize = 5_000_000;
 
 /// The format of a file.
@@ -39,7 +40,7 @@ impl StateFormat {
         path.extension()?.to_str()?.parse().ok()
     }
 
-    /// The format of a text without a name, by its first line that is no comment.
+    /// Guesses the format of a text from its first line that is not a comment.
     pub(crate) fn of_text(text: &str) -> Self {
         let mut lines = text.lines().map(str::trim);
         let first = lines.find(|line| !line.is_empty() && !line.starts_with('#'));

@@ -1,4 +1,5 @@
-//! JSON. `serde_json` does not say where a value stands, but it reads a stream byte by byte, so the stream can.
+//! Parses JSON with line numbers. `serde_json` does not report positions, but it reads byte by byte, so the input
+//! stream can count the lines.
 
 use std::cell::Cell;
 use std::{fmt, io};
@@ -29,7 +30,8 @@ pub(crate) fn parse(text: &str, file: usize) -> Result<Node, SyntaxError> {
 struct CountedLines<'a> {
     rest: std::slice::Iter<'a, u8>,
     current: usize,
-    /// The line of the last byte that is no white space: the end of a number shows only in the byte after it.
+    /// The line of the last byte that was not white space. The parser reads one byte past a number, which may be a line
+    /// feed.
     line: &'a Cell<usize>,
 }
 

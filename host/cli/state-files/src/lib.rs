@@ -1,11 +1,11 @@
 //! The files of the desired state, in YAML, JSON or TOML. The crate knows their fields only through a JSON Schema.
 //!
-//! * `walk`: which files a command means. `format`: which format each has.
-//! * `yaml`, `json`, `toml` → `node`: their values, each with its line.
-//! * `files`: [`StateFiles`] joins them, and finds the file and the line of a field.
-//! * `resolve`: makes JSON of them. The `shape` that the schema gives a field decides what `010` or `no` is there, and
-//!   where a reference to a `secret` stands.
-//! * `write`: the way back, for an export.
+//! * `walk`: finds the files for the given paths. `format`: detects each file's format.
+//! * `yaml`, `json`, `toml` → `node`: parse the files into values with line numbers.
+//! * `files`: [`StateFiles`] merges the files, and finds the file and the line of a field.
+//! * `resolve`: converts them to JSON. A field's `shape` in the schema decides how `010` or `no` is read, and whether
+//!   it takes a reference to a `secret`.
+//! * `write`: turns an exported state into the text of a file.
 
 #![forbid(unsafe_code)]
 

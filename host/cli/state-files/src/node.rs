@@ -1,33 +1,33 @@
-//! A value of a file, with its place.
+//! A parsed value of a state file, with its file and line.
 
 use serde_json::Value;
 
 /// How deep lists and maps may be nested.
 pub(crate) const MAX_DEPTH: usize = 32;
 
-/// A value, and where it stands.
+/// A parsed value, with its file and line.
 #[derive(Debug, Clone)]
 pub(crate) struct Node {
-    /// The index of its file.
+    /// The index of the value's file in the list of state files.
     pub(crate) file: usize,
-    /// From 1. For the value of a field, the line of its key.
+    /// The line number, from 1. For the value of a field, it is the line of the key.
     pub(crate) line: usize,
     pub(crate) content: Content,
 }
 
 #[derive(Debug, Clone)]
 pub(crate) enum Content {
-    /// YAML without quotation marks, whose type depends on its field.
+    /// An unquoted YAML scalar, whose type depends on the schema of its field.
     Plain(String),
     /// A scalar whose spelling says its type.
     Typed(Value),
     List(Vec<Node>),
-    /// A key may be there twice, which is reported later with both places.
+    /// The fields of a map, in order. Duplicate keys are kept, and reported later with both locations.
     Map(Vec<(String, Node)>),
 }
 
 impl Node {
-    /// The value of a key, or the item with a number.
+    /// The child at `step`: a key of a map, or an index of a list.
     pub(crate) fn get(&self, step: &str) -> Option<&Node> {
         match &self.content {
             Content::Map(fields) => fields.iter().find(|(key, _)| key == step).map(|it| &it.1),

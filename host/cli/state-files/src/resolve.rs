@@ -13,7 +13,7 @@ use crate::{Mistake, StateFiles};
 /// Gives the values of files their types, and reads their secrets.
 pub struct Resolver {
     state: Shape,
-    /// The settings of each plugin.
+    /// The shape of each plugin's settings, by plugin name.
     plugins: BTreeMap<String, Shape>,
     reads_secrets: bool,
 }
@@ -21,21 +21,22 @@ pub struct Resolver {
 /// The desired state as JSON. It has no `Debug`, because the secrets are in it.
 #[derive(Default)]
 pub struct Resolved {
-    /// Its sections. A secret that was not read is the word `set`.
+    /// The sections of the state. A secret that was not read appears as the word `set`.
     pub state: Map<String, Value>,
-    /// Keys that are there twice, and secrets that cannot be read.
+    /// The errors: duplicate keys, and secrets that cannot be read.
     pub mistakes: Vec<Mistake>,
-    /// What is probably not meant.
+    /// Warnings about values that are valid but probably unintended.
     pub warnings: Vec<Mistake>,
 }
 
 impl Resolver {
-    /// For files with this JSON Schema. Without `reads_secrets`, all secrets stay as they are stored.
+    /// Creates a resolver for files with this JSON Schema. Without `reads_secrets`, no secret is read, and the stored
+    /// ones are kept.
     pub fn new(schema: &Value, reads_secrets: bool) -> Self {
         Self { state: Shape::of(schema), plugins: BTreeMap::new(), reads_secrets }
     }
 
-    /// Tells it the JSON Schema of a plugin's settings.
+    /// Registers the JSON Schema of a plugin's settings.
     pub fn add_plugin(&mut self, name: String, settings: &Value) {
         self.plugins.insert(name, Shape::of(settings));
     }
@@ -64,7 +65,8 @@ struct Pass<'a> {
 impl<'a> Pass<'a> {
     fn value(&mut self, node: &'a Node, shape: &'a Shape) -> Value {
         match &node.content {
-            // Its reference may only be commented out, and a secret cannot be got back.
+            // Report an empty secret as an error instead of deleting it: its reference may just be commented out, and a
+            // deleted secret cannot be recovered.
             Content::Plain(word) if shape.is_secret && ["", "~"].contains(&word.as_str()) => {
                 self.secret(node, shape)
             }
@@ -108,7 +110,7 @@ impl<'a> Pass<'a> {
     }
 
     fn secret(&mut self, node: &Node, shape: &Shape) -> Value {
-        // A URL need not be a secret.
+        // Some secret fields, such as URLs, also accept plain text.
         if let Some(text) = node.text().filter(|_| shape.takes_text) {
             if text.contains('?') {
                 self.warn(

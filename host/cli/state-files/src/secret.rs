@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::node::{Content, Node};
 use crate::shape::Shape;
 
-/// What the API takes, and gives, in place of a secret that stays as it is stored.
+/// The placeholder that the API returns for a stored secret, and accepts to mean "keep the stored secret".
 pub(crate) const KEEP: &str = "set";
 /// The field that lets the stored secret stay if the variable or the file is missing.
 const OPTIONAL: &str = "keep_if_missing";
@@ -50,12 +50,13 @@ impl<'a> SecretReference<'a> {
         Some(Self { source: source?, keep_if_missing })
     }
 
-    /// The reference that an export has. Without the variable, it applies to the group that it came from.
+    /// The secret reference that an export writes. If the variable is missing, the stored secret is kept, so the export
+    /// applies unchanged to the group that it came from.
     pub(crate) fn exported(variable: &str) -> Value {
         json!({"env": variable, OPTIONAL: true})
     }
 
-    /// The secret; none if the stored one stays. A file is looked for from `directory`.
+    /// Reads the secret. None if the stored secret is to be kept. A relative path is resolved against `directory`.
     pub(crate) fn read(&self, directory: &Path) -> Result<Option<SecretText>, String> {
         let (what, read) = match self.source {
             Source::File(path) => {
@@ -70,7 +71,7 @@ impl<'a> SecretReference<'a> {
                 (format!("the variable {name}"), read)
             }
         };
-        // CI systems give a job that may not have a secret an empty variable.
+        // Treat an empty value as missing: CI systems pass an empty variable to a job that may not access the secret.
         let read = read.and_then(|secret| match secret.expose() {
             "" => Err(io::Error::new(ErrorKind::NotFound, "it is empty")),
             KEEP => Err(io::Error::other("the word `set` cannot be a secret")),

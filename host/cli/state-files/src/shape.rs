@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Number, Value};
 
-/// The schemas of plugins may refer to themselves, so only this many parts of one are looked at, this deep.
+/// Limits on the number and the depth of subschemas to visit, because a plugin's schema may be recursive.
 const MAX_PARTS: usize = 20_000;
 const MAX_DEPTH: usize = 24;
 
@@ -26,7 +26,7 @@ pub(crate) struct Shape {
     pub(crate) takes_text: bool,
     takes_number: bool,
     takes_boolean: bool,
-    /// `x-secret`: it takes a reference to a secret.
+    /// Whether the field takes a reference to a secret (`x-secret` in the schema).
     pub(crate) is_secret: bool,
     /// `x-plugin`: the field that names the plugin whose schema describes the field `settings`.
     pub(crate) plugin_field: Option<String>,
@@ -86,8 +86,8 @@ impl Shape {
         self.items.as_deref().unwrap_or(&ANY)
     }
 
-    /// What a word without quotation marks means here. Where a text may stand, it is a number only if a number may
-    /// stand there too. It never loses a digit: `010` is no number, because readers of YAML disagree about its value.
+    /// Converts an unquoted YAML scalar to the type that this field expects. A field that takes text gets a number only
+    /// if it takes numbers too. No digit is ever lost: `010` stays text, because YAML parsers disagree about its value.
     pub(crate) fn read(&self, word: &str) -> Value {
         let is_open = !(self.takes_text || self.takes_number || self.takes_boolean);
         let is_one_of = |words: &[&str]| words.iter().any(|it| it.eq_ignore_ascii_case(word));
@@ -109,7 +109,7 @@ impl Shape {
     }
 }
 
-/// A number as JSON spells it. Unlike `serde_json`, the standard library reads a long fraction exactly.
+/// Parses a JSON number. Fractions go through the standard library, which reads long ones exactly, unlike `serde_json`.
 fn parse_number(word: &str) -> Option<Number> {
     match word.parse::<Number>().ok()? {
         fraction if fraction.is_f64() => Number::from_f64(word.parse().ok()?),

@@ -55,7 +55,7 @@ fn mistakes(files: &StateFiles) -> Vec<String> {
 }
 
 #[test]
-fn a_word_has_the_type_of_its_field() {
+fn an_unquoted_scalar_gets_the_type_of_its_field() {
     let read = state(
         "sites:\n  010:\n    names: [no, 010, 1.10, true, 12]\n    numbers: [12, 1.10, 010, '3']\n    \
          flags: [no, On, true]\n    other: [no, true, 12, 1.10, 010, ~]\n\
@@ -104,7 +104,7 @@ fn a_field_is_found_in_each_format_and_a_zone_may_be_spread() {
 }
 
 #[test]
-fn what_is_defined_twice_is_reported_with_both_places() {
+fn a_duplicate_key_is_reported_with_both_locations() {
     let files = files(&[
         ("a.yaml", "sites:\n  a:\n    weight: 1\n    weight: 2\n"),
         ("b.json", "{\"sites\": {\n\"a\": {}},\n\"sites\": {}}"),
@@ -141,7 +141,7 @@ fn a_text_that_cannot_be_read_is_refused_at_its_line_and_not_quoted() {
 }
 
 #[test]
-fn a_directory_is_read_as_people_leave_it_with_its_secrets() {
+fn a_directory_with_stray_files_is_read_and_its_secrets_resolved() {
     let directory = tempfile::tempdir().unwrap();
     let root = directory.path();
     fs::create_dir_all(root.join("dns/.git")).unwrap();
@@ -200,7 +200,7 @@ proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn what_is_written_reads_back_in_each_format(value in any_value()) {
+    fn a_written_state_reads_back_in_each_format(value in any_value()) {
         let state: serde_json::Map<_, _> = [("roles".to_owned(), value)].into_iter().collect();
         for format in [StateFormat::Yaml, StateFormat::Json, StateFormat::Toml] {
             let text = write(state.clone(), &schema(), format).unwrap();

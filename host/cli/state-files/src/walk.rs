@@ -1,4 +1,4 @@
-//! The files that a command means, by their own paths or by their directories.
+//! Expands the paths on the command line, files or directories, into a list of state files.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -39,7 +39,8 @@ impl Walk {
     }
 }
 
-/// Leaves out hidden files, what editors and merges leave behind, schemas, and files of other formats.
+/// Whether a directory entry is a subdirectory or a state file. Skips hidden files, leftovers of editors and merges,
+/// schemas, and files of other formats.
 fn is_meant(entry: &Path) -> bool {
     let name = entry.file_name().unwrap_or_default().to_string_lossy();
     if name.starts_with(['.', '#', '~']) || name.ends_with("schema.json") {

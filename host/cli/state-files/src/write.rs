@@ -10,7 +10,7 @@ use crate::StateFormat;
 use crate::secret::SecretReference;
 use crate::shape::Shape;
 
-/// Keys that come first in YAML, in this order. The others follow by the alphabet.
+/// Keys that come first in YAML, in this order. The others follow alphabetically.
 const FIRST: [&str; 16] = [
     "plugins",
     "line_sources",
@@ -30,7 +30,7 @@ const FIRST: [&str; 16] = [
     "scope",
 ];
 
-/// A map or a list of plain values stands on one line if it takes no more than this.
+/// The maximum length, in bytes, at which a map or a list of scalars is written on one line.
 const SHORT: usize = 100;
 
 /// The text of a state that the API has exported. Its secrets become references to variables.
@@ -57,8 +57,9 @@ pub fn write(
     })
 }
 
-/// The variable of `providers.main.credentials.api-key` is `PROVIDER_MAIN_API_KEY`. Where several secrets would have the
-/// same, each gets a hash of its path too, so that none ever inherits another's.
+/// Replaces each secret with a reference to a variable: `providers.main.credentials.api-key` gets
+/// `PROVIDER_MAIN_API_KEY`. If several secrets would get the same name, each also gets a hash of its path, so that none
+/// takes another's value.
 fn refer_to_secrets(state: &mut Value, shape: &Shape) {
     let variable = |path: &str| {
         let name = path.replace(|it: char| !it.is_ascii_alphanumeric(), "_");
@@ -138,7 +139,7 @@ fn field(out: &mut String, key: &str, value: &Value, depth: usize) {
     }
 }
 
-/// Whether a text is in PEM, and is the same after it was written as a literal block.
+/// Whether a text is PEM that survives being written as a YAML literal block.
 fn is_pem(text: &str) -> bool {
     let is_plain = text.bytes().all(|it| matches!(it, b' '..=b'~' | b'\n'));
     is_plain && text.starts_with("-----BEGIN ") && text.ends_with("-----\n")
@@ -171,7 +172,7 @@ impl fmt::Display for Flow<'_> {
     }
 }
 
-/// A text in YAML. It has quotation marks unless readers of YAML 1.1 and 1.2 all take it for a text without them.
+/// A string in YAML. It is quoted unless parsers of both YAML 1.1 and 1.2 read it as a string without quotes.
 struct Text<'a>(&'a str);
 
 impl Text<'_> {
@@ -190,7 +191,7 @@ impl Text<'_> {
 impl fmt::Display for Text<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = self.0;
-        // Control characters, and those that end lines, reorder text or are no characters.
+        // Escape control characters, line separators, characters that reorder text, and noncharacters.
         let needs_escape = |it: char| {
             it.is_control()
                 || matches!(it, '\u{2028}'..='\u{202e}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')

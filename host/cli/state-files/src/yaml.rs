@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::node::{Content, MAX_DEPTH, Node, SyntaxError};
 
-/// What anchors and aliases may copy in one file, so that a few lines cannot fill the memory.
+/// The most bytes that anchors and aliases may copy in one file, so that a few lines cannot fill the memory.
 const MAX_COPIED_BYTES: usize = 64 << 20;
 
 pub(crate) fn parse(text: &str, file: usize) -> Result<Vec<Node>, SyntaxError> {
@@ -60,7 +60,7 @@ impl Size {
 }
 
 impl Reader<'_> {
-    /// The next value. None at the end of the list, the map or the text that it would be in.
+    /// Parses the next value. None at the end of the enclosing list, map or stream.
     fn next_node(&mut self, depth: usize) -> Result<Option<Node>, SyntaxError> {
         while let Some(next) = self.events.next() {
             let (event, span) = next.map_err(|it| self.explain(it.marker().line(), &it.info()))?;
@@ -161,7 +161,8 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// The parser's error, with the usual cause in files of DNS.
+    /// Builds a syntax error from the parser's message, with a hint if the line has an unquoted `@` or `*`, the usual
+    /// mistake with DNS names.
     fn explain(&self, line: usize, error: &str) -> SyntaxError {
         let text = self.text.lines().nth(line.saturating_sub(1));
         let has_bare_name = [" @", " *.", " *,", " *}", ": *\n"]

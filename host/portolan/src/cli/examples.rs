@@ -10,7 +10,7 @@ pub(super) fn all() -> Vec<(&'static str, &'static str)> {
     examples.collect()
 }
 
-/// The end of a help.
+/// Formats an example for the end of a command's help, without its comment lines.
 pub(super) fn help(example: &str) -> String {
     let lines = example.lines().filter(|line| !line.starts_with('#'));
     lines.fold("Example:".to_owned(), |help, line| help + "\n  " + line)
@@ -24,7 +24,7 @@ mod tests {
     use crate::cli::tree;
 
     #[test]
-    fn each_example_is_the_only_one_of_a_command_that_help_shows() {
+    fn each_example_belongs_to_a_distinct_visible_command() {
         let (root, mut seen) = (tree(), BTreeSet::new());
         for (path, _) in all() {
             let command = path.split(' ').try_fold(&root, |command, word| {

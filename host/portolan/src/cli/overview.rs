@@ -1,6 +1,6 @@
-//! The help of the program itself: its commands by job, on one screen.
+//! The top-level help, which groups the commands by task and fits on one screen.
 
-/// Each job with its commands.
+/// The headings of the top-level help, each with its commands.
 const JOBS: [(&str, &str); 10] = [
     ("Get started", "serve, demo, init, status"),
     ("DNS and sites", "dns, site"),
@@ -36,7 +36,7 @@ mod tests {
     use crate::cli::tree;
 
     #[test]
-    fn it_has_each_command_once_and_fits_a_screen() {
+    fn the_overview_lists_each_command_once_and_fits_a_screen() {
         let mut listed = Vec::from_iter(JOBS.iter().flat_map(|it| it.1.split(", ")));
         let root = tree();
         let shown = root.get_subcommands().filter(|it| !it.is_hide_set());

@@ -1,4 +1,4 @@
-//! The commands as help shows them, and how a line is read.
+//! The command tree as the help shows it, and the parsing of a command line.
 
 use std::ffi::OsString;
 use std::iter::successors;
@@ -19,9 +19,9 @@ pub fn tree() -> Command {
     root.override_help(help).mut_subcommands(|command| complete(command, "", &hidden, &examples))
 }
 
-/// A copy without the old spellings, for completions: their generator offers hidden commands, too.
+/// A copy of `command` without its hidden subcommands, for shell completions, whose generator would offer them.
 pub fn without_hidden(command: &Command) -> Command {
-    // clap only takes static names, and the program ends after it has printed the script.
+    // clap only takes static names. Leaking is harmless, because the program exits after printing the script.
     let name: &'static str = command.get_name().to_owned().leak();
     Command::new(name)
         .about(command.get_about().cloned().unwrap_or_default())
@@ -39,7 +39,8 @@ fn server_flags(root: &Command) -> impl Iterator<Item = &Arg> {
     flags.filter(|flag| flag.get_help_heading() == Some(SERVER_HEADING))
 }
 
-/// Completes the help of a command and of all below it. `above` has the words before its name.
+/// Adds exit codes and examples to the help of a command and its subcommands. `above` is the path of the command's
+/// parents.
 fn complete(
     mut command: Command,
     above: &str,
@@ -50,12 +51,12 @@ fn complete(
     let prefix = format!("{path} ");
     let mut parts = Vec::from_iter(command.get_after_help().map(ToString::to_string));
     if LOCAL.contains(&path.as_str()) {
-        // A command's own flag takes the place of the global one.
+        // Hide the server flags by shadowing the global ones with hidden copies.
         command = command.args(hidden);
     } else if above.is_empty() && parts.is_empty() {
         parts.push(EXIT_CODES.to_owned());
     }
-    // A noun shows the example of its first verb.
+    // A command group shows the example of its first subcommand.
     let first = successors(Some(&command), |it| shown(it).next());
     let first = Vec::from_iter(first.map(Command::get_name)).join(" ");
     let example = examples.iter().find(|(of, _)| of.strip_prefix(above) == Some(first.as_str()));
@@ -73,7 +74,8 @@ fn complete(
 pub fn parse(line: &[OsString]) -> Result<Cli, Error> {
     let mut root = tree();
     let matches = match root.try_get_matches_from_mut(line) {
-        // Depending on the variables, clap would list the old spellings, or give help without saying what is wrong.
+        // Build our own error for a missing subcommand. Depending on the environment, clap would list hidden commands,
+        // or print help without saying what is wrong.
         Err(error)
             if matches!(
                 error.kind(),
@@ -102,7 +104,7 @@ pub fn parse(line: &[OsString]) -> Result<Cli, Error> {
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut root))
 }
 
-/// The command, if it asks no server.
+/// The name of the parsed command, if it does not contact a server.
 fn local_command(matches: &ArgMatches) -> Option<&'static str> {
     let words = successors(matches.subcommand(), |(_, below)| below.subcommand());
     let path: String = words.flat_map(|(word, _)| [word, " "]).collect();

@@ -13,23 +13,26 @@ use tokio::time::{Instant, sleep, timeout};
 const RESOLVE_EVERY: Duration = Duration::from_secs(2);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 const LOOKUPS_AT_ONCE: usize = 16;
-/// Only the leader resolves in the background. Any other member looks a name up again after this time.
+/// How long a resolved address is used before it is looked up again on demand. This matters on followers, because only
+/// the leader resolves in the background.
 const FRESH_FOR: Duration = Duration::from_secs(30);
-/// How often the leader is made to ask for all names. One that nobody has asked for in twice this time is forgotten.
+/// How often the leader is made to request all host names again. A name that was not requested for twice this time is
+/// forgotten.
 const ROLL_CALL: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(super) struct HostAddresses(Mutex<BTreeMap<String, Host>>);
 
 struct Host {
-    /// The last answer. A name that stops resolving is no evidence that its node has moved.
+    /// The addresses from the last successful lookup. They are kept when a lookup fails, because that is no evidence
+    /// that the node has moved.
     addresses: Vec<IpAddr>,
     tried: Option<Instant>,
     wanted: Instant,
 }
 
 impl HostAddresses {
-    /// Has a name resolved in the background from now on.
+    /// Adds a host name to those that are resolved in the background.
     pub(super) fn follow(&self, name: &str) {
         if name.parse::<IpAddr>().is_err() {
             let new = Host { addresses: Vec::new(), tried: None, wanted: Instant::now() };
@@ -49,7 +52,8 @@ impl HostAddresses {
         self.0.lock().get(name).map(|it| it.addresses.clone()).unwrap_or_default()
     }
 
-    /// Resolves the followed names again and again. Returns when one has moved, or for the roll call.
+    /// Keeps resolving the followed host names. Returns when the addresses of one change, or after `ROLL_CALL`, so that
+    /// the caller requests its names again.
     pub(super) async fn moved(&self) {
         let began = Instant::now();
         self.0.lock().retain(|_, it| it.wanted.elapsed() < 2 * ROLL_CALL);
@@ -65,7 +69,7 @@ impl HostAddresses {
         }
     }
 
-    /// Returns whether the name has moved.
+    /// Resolves a host name, and returns whether its addresses have changed.
     async fn resolve(&self, name: String) -> bool {
         let found = lookup(&name).await.unwrap_or_default();
         let mut hosts = self.0.lock();

@@ -1,30 +1,32 @@
 //! How the file descriptors of the process are shared.
 //!
-//! Others decide how many connections they open to the listeners. Those get a share each, and the rest stays for
-//! the log and the checkpoints, and for calls to members, nodes and providers.
+//! Clients decide how many connections they open, so each listener gets a fixed share of the descriptors. The rest is
+//! reserved for the Raft log and checkpoints, and for calls to members, nodes and providers.
 
 use nix::sys::resource::{Resource, getrlimit};
 
-/// What the HTTP listener leaves to others, at least, unless that is more than half.
+/// The minimum number of file descriptors that the HTTP listener leaves for other uses, unless that is more than half
+/// of the limit.
 const LEFT: usize = 512;
 
-/// The most connections of the HTTP listener.
+/// The connection limit of the HTTP listener.
 pub(super) fn http_connections() -> usize {
     let files = open_files();
     files - (files / 4).max(LEFT.min(files / 2))
 }
 
-/// The same on a member with a Sentinel port, which gets the rest of that share.
+/// The connection limit of the HTTP listener on a member with a Sentinel port. The Sentinel port gets the rest of the
+/// HTTP share.
 pub(super) fn http_connections_beside_sentinel() -> usize {
     http_connections().div_ceil(4)
 }
 
-/// The most connections of the Sentinel port, whatever its option says.
+/// The upper bound on the Sentinel port's connections, whatever `sentinel.max_connections` says.
 pub(super) fn sentinel_connections() -> usize {
     http_connections() / 4 * 3
 }
 
-/// The most TCP connections of the DNS server, whatever its option says.
+/// The upper bound on the DNS server's TCP connections, whatever `dns.tcp_connections` says.
 pub(super) fn dns_connections() -> usize {
     open_files().div_ceil(8)
 }

@@ -34,9 +34,11 @@ impl SentinelPort {
         }
     }
 
-    /// Binds the port, if it is on, and adds its tasks to `parts`. They need the runtime that it returns.
+    /// Binds the Sentinel port, if it is enabled, and adds its tasks to `parts`. The caller must keep the returned
+    /// runtime alive for them.
     ///
-    /// It is bound this late so that the clients of a starting member are refused, and go to another one at once.
+    /// The port is bound late in the startup, so that clients of a starting member are refused and try another member
+    /// at once.
     pub(super) fn start(
         mut self,
         state: &ApiState,

@@ -11,17 +11,18 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
 
-/// What the settings add to this member's configuration.
+/// Applies the group's settings, private networks and the backup schedule, on top of this member's configuration.
 pub(super) struct SettingsFollower {
     networks: GroupNetworks,
     backup: BackupOptions,
-    /// For backups, if the configuration names no directory.
+    /// The directory for backups if the configuration names none.
     directory: PathBuf,
 }
 
 impl SettingsFollower {
-    /// Where clients need credentials, they are not administrators of this machine. Then health checks, webhooks and
-    /// sources of addresses reach only those private networks that the configuration or the settings name.
+    /// Links the configuration's private networks to the group's settings. If clients need credentials, they are not
+    /// trusted as administrators of this machine, so outbound requests may reach only the private networks that the
+    /// configuration or the settings name.
     pub(super) fn new(config: &mut Config) -> Self {
         let (group, is_closed) = (GroupNetworks::default(), !config.lets_all_in());
         for networks in [

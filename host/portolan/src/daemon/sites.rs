@@ -16,7 +16,8 @@ use portolan_steering::Steering;
 
 use super::DaemonError;
 
-/// Hooks reach the networks that webhooks reach, and trust the same certificates.
+/// Connects site plans to DNS steering, clusters and plugins. Hooks may reach the same networks as webhooks, and trust
+/// the same certificates.
 pub(super) fn ports(
     member: &Member,
     (steering, shards): (&Arc<Steering>, &Arc<Shards>),

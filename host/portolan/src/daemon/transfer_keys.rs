@@ -13,7 +13,8 @@ use tokio_util::sync::CancellationToken;
 /// The pause before credentials that could not be opened are tried again. The cluster key may still be on its way.
 const AGAIN: Duration = Duration::from_secs(5);
 
-/// Runs the server until `stop`. It begins once it has the keys, so that no zone is transferred without them.
+/// Runs the DNS server until `stop`. It starts serving only after the TSIG keys are loaded, so that no zone is
+/// transferred without them.
 pub(super) async fn serve(nameserver: Nameserver, member: Member, stop: CancellationToken) {
     let (store, keys) = (SteeringStore::new(member), nameserver.transfer_keys());
     let mut loaded = load(&store, &keys).await;
@@ -36,14 +37,14 @@ pub(super) async fn serve(nameserver: Nameserver, member: Member, stop: Cancella
     tokio::join!(nameserver.run(stop.clone()), following);
 }
 
-/// Returns a revision that the keys are not older than, and whether all credentials could be opened.
+/// Loads the TSIG keys into `into`. Returns the revision to watch from, and whether all credentials could be unsealed.
 async fn load(
     store: &SteeringStore,
     into: &TransferKeys,
 ) -> Result<(Revision, bool), SteeringError> {
     let (_, revision) = store.names(keys::BINDINGS, Stale).await?;
     let all = store.list::<Binding>(keys::BINDINGS, Stale).await?;
-    // Steering reports a binding that cannot be read.
+    // Skip a binding that cannot be read: DNS steering reports it.
     let readable = all.into_iter().filter_map(|(name, it)| Some((name, it.ok()?.document)));
     let keyed = readable.filter(|(_, it)| it.plugin == PLUGIN && !it.credentials.is_empty());
     let keyed = keyed.map(|(name, binding)| {

@@ -34,7 +34,7 @@ fn sentence(outcome: Result<Loaded, ConfigError>) -> String {
 }
 
 #[test]
-fn nothing_given_is_the_default() {
+fn without_any_input_the_configuration_is_the_default() {
     assert_eq!(load(None, [], vec![]).unwrap().config, Config::default());
 }
 
@@ -74,7 +74,7 @@ fn flags_win_over_variables_over_the_file_over_defaults() {
 }
 
 #[test]
-fn what_show_prints_is_a_file_that_makes_the_same_configuration() {
+fn the_output_of_config_show_loads_as_the_same_configuration() {
     let given = from_file(
         "join = [\"a:1\", \"b:2\"]\nid = 3\n[raft]\nelection_ms = [300, 350]\n[log]\nlevel = \"debug\"\n",
     )
@@ -114,7 +114,7 @@ fn variables_take_the_type_of_their_option() {
 }
 
 #[test]
-fn a_wrong_variable_is_named_with_what_it_should_be() {
+fn an_invalid_variable_is_reported_with_its_expected_type() {
     let error = sentence(from_variables(&[("PORTOLAN_ID", "three")]));
     assert!(
         error.starts_with("PORTOLAN_ID: invalid type: string \"three\", expected u64"),
@@ -127,7 +127,7 @@ fn a_wrong_variable_is_named_with_what_it_should_be() {
 }
 
 #[test]
-fn a_variable_that_sets_nothing_is_a_warning_with_the_nearest_that_does() {
+fn an_unknown_variable_is_a_warning_that_names_the_nearest_option() {
     let loaded = from_variables(&[
         ("PORTOLAN_LISTN", "127.0.0.1:2"),
         ("PORTOLAN_CONFIG", "/etc/portolan.toml"),
@@ -167,7 +167,7 @@ fn an_unknown_key_is_an_error_with_its_line_and_the_nearest_key() {
 }
 
 #[test]
-fn what_is_wrong_in_the_file_is_shown_with_line_and_column() {
+fn an_error_in_the_file_is_shown_with_line_and_column() {
     let error = sentence(from_file("id = 1\ndata = \n"));
     assert!(error.starts_with("portolan.toml:2:"), "{error}");
     let error = sentence(from_file("[raft]\nlog_keep = \"many\""));
@@ -181,7 +181,7 @@ fn what_is_wrong_in_the_file_is_shown_with_line_and_column() {
 }
 
 #[test]
-fn rules_among_options_are_kept() {
+fn inconsistent_options_are_refused() {
     for (text, expected) in [
         ("listen = \"0.0.0.0:1\"", "names no address that other members can dial"),
         ("listen = \"[::]:1\"\ninsecure = true\nadvertise = \"0.0.0.0:1\"", "cannot dial it"),
@@ -205,8 +205,8 @@ fn rules_among_options_are_kept() {
     assert!(from_file("listen = \"10.0.0.1:1\"").is_ok());
 }
 
-/// The example file says everything and nothing else: as it stands it is the default, and with the
-/// options that have no default uncommented it names every option.
+/// The example file must load as the default configuration. With its commented-out options enabled, it must name every
+/// option and no unknown one.
 #[test]
 fn the_example_shows_every_option_at_its_default() {
     let example = crate::config::EXAMPLE;
@@ -257,7 +257,7 @@ fn secrets_are_never_shown() {
 }
 
 #[test]
-fn a_wrong_flag_is_refused_by_its_name() {
+fn an_invalid_flag_value_is_reported_with_the_flags_name() {
     let flag = Flag { path: "steering.line", name: "--line", value: "default".into() };
     let error = load(None, [], vec![flag]).unwrap_err().to_string();
     assert!(error.starts_with("--line: the voters decide"), "{error}");

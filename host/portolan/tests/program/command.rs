@@ -72,7 +72,7 @@ impl Daemon {
         kill(Pid::from_raw(i32::try_from(self.child.id()).unwrap()), signal).unwrap();
     }
 
-    /// Its exit code and the rest of its log.
+    /// Waits for the daemon to exit, and returns its exit code and the rest of its log.
     fn ended(&mut self, within: Duration) -> (Option<i32>, String) {
         let deadline = Instant::now() + within;
         loop {
@@ -124,7 +124,7 @@ fn a_wrong_configuration_is_one_sentence_and_exit_code_2() {
 }
 
 #[test]
-fn what_fails_at_run_time_is_one_sentence_and_exit_code_1() {
+fn a_runtime_failure_is_one_sentence_and_exit_code_1() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
     let output = output(&["serve", "--listen", &address]);
@@ -153,7 +153,7 @@ fn a_server_that_is_not_there_is_one_sentence_and_exit_code_5() {
 }
 
 #[test]
-fn shells_are_told_all_commands() {
+fn completions_offer_current_commands_and_no_old_spellings() {
     for shell in ["bash", "elvish", "fish", "powershell", "zsh"] {
         let output = output(&["completions", shell]);
         assert_eq!(output.status.code(), Some(0), "{shell}");
@@ -164,7 +164,7 @@ fn shells_are_told_all_commands() {
 }
 
 #[test]
-fn a_reader_that_has_seen_enough_is_no_error() {
+fn a_closed_stdout_pipe_is_no_error() {
     for arguments in [&["completions", "zsh"][..], &["config", "show", "--default"]] {
         let mut child =
             portolan(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -176,7 +176,7 @@ fn a_reader_that_has_seen_enough_is_no_error() {
 }
 
 #[test]
-fn config_prints_the_example_and_what_is_in_force() {
+fn config_show_prints_the_example_and_the_effective_options() {
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/portolan.toml");
     let printed = output(&["config", "show", "--default"]);
     assert_eq!(printed.stdout, std::fs::read(&example).unwrap());
@@ -244,7 +244,7 @@ fn the_version_names_the_commit() {
     assert_eq!(printed, format!("portolan {version} ({commit})\n"));
     let mut git = Command::new("git");
     let head = git.args(["--git-dir=../../.git", "rev-parse", "HEAD"]).output();
-    // Sources without their repository have nothing to compare with.
+    // Skip the comparison if the sources are not in a git repository.
     if let Some(head) = head.ok().filter(|head| head.status.success()) {
         let head = String::from_utf8(head.stdout).unwrap();
         assert!(commit.len() == 7 && head.starts_with(commit), "{commit} is not {head}");

@@ -1,4 +1,4 @@
-//! The daemon's crates: each imports only from its own folder and from those below it.
+//! Checks the layering of the daemon's crates: each imports only from its own folder and from lower layers.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -22,7 +22,7 @@ fn name(host: &Path, directory: &Path) -> Option<String> {
 
 /// All crates under `host`, as `cargo metadata` lists them.
 fn crates() -> BTreeMap<String, Crate> {
-    // The test runner names its cargo; otherwise it is the one that built the tests.
+    // Use the cargo that the test runner names, or else the one that built the tests.
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| env!("CARGO").into());
     let output = Command::new(cargo)
         .args(["metadata", "--no-deps", "--format-version", "1"])
@@ -63,9 +63,9 @@ fn imports_run_down_and_dns_does_not_know_clusters() {
     }
 }
 
-/// The store shows openraft's types. Everybody else sees what `portolan-consensus` makes of them.
+/// The store exposes openraft's types, so all other crates must go through `portolan-consensus`.
 #[test]
-fn only_consensus_names_the_store() {
+fn only_consensus_imports_the_store() {
     for (name, it) in crates() {
         let names_it = it.imports.iter().any(|below| below == "group/store");
         assert!(
@@ -75,7 +75,7 @@ fn only_consensus_names_the_store() {
     }
 }
 
-/// Their decisions are tested without a store, a plugin or a server.
+/// The pure crates' decisions must be testable without a store, a plugin or a server.
 #[test]
 fn pure_cores_do_not_import_the_group() {
     let crates = crates();

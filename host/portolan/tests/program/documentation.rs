@@ -47,14 +47,14 @@ fn pages() -> Vec<PathBuf> {
     pages
 }
 
-/// What a text has outside of its code blocks.
+/// The parts of a Markdown text that are outside its code blocks.
 fn outside_blocks(text: &str) -> impl Iterator<Item = &str> {
     text.split("```").step_by(2)
 }
 
 /// Where the links of a text lead.
 fn links(text: &str) -> Vec<String> {
-    // Brackets in code are no links. Code within a link's text may go.
+    // Drop inline code first, because brackets in it are not links. Losing code inside a link's text does no harm.
     let prose: String = outside_blocks(text).flat_map(|part| part.split('`').step_by(2)).collect();
     let targets = prose.split("](").skip(1);
     targets.filter_map(|rest| Some(rest.split_once(')')?.0.to_owned())).collect()
@@ -91,7 +91,7 @@ fn commands(text: &str) -> Vec<(Vec<String>, bool)> {
 /// The tree of commands. Building it takes longer than parsing a line.
 static COMMAND: LazyLock<clap::Command> = LazyLock::new(Cli::command);
 
-/// A line of a script that runs the program.
+/// The arguments of a script line, if that line runs `portolan`.
 fn run(line: &str) -> Option<Vec<String>> {
     let mut words = line.split_whitespace();
     let program = words.next()?;
@@ -102,7 +102,7 @@ fn run(line: &str) -> Option<Vec<String>> {
     is_ours.then(|| arguments.collect())
 }
 
-/// Code in a sentence that names commands: `portolan node list`, `node|shard list`, `cluster set`.
+/// The commands that an inline code span mentions, as in `portolan node list`, `node|shard list` or `cluster set`.
 fn mentioned(span: &str) -> Option<Vec<Vec<String>>> {
     let words: Vec<&str> = span.split_whitespace().collect();
     let known = &*COMMAND;
@@ -122,9 +122,9 @@ fn mentioned(span: &str) -> Option<Vec<Vec<String>>> {
 }
 
 #[test]
-fn every_command_in_the_documentation_is_one() {
+fn every_command_in_the_documentation_parses() {
     let mut shown = 0;
-    // That page is made from the commands, and their help names flags without values.
+    // Skip the generated reference, whose help texts name flags without their values.
     let is_written = |page: &PathBuf| !page.ends_with("reference/commands.md");
     for file in pages().into_iter().filter(is_written) {
         let text = fs::read_to_string(&file).unwrap();
@@ -142,7 +142,7 @@ fn every_command_in_the_documentation_is_one() {
             let Err(error) = Cli::try_parse_from(program.chain(arguments.iter().cloned())) else {
                 continue;
             };
-            // A sentence may leave out what does not matter to it.
+            // A command that is mentioned in a sentence may omit required arguments or its subcommand.
             let is_part = matches!(
                 error.kind(),
                 ErrorKind::MissingRequiredArgument
@@ -163,7 +163,7 @@ fn every_command_in_the_documentation_is_one() {
 }
 
 #[test]
-fn what_does_not_exist_is_noticed() {
+fn a_documented_command_that_does_not_exist_is_detected() {
     let found = commands(
         "Say `portolan node\nerase x` or `cluster set`.\n```sh\n$P node list a/b 0 # x\n```",
     );
@@ -246,7 +246,7 @@ fn has_tests_for_its_defences(page: &str) {
     let page = fs::read_to_string(root().join(page)).unwrap();
     let (_, section) = page.split_once("\n## Defences\n").unwrap();
     let rows = section.lines().take_while(|line| !line.starts_with('#'));
-    // Behind the head of the table, and the line below that.
+    // Skip the table's header and separator rows.
     let rows = rows.filter(|line| line.starts_with('|')).skip(2);
     let code = ["host", "tests"].map(|folder| sources(&root().join(folder)));
     let code = code.concat().into_iter();

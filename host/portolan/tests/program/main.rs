@@ -1,4 +1,5 @@
-//! The program as a whole. These tests are in one file each, and in one program because each would link the daemon.
+//! Tests of the program as a whole. They share one test binary, because each separate binary would have to link the
+//! daemon.
 
 #![allow(
     clippy::expect_used,

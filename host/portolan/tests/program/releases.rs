@@ -1,8 +1,8 @@
-//! What a release has accepted is still accepted: its commands and flags, its options and variables, its routes and
-//! fields, its WIT.
+//! Checks backward compatibility with every release: its commands and flags, options and variables, routes and fields,
+//! and WIT.
 //!
-//! `tests/fixtures/<version>-<commit>` has them for each release. `make fixtures` adds the present one; what is there
-//! never changes.
+//! `tests/fixtures/<version>-<commit>` has the interfaces of each release. `make fixtures` adds the current release.
+//! Existing fixtures never change.
 
 mod api;
 mod commands;
@@ -27,7 +27,7 @@ fn fixtures() -> PathBuf {
     Path::new(ROOT).join("tests/fixtures")
 }
 
-/// The file with this name of each release that has one, and its text.
+/// The path and the text of the fixture `name`, for each release that has it.
 fn of_releases(name: &str) -> Vec<(PathBuf, String)> {
     let releases = fs::read_dir(fixtures()).unwrap();
     let files = releases.map(|release| release.unwrap().path().join(name));

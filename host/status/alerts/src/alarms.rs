@@ -40,7 +40,7 @@ pub enum Delivery {
     Unknown,
 }
 
-/// The alarms of one webhook. They are a document for the store, so a new leader continues from there.
+/// The alarms of one webhook. They are kept in the store, so that a new leader continues where the old one stopped.
 ///
 /// Each alarm that was sent gets exactly one resolved event when its condition ends. A message that may have
 /// arrived is sent again and counts as sent: twice is better than never. A condition that returns before its
@@ -86,7 +86,7 @@ impl Alarms {
         self.take_in(open);
         let due = self.alarms.values().filter_map(|alarm| {
             let state = alarm.due(options, now_ms)?;
-            // A pause can only be longer than the longest if the clock has been set back.
+            // Ignore a pause far beyond the maximum: it means that the clock was set back.
             let is_pausing =
                 (1..=2 * PAUSE_MAX_MS).contains(&alarm.not_before_ms.saturating_sub(now_ms));
             (!is_pausing).then(|| Alert::new(state, alarm.condition.clone()))
@@ -134,7 +134,7 @@ impl Alarms {
         alarm.is_some_and(|it| it.told != Reported::No)
     }
 
-    /// Makes a condition due once more, because there is news of it.
+    /// Makes a condition's alarm due again, because there is new information about it.
     pub fn tell_again(&mut self, condition: &Condition) {
         if let Some(alarm) = self.alarms.get_mut(&identity(condition)) {
             alarm.condition.since_ms = condition.since_ms;

@@ -27,8 +27,8 @@ pub(crate) enum Rejection {
     Permanent(Message),
 }
 
-/// Whether the service accepted the message. A rejection quotes only the beginning of the answer, in which half of a secret could
-/// not be recognised, so `mask` is applied first.
+/// Checks whether the service accepted the message. `mask` is applied before the answer is truncated for the error,
+/// because a secret that was cut in half could not be recognised.
 pub(crate) fn judge(
     format: WebhookFormat,
     status: StatusCode,
@@ -67,8 +67,8 @@ fn judge_status(status: StatusCode, body: &str, mask: Masker<'_>) -> Rejection {
     if transient { Rejection::Transient(reason) } else { Rejection::Permanent(reason) }
 }
 
-/// Slack returns `ok`, and errors with another status. In a JSON answer, the field `ok` says whether it
-/// succeeded.
+/// Checks an answer of Slack, which returns the body `ok` on success and errors with another status. In a JSON answer,
+/// the field `ok` says whether it succeeded.
 fn judge_slack(body: &str, mask: Masker<'_>) -> Result<(), Rejection> {
     let json: Option<Value> = serde_json::from_str(body).ok();
     let is_ok = match json.as_ref().and_then(|json| json.get("ok")) {
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_are_seen_behind_a_200() {
+    fn an_error_in_the_body_is_detected_despite_status_200() {
         use WebhookFormat::{Dingtalk, Feishu, Generic, Slack};
         let taken = [
             (Generic, "whatever"),
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_messages_pass_by() {
+    fn rate_limits_and_server_errors_are_transient() {
         use WebhookFormat::{Dingtalk, Feishu, Generic};
         let passing = [
             (Dingtalk, StatusCode::OK, r#"{"errcode":130101,"errmsg":"send too fast"}"#),

@@ -11,9 +11,9 @@ use sha2::{Digest as _, Sha256};
 use crate::error::WebhookError;
 use crate::webhook::SET;
 
-/// The most credentials, and the most hosts.
+/// The maximum number of credentials, and of hosts, in a binding.
 const MAX_ITEMS: usize = 64;
-/// The most bytes of the settings as JSON, and of one credential.
+/// The maximum size in bytes of the settings as JSON, and of each credential.
 const MAX_BYTES: usize = 16 << 10;
 
 /// The plugin that delivers a webhook's messages, and what the operator has granted it.
@@ -22,7 +22,7 @@ pub struct NotifierBinding {
     /// The plugin's name.
     pub plugin: String,
     pub(crate) settings: Map<String, Value>,
-    /// By the names in the plugin's manifest.
+    /// The plugin's credentials, by their names in its manifest.
     pub credentials: BTreeMap<String, SecretString>,
     pub(crate) hosts: Vec<HostGrant>,
     pub(crate) access: Access,
@@ -79,13 +79,13 @@ impl NotifierBinding {
         }
     }
 
-    /// The secrets of its connection that it has, by the names of their fields.
+    /// The proxy login and the client key, if they are set, each with the name of its field.
     pub fn connection_secrets(&self) -> impl Iterator<Item = (&'static str, &SecretString)> {
         let secrets = [("proxy_login", &self.proxy_login), ("client_key", &self.client_key)];
         secrets.into_iter().filter_map(|(field, secret)| Some((field, secret.as_ref()?)))
     }
 
-    /// A hash of all of it, and of the digest of its plugin.
+    /// A hash of the whole binding and of its plugin's digest, which changes whenever either does.
     pub(crate) fn version(&self, digest: &str) -> [u8; 32] {
         let hashed = |(field, secret): (_, &SecretString)| {
             (field, Sha256::digest(secret.expose_secret()).to_vec())
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_webhook_has_a_url_or_a_plugin_with_what_belongs_to_it() {
+    fn a_webhook_cannot_mix_the_fields_of_a_url_and_a_plugin() {
         let url = json!({"url": "https://hooks.example.com/x"});
         for (mut body, field, value, at) in [
             (wecom(), "url", url["url"].clone(), "url"),

@@ -15,7 +15,7 @@ pub(crate) struct Prepared {
     pub(crate) body: Map<String, Value>,
 }
 
-/// The request for a webhook at `now_ms`; the error is a sentence.
+/// Builds the request for a webhook, signed for the time `now_ms`. The error is a sentence for the operator.
 pub(crate) fn prepare(webhook: &Webhook, message: &Alert, now_ms: u64) -> Result<Prepared, String> {
     let mut url = Url::parse(webhook.url().expose_secret())
         .map_err(|error| format!("its url is malformed: {error}"))?;
@@ -86,8 +86,8 @@ fn slack_escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
-/// Feishu finds tags such as `<at user_id="all">` in its texts, and shows entities as they are. So a `<` that could
-/// begin a tag becomes the full-width one.
+/// Replaces each `<` that could begin a tag with the full-width `＜`. Feishu interprets tags such as
+/// `<at user_id="all">` in texts, and does not decode HTML entities.
 fn feishu_escaped(text: &str) -> String {
     let mut parts = text.split('<');
     let first = parts.next().unwrap_or_default().to_owned();

@@ -1,4 +1,4 @@
-//! Makes few messages of many, for services at which people read them.
+//! Combines many alarms into few messages, for services whose messages people read.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -7,7 +7,7 @@ use portolan_types::message;
 
 use crate::message::{Alert, Condition, Context};
 
-/// Up to this many alarms of a kind get a message each, if there is room.
+/// Up to this many alarms of one kind get a message each, if the rate limit allows it.
 const TOLD_ALONE: usize = 3;
 /// The most bytes of a list of alarms. Slack shows 4,000 characters; the other formats take more.
 const LONGEST: usize = 3_000;
@@ -16,12 +16,14 @@ const LONGEST: usize = 3_000;
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Grouping {
     Alone,
-    /// The message has the summaries that fit into half of so many bytes, and then the subjects that fit.
+    /// Alarms share a message of at most this many bytes. It lists their summaries in the first half, and then only
+    /// subjects.
     Together(usize),
 }
 
 impl Grouping {
-    /// For a service that takes texts of this many bytes. A quarter is left for the rest of the template.
+    /// The grouping for a service that accepts texts of `text_bytes` bytes. A quarter is left for the rest of the
+    /// template.
     pub(crate) fn within(text_bytes: usize) -> Self {
         Self::Together(LONGEST.min(text_bytes / 4 * 3))
     }
@@ -30,15 +32,15 @@ impl Grouping {
 /// A message to send, and the alarms that it stands for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Digest {
-    /// What is sent.
+    /// The message to send.
     pub message: Alert,
-    /// What has arrived if it has.
+    /// The alarms that count as delivered once the message has arrived.
     pub covers: Vec<Alert>,
 }
 
 impl Digest {
-    /// At most `room` messages for those that are due, the oldest first; the rest stays due. Alarms of the same
-    /// kind and state are told together. Without a limit, each is told alone.
+    /// Combines the due alarms into at most `room` messages, oldest first. The rest stay due. Alarms of the same kind
+    /// and state may share a message. If `room` is None, each alarm gets its own.
     pub fn of(due: Vec<Alert>, room: Option<usize>) -> Vec<Self> {
         match room {
             Some(room) => Self::grouped(due, room, Grouping::Together(LONGEST)),
@@ -75,7 +77,7 @@ impl Digest {
         Self { covers: vec![message.clone()], message }
     }
 
-    /// `covers` is not empty.
+    /// Combines alarms into one message whose list has at most about `longest` bytes. `covers` must not be empty.
     fn together(mut covers: Vec<Alert>, longest: usize) -> Self {
         covers.sort_by_key(|it| (Reverse(it.context.severity), it.condition.since_ms));
         let (mut rest, mut summary) = (covers.iter().peekable(), String::new());

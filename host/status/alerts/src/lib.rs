@@ -15,10 +15,10 @@
 //!
 //! * `webhook`, `template`: where to send messages, as configured by operators.
 //! * `message`, `alarms`: what is wrong, and which messages each webhook got (pure).
-//! * `digest`, `pace`: few messages of many, and how many a service takes.
-//! * `body`, `sign` → `sender` → `answer`: builds a message in the format of its service, sends it, and reads
-//!   the answer. `mask` removes secrets from the answer. `mail` does it for e-mail.
-//! * `binding` → `notifiers` → `notifier`: the same for a webhook with a plugin, which does these three things itself.
+//! * `digest`, `pace`: combine alarms into fewer messages, and keep to a service's rate limit.
+//! * `body`, `sign` → `sender` → `answer`: build a message in the format of its service, send it, and read the answer.
+//!   `mask` removes secrets from the answer. `mail` sends e-mail.
+//! * `binding` → `notifiers` → `notifier`: deliver through a webhook's plugin, which builds, sends and reads by itself.
 
 #![forbid(unsafe_code)]
 

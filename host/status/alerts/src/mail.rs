@@ -29,7 +29,7 @@ use crate::template::Renderer;
 use crate::webhook::Webhook;
 
 const MAX_RECIPIENTS: usize = 20;
-/// The longest address with its name, and the longest user. Bytes.
+/// The maximum length in bytes of an e-mail address with its display name, and of a user name.
 const MAX_ADDRESS: usize = 320;
 /// How many characters of the text's first line are the subject.
 const SUBJECT: usize = 150;
@@ -91,7 +91,7 @@ impl Mail {
 pub(crate) struct Server {
     host: String,
     port: u16,
-    /// Whether TLS begins at once, and not with STARTTLS.
+    /// Whether the connection uses implicit TLS (`smtps`) instead of STARTTLS.
     is_wrapped: bool,
 }
 
@@ -117,13 +117,14 @@ impl Server {
         })
     }
 
-    /// Its address, if that is how it is named.
+    /// The server's IP address, if the URL has one instead of a host name.
     pub(crate) fn literal(&self) -> Option<IpAddr> {
         self.host.parse().ok()
     }
 }
 
-/// One attempt for the recipients that are not `served` yet. The flag of the error says whether the message may have arrived.
+/// Makes one attempt to mail the recipients that are not in `served` yet. The boolean in the error says whether the
+/// message may have arrived.
 pub(crate) async fn send(
     (webhook, mail): (&Webhook, &Mail),
     alert: &Alert,
@@ -142,7 +143,7 @@ pub(crate) async fn send(
 
     let encryption = match (server.is_wrapped, webhook.allow_private && login.is_none()) {
         (true, _) => Encryption::AtOnce,
-        // A relay of one's own may have no TLS. A password never goes without.
+        // A private relay may lack TLS, so it is optional there, unless a password would be sent.
         (false, true) => Encryption::IfOffered,
         (false, false) => Encryption::Required,
     };

@@ -6,7 +6,8 @@ use url::Url;
 
 use crate::webhook::Webhook;
 
-/// Shorter parts of a URL are ordinary words (`robot`, `send`, `v2`), not secrets.
+/// The minimum length of a part of a URL that is masked. Shorter parts are ordinary words (`robot`, `send`, `v2`), not
+/// secrets.
 const SHORTEST: usize = 8;
 
 /// The text without the webhook's URL, the secret parts of that URL, and its secret, in any usual encoding.
@@ -22,7 +23,8 @@ pub(crate) fn masked(text: &str, webhook: &Webhook) -> String {
     secrets.retain(|secret| secret.len() >= SHORTEST);
     if let Some(secret) = webhook.secret().map(|it| it.expose_secret()) {
         secrets.push(secret.to_owned());
-        // `AUTH PLAIN` encodes the password together with the user, where a short one could not be found.
+        // Also mask the whole `AUTH PLAIN` payload, because a short password cannot be found inside its base64
+        // encoding.
         secrets.extend(webhook.mail.as_ref().map(|it| format!("\0{}\0{secret}", it.login())));
     }
     Mask::new(secrets.iter().map(String::as_bytes)).text(text)

@@ -31,7 +31,7 @@ pub enum MessageState {
     Resolved,
 }
 
-/// One event.
+/// A message that a condition is firing or resolved.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Alert {
     /// Whether the condition is open or resolved.
@@ -41,16 +41,16 @@ pub struct Alert {
     pub context: Context,
 }
 
-/// What a message says beside its condition, and how.
+/// The additional content of a message, with its language and time zone.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Context {
     /// The name of the group.
     pub group: String,
-    /// Where its console is: `https://portolan.example.com`.
+    /// The URL of the group's web console, such as `https://portolan.example.com`.
     pub console: String,
-    /// The number of the incident that it tells of.
+    /// The number of the incident that the message is about.
     pub incident: Option<u64>,
-    /// What users feel, if the summary does not say that.
+    /// The impact on users, if the summary does not state it.
     pub headline: Option<String>,
     pub severity: Severity,
     /// Lines that say what is still wrong, and what was done.
@@ -60,7 +60,7 @@ pub struct Context {
 }
 
 impl Context {
-    /// The page of the incident, or else the overview.
+    /// The console's URL for the incident, or else for the overview. Empty if no console is known.
     pub(crate) fn link(&self) -> String {
         match (self.console.trim_end_matches('/'), self.incident) {
             ("", _) => String::new(),
@@ -76,7 +76,7 @@ impl Alert {
         Self { state, condition, context: Context::default() }
     }
 
-    /// What the message leads with.
+    /// The first line of the message: the headline, or else the condition's summary.
     pub(crate) fn headline(&self) -> &str {
         self.context.headline.as_deref().unwrap_or(&self.condition.summary)
     }

@@ -54,7 +54,7 @@ impl BoundNotifier {
         })
     }
 
-    /// What the plugin says of its service.
+    /// The plugin's description of its service, such as its rate limit and text size.
     pub fn service(&self) -> &Service {
         &self.service
     }
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_storm_fits_the_service_and_says_what_is_left_out() {
+    fn a_storm_of_alarms_fits_the_text_limit_and_counts_omitted_ones() {
         let storm = sent(600, "上海不可达", 2_048);
         assert_eq!((storm.alarms.len(), storm.omitted), (500, 100));
         assert!(storm.text.len() <= 2_048);

@@ -9,7 +9,7 @@ use crate::binding::NotifierBinding;
 use crate::error::WebhookError;
 use crate::notifier::BoundNotifier;
 
-/// By the name of the webhook, with the fingerprint of the component and the binding that each was made from.
+/// The bound notifiers by webhook name, each with the hash of the component and the binding that it was made from.
 type Bound = HashMap<String, ([u8; 32], Arc<BoundNotifier>)>;
 
 /// The notifiers of this member.
@@ -24,8 +24,8 @@ impl Notifiers {
         Self { plugins: Some(plugins), bound: Mutex::default() }
     }
 
-    /// The running version of a webhook's plugin, bound to it. Its connections, tokens and cache last until one of
-    /// the two changes.
+    /// Returns the running version of a webhook's plugin, bound to that webhook. The result is cached, with its
+    /// connections and tokens, until the plugin or the binding changes.
     pub(crate) async fn bound(
         &self,
         webhook: &str,
@@ -42,7 +42,7 @@ impl Notifiers {
         Ok(bound)
     }
 
-    /// Drops the notifiers of all other webhooks, and with them their credentials.
+    /// Drops the notifiers, and with them the credentials, of the webhooks that `is_kept` rejects.
     pub(crate) fn retain(&self, is_kept: impl Fn(&str) -> bool) {
         self.lock().retain(|webhook, _| is_kept(webhook));
     }

@@ -1,4 +1,5 @@
-//! How many messages a chat service takes. DingTalk silences a robot for ten minutes once it has sent too many.
+//! Rate limits for chat services. DingTalk, for example, blocks a bot for ten minutes once it has sent too many
+//! messages.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,31 +11,31 @@ use tokio::time::Instant;
 
 use crate::webhook::{Webhook, WebhookFormat};
 
-/// A service that asks for a longer pause is asked again after this one.
+/// The longest pause that a service can request. After it, sending is tried again.
 const LONGEST_PAUSE: Duration = Duration::from_secs(3_600);
 
-/// How fast messages go to one robot.
+/// The rate limit for one chat bot.
 #[derive(Clone, Copy)]
 pub(crate) struct Pace {
-    /// A hash of what identifies the robot, such as its URL, which webhooks may share.
+    /// A hash of what identifies the bot, such as its URL. Several webhooks may share one bot.
     pub(crate) robot: [u8; 32],
-    /// So many messages at once, and then one in each such time; none if there is no limit.
+    /// A token bucket: the burst size, and the time to regain one message. None if there is no limit.
     pub(crate) limit: Option<(u32, Duration)>,
 }
 
 impl Pace {
-    /// That of a webhook with a URL. It stays below the service's limit, with room for the first messages of a new
-    /// leader.
+    /// The rate limit for a webhook with a URL. It stays below the service's limit, which leaves room for the first
+    /// messages of a new leader.
     pub(crate) fn of(webhook: &Webhook) -> Self {
         let limit = match webhook.format {
             WebhookFormat::Generic | WebhookFormat::Heartbeat => None,
-            // Mail services refuse senders that flood.
+            // Mail services block senders that send too much.
             WebhookFormat::Email => Some((5, Duration::from_secs(12))),
-            // One a second.
+            // Slack allows one message a second.
             WebhookFormat::Slack => Some((1, Duration::from_secs(1))),
-            // 20 a minute.
+            // DingTalk allows 20 messages a minute.
             WebhookFormat::Dingtalk => Some((5, Duration::from_secs(6))),
-            // 5 a second, and 100 a minute.
+            // Feishu allows 5 messages a second, and 100 a minute.
             WebhookFormat::Feishu => Some((3, Duration::from_secs(1))),
         };
         let robot = Sha256::digest(webhook.url().expose_secret()).into();
@@ -42,20 +43,20 @@ impl Pace {
     }
 }
 
-/// A moment for each robot. Those that have passed are dropped.
+/// A point in time for each chat bot. Entries in the past are dropped.
 type Moments = HashMap<[u8; 32], Instant>;
 
-/// What each robot has had lately.
+/// Tracks the recent messages to each chat bot, to enforce its rate limit.
 #[derive(Default)]
 pub(crate) struct RateLimiter {
-    /// When each has all of its room again.
+    /// When each bot's token bucket is full again.
     rested: Mutex<Moments>,
-    /// Until when each has asked to get nothing.
+    /// The end of the pause that each bot has requested.
     paused: Mutex<Moments>,
 }
 
 impl RateLimiter {
-    /// How many messages may be sent now; none if there is no limit.
+    /// How many messages may be sent now. None if there is no limit.
     pub(crate) fn room(&self, pace: &Pace, now: Instant) -> Option<usize> {
         if !self.pause_left(pace, now).is_zero() {
             return Some(0);
@@ -66,7 +67,7 @@ impl RateLimiter {
         Some(free.count())
     }
 
-    /// Counts a message, and returns how long it has to wait.
+    /// Reserves a message in the bot's rate limit, and returns how long to wait before sending it.
     pub(crate) fn take(&self, pace: &Pace, now: Instant) -> Duration {
         let Some((burst, spacing)) = pace.limit else {
             return Duration::ZERO;
@@ -77,7 +78,7 @@ impl RateLimiter {
         (*rested - now).saturating_sub(spacing * burst)
     }
 
-    /// Leaves a robot no room for this long.
+    /// Blocks all messages to a bot for `pause`, at most `LONGEST_PAUSE`.
     pub(crate) fn pause(&self, pace: &Pace, now: Instant, pause: Duration) {
         coming(&self.paused, now).insert(pace.robot, now + pause.min(LONGEST_PAUSE));
     }

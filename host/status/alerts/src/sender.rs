@@ -47,9 +47,9 @@ pub struct SendOptions {
     pub extra_ca_file: Option<PathBuf>,
     /// The private networks that webhooks with `allow_private` may be in; all if there is no list.
     pub private_networks: PrivateNetworks,
-    /// What messages call the group; by default `portolan-` and the beginning of its id.
+    /// The group's name in messages; by default `portolan-` and the beginning of its id.
     pub group_name: Option<String>,
-    /// Where people open the console, for the links in messages; by default the address of the leader.
+    /// The URL of the web console, for the links in messages; by default the address of the leader.
     pub console_url: Option<String>,
 }
 
@@ -79,7 +79,7 @@ pub enum SendError {
         webhook: String,
         reason: String,
     },
-    /// Some recipients of an e-mail have got it, so it is not sent again.
+    /// The e-mail reached only some of its recipients. It is not sent again.
     #[error("the webhook {webhook} has not reached all its recipients: {reason}")]
     #[message("webhook-partly-delivered")]
     Partial {
@@ -136,7 +136,7 @@ struct AttemptError {
 }
 
 impl Sender {
-    /// An error names the option that is wrong.
+    /// Creates a sender. An error names the option that is invalid.
     pub fn new(options: SendOptions) -> Result<Self, SetupError> {
         for (option, value) in
             [("timeout_ms", options.timeout_ms), ("attempts", options.attempts.into())]
@@ -180,7 +180,7 @@ impl Sender {
         reach.obstacle(&Url::parse(&webhook.url).ok()?).await
     }
 
-    /// The same, for webhooks that may have one of these plugins.
+    /// Enables delivery through the notifier plugins in `plugins`.
     #[must_use]
     pub fn with_plugins(self, plugins: Plugins) -> Self {
         let notifiers = Arc::new(Notifiers::new(plugins));
@@ -196,7 +196,8 @@ impl Sender {
         self.notifiers.plugins.as_ref()
     }
 
-    /// Checks that a webhook fits its plugin, if it has one: the version that runs, or else `version`. Sends nothing.
+    /// Checks a webhook against its plugin, if it has one: against `version`, or else the running version. Sends
+    /// nothing.
     pub async fn check(
         &self,
         webhook: &Webhook,
@@ -212,7 +213,7 @@ impl Sender {
         BoundNotifier::new(&plugin, webhook.name(), binding).await.map(drop)
     }
 
-    /// Forgets the plugins' state for all other webhooks.
+    /// Drops the cached notifiers of all webhooks that are not in `webhooks`.
     pub fn keep_only(&self, webhooks: &[Webhook]) {
         let with_plugins = || webhooks.iter().filter(|it| it.binding().is_some());
         self.notifiers.retain(|name| with_plugins().any(|it| it.name() == name));
@@ -227,7 +228,8 @@ impl Sender {
         match self.notifier(webhook).await {
             Ok(None) => Digest::of(due, room(Pace::of(webhook))),
             Ok(Some(notifier)) => notifier.digests(due, room(notifier.pace).unwrap_or(usize::MAX)),
-            // Its delivery fails with the reason. If the plugin is there by then, any service takes this message.
+            // The plugin is unavailable, so return one single-alarm message. Its delivery reports the error or, if the
+            // plugin has loaded by then, fits any service's limits.
             Err(_) => Vec::from_iter(due.into_iter().take(1).map(Digest::alone)),
         }
     }
@@ -297,7 +299,8 @@ impl Sender {
 }
 
 impl Inner {
-    /// A pause that the service asks for holds for all its messages, and not only for this one.
+    /// Makes one delivery attempt through a plugin. A pause that the service requests applies to all of its messages,
+    /// not only to this one.
     async fn try_plugin(
         &self,
         notifier: &BoundNotifier,
@@ -323,7 +326,7 @@ impl Inner {
         tried
     }
 
-    /// `served` are the recipients of an e-mail that earlier attempts have reached.
+    /// Makes one delivery attempt over HTTP or SMTP. `served` has the e-mail recipients that earlier attempts reached.
     async fn try_once(
         &self,
         webhook: &Webhook,
@@ -360,7 +363,7 @@ impl Inner {
             AttemptError {
                 rejection,
                 retry_after,
-                // A server that returns an error may have delivered the message before.
+                // A server that answers 5xx may already have delivered the message.
                 may_have_arrived: status.is_server_error(),
             }
         })
@@ -391,7 +394,8 @@ impl From<NotifyError> for AttemptError {
                 (Transient(message), retry_after, false)
             }
             NotifyError::UnknownOutcome(reason) => (Transient(reason), None, true),
-            // The same message would most likely crash it again, or take another whole deadline.
+            // Do not retry: the same message would most likely crash the plugin again, or use up another whole
+            // deadline.
             NotifyError::Ended(reason) => (Permanent(Message::verbatim(reason)), None, true),
         };
         Self { rejection, retry_after, may_have_arrived }
@@ -399,8 +403,8 @@ impl From<NotifyError> for AttemptError {
 }
 
 impl SendOptions {
-    /// A random pause between half of the full length and all of it, so that members do not retry at the same
-    /// time.
+    /// The exponential backoff after `attempt`, randomized to between half and all of its length so that members do not
+    /// retry at the same time.
     fn pause(&self, attempt: u32) -> Duration {
         let doublings = attempt.saturating_sub(1).min(20);
         let full = self.backoff_min_ms.saturating_mul(1 << doublings).min(self.backoff_max_ms);
@@ -408,7 +412,7 @@ impl SendOptions {
     }
 }
 
-/// The beginning of an answer; the rest is ignored.
+/// Reads the first `MAX_ANSWER` bytes of a response body, and ignores the rest.
 async fn text(mut response: Response) -> Result<String, reqwest::Error> {
     let mut bytes = Vec::new();
     while bytes.len() < MAX_ANSWER {

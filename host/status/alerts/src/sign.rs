@@ -31,7 +31,7 @@ fn hmac_sha256(key: &[u8], text: &[u8]) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    /// Computed with Python's `hmac`, as in the services' own examples.
+    /// The expected values were computed with Python's `hmac`, as in the services' own examples.
     #[test]
     fn signatures_are_those_of_the_services_examples() {
         assert_eq!(

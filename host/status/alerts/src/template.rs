@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use crate::message::{Alert, MessageState};
 
-/// The first line of a text without a template.
+/// The first line of a message if the webhook has no template.
 const DEFAULT: &str = "[{state}] {headline} ({severity}, since {since})";
 const PLACEHOLDERS: [&str; 10] = [
     "headline", "severity", "summary", "kind", "subject", "since", "state", "details", "group",
@@ -29,7 +29,7 @@ pub enum Template {
 }
 
 impl Template {
-    /// Whether it has any of these placeholders.
+    /// Whether the template uses any of these placeholders.
     pub(crate) fn has_any(&self, placeholders: &[&str]) -> bool {
         let text = serde_json::to_string(self).unwrap_or_default().replace("{{", "");
         placeholders.iter().any(|it| text.contains(it))
@@ -44,14 +44,15 @@ impl Template {
     }
 }
 
-/// Fills in the placeholders of a message. `escape` converts each value to the format of its place.
+/// Fills in the placeholders of a template for one message. `escape` escapes each value for the target format.
 pub(crate) struct Renderer<'a> {
     pub(crate) message: &'a Alert,
     pub(crate) escape: fn(&str) -> String,
 }
 
 impl Renderer<'_> {
-    /// The text of a template that is one. Otherwise the condition, its details, and the group with the link.
+    /// Renders `template` if it is a text template. Otherwise renders the default text: the condition, its details, and
+    /// the group with the link.
     pub(crate) fn text_or_default(&self, template: Option<&Template>) -> String {
         if let Some(Template::Text(text)) = template {
             return self.text(text);
@@ -71,8 +72,7 @@ impl Renderer<'_> {
 
     pub(crate) fn text(&self, template: &str) -> String {
         let value = |name: &str| self.value(name);
-        // The template was checked when the webhook was read. If it is wrong nevertheless, it is sent as it
-        // is.
+        // The template was validated when the webhook was read. If it is invalid anyway, send it unfilled.
         fill(template, value).unwrap_or_else(|_| template.to_owned())
     }
 
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_filled_in_is_named_with_its_path() {
+    fn an_invalid_placeholder_is_reported_with_its_path() {
         let cases = [
             (json!("{sumary}"), "", "{sumary}, which is not known"),
             (json!("{"), "", "has a brace"),

@@ -22,19 +22,19 @@ use crate::mail::{Mail, Server};
 use crate::message::Context;
 use crate::template::Template;
 
-/// Stands for a secret in answers. In a request it means "keep the stored secret".
+/// The placeholder for a secret in answers. In a request it means "keep the stored secret".
 pub(crate) const SET: &str = "set";
 const MAX_NAME: usize = 63;
 
-/// Where to send messages. The URL is a secret, because with these services it is all that is needed to
-/// write to a group. As JSON:
+/// Where to send messages. The URL is a secret, because with chat services it is all that is needed to post to a
+/// channel. As JSON:
 ///
 /// ```json
 /// {"url": "https://oapi.dingtalk.com/robot/send?access_token=…", "format": "dingtalk",
 ///  "secret": "SEC…", "template": "{summary} ({state})", "kinds": ["site-down"]}
 /// ```
 ///
-/// In place of a URL and a format, it may have a plugin:
+/// Instead of a URL and a format, a webhook may have a plugin:
 ///
 /// ```json
 /// {"plugin": "wecom", "credentials": {"key": "…"}, "hosts": ["qyapi.weixin.qq.com"]}
@@ -59,29 +59,29 @@ pub struct Webhook {
 /// A webhook without its secrets, for answers. It can be sent back as a request.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct WebhookView {
-    /// Its name.
+    /// The webhook's name.
     pub name: String,
     /// The URL, with the word `set` in place of everything after the scheme, host and port. Empty with a plugin.
     pub url: String,
-    /// The service, unless it has a plugin.
+    /// The kind of service that the URL belongs to. Not used with a plugin.
     pub format: WebhookFormat,
     /// The operator's template, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub template: Option<Template>,
-    /// The word `set` if it has a signing secret, or the password of a mail server.
+    /// The word `set` if the webhook has a signing secret or the password of a mail server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
-    /// The kinds of conditions that it gets; empty for all but `node-drained`.
+    /// The kinds of trouble that the webhook gets. If empty, all except `node-drained`.
     pub kinds: BTreeSet<String>,
-    /// It gets only alerts of at least this severity. If left out, all.
+    /// The lowest severity of the alerts that the webhook gets. If left out, it gets all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_severity: Option<Severity>,
-    /// Whether its host may have a private address.
+    /// Whether the webhook's host may have a private address.
     pub allow_private: bool,
-    /// The language of its messages.
+    /// The language of the webhook's messages.
     #[serde(default, skip_serializing_if = "Language::is_english")]
     pub language: Language,
-    /// The time zone of the times in its texts, such as `Asia/Shanghai`. If left out, UTC.
+    /// The time zone of the times in messages, such as `Asia/Shanghai`. If left out, UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
     /// The sender and the recipients, for the format `email`.
@@ -90,7 +90,7 @@ pub struct WebhookView {
     /// How often a `heartbeat` is called: from 5 seconds to a day. If left out, every minute.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interval_ms: Option<u64>,
-    /// The notifier that delivers its messages.
+    /// The notifier plugin that delivers the webhook's messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plugin: Option<String>,
     /// The plugin's settings.
@@ -102,13 +102,13 @@ pub struct WebhookView {
     /// The hosts that the plugin may reach.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<HostGrant>,
-    /// How the plugin reaches them.
+    /// How the plugin connects to its hosts: proxy, certificates and limits.
     #[serde(flatten)]
     pub access: Access,
-    /// The word `set` if it has a login for its proxy.
+    /// The word `set` if the webhook has a login for its proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxy_login: Option<String>,
-    /// The word `set` if it has the key of a client certificate.
+    /// The word `set` if the webhook has the key of a client certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_key: Option<String>,
 }
@@ -131,15 +131,15 @@ pub struct WebhookSpec {
     secret: Option<SecretString>,
     #[serde(default)]
     kinds: BTreeSet<String>,
-    /// It gets only alerts of at least this severity. If left out, all.
+    /// The lowest severity of the alerts that the webhook gets. If left out, it gets all.
     #[serde(default)]
     min_severity: Option<Severity>,
     #[serde(default)]
     allow_private: bool,
-    /// The language of its messages.
+    /// The language of the webhook's messages.
     #[serde(default)]
     language: Language,
-    /// The time zone of the times in its texts, such as `Asia/Shanghai`. If left out, UTC.
+    /// The time zone of the times in messages, such as `Asia/Shanghai`. If left out, UTC.
     #[serde(default)]
     time_zone: Option<String>,
     /// The sender and the recipients, for the format `email`.
@@ -148,20 +148,21 @@ pub struct WebhookSpec {
     /// How often a `heartbeat` is called: from 5 seconds to a day. If left out, every minute.
     #[serde(default)]
     interval_ms: Option<u64>,
-    /// A notifier, in place of `url` and `format`.
+    /// A notifier plugin, instead of `url` and `format`.
     #[serde(default)]
     plugin: Option<String>,
     /// The plugin's settings.
     #[serde(default)]
     settings: Map<String, Value>,
-    /// By the names that the plugin declares. The word `set` keeps a stored one.
+    /// The plugin's credentials, by the names that it declares. The word `set` keeps a stored credential.
     #[serde(default)]
     #[schemars(with = "BTreeMap<String, String>")]
     credentials: BTreeMap<String, SecretString>,
     /// The hosts that the plugin may reach. Granting one needs the right to write `plugins`.
     #[serde(default)]
     hosts: Vec<HostGrant>,
-    /// The proxy for the plugin's requests. Like `ca` and `limits`, it is a grant.
+    /// The proxy for the plugin's requests. Like `ca` and `limits`, it is a grant, so setting it needs the right to
+    /// write `plugins`.
     #[serde(default)]
     proxy: Option<Proxy>,
     /// `USER:PASSWORD` for the proxy. The word `set` keeps the stored one.
@@ -171,14 +172,14 @@ pub struct WebhookSpec {
     /// The only certificate authorities that the plugin trusts, in PEM.
     #[serde(default)]
     ca: Option<String>,
-    /// The certificate that it shows to its hosts, in PEM.
+    /// The client certificate that the plugin presents to its hosts, in PEM.
     #[serde(default)]
     client_certificate: Option<String>,
-    /// The key of that certificate, in PEM. The word `set` keeps the stored one.
+    /// The private key of the client certificate, in PEM. The word `set` keeps the stored key.
     #[serde(default)]
     #[schemars(with = "Option<String>")]
     client_key: Option<SecretString>,
-    /// Its own limits for each call.
+    /// The webhook's own limits for each call of the plugin.
     #[serde(default)]
     limits: BindingLimits,
 }
@@ -194,7 +195,8 @@ impl WebhookSpec {
         }
     }
 
-    /// Replaces the masked secrets of a plugin with the stored ones. A key is not kept for another plugin.
+    /// Replaces the masked secrets of a plugin with the stored ones. The client key and the credentials are not kept if
+    /// the plugin changes.
     fn unmask(
         &mut self,
         plugin: &str,
@@ -208,7 +210,7 @@ impl WebhookSpec {
         binding::unmask(&mut self.credentials, plugin, existing)
     }
 
-    /// Refuses the fields that belong to the other way of sending.
+    /// Refuses URL fields on a webhook with a plugin, and plugin fields on a webhook with a URL.
     fn check_fields(&self) -> Result<(), WebhookError> {
         let (given, message): (&[_], _) = match self.plugin {
             Some(_) => (
@@ -259,7 +261,8 @@ impl Webhook {
             }
             let existing = existing.filter(|it| it.binding.is_none());
             spec.url = spec.url.as_ref().map(|url| kept_url(url, existing)).transpose()?;
-            // A password goes to its server, so it is kept for that one alone. A signing secret goes nowhere.
+            // Keep a stored mail password only for the same server, because it is sent to that server. A signing secret
+            // is never sent, so it can always be kept.
             let server = |url: &SecretString| Server::parse(url.expose_secret()).ok();
             let same = existing.filter(|it| server(&it.url) == spec.url.as_ref().and_then(server));
             spec.secret = kept("secret", spec.secret.take(), same.and_then(Webhook::secret))?;
@@ -286,7 +289,7 @@ impl Webhook {
                 message!("webhook-path-says", "the path says {name}"),
             ));
         }
-        // As the view of a webhook with a plugin has it.
+        // Treat an empty URL as missing, because the view of a webhook with a plugin has an empty one.
         spec.url.take_if(|url| url.expose_secret().is_empty());
         spec.check_fields()?;
         unmask(&mut spec)?;
@@ -318,7 +321,7 @@ impl Webhook {
         Ok(webhook)
     }
 
-    /// Checks its kinds against the known ones: a misspelt kind would never match.
+    /// Checks the webhook's kinds of trouble against the `known` ones, because a misspelt kind would never match.
     pub fn check_kinds(&self, known: &[&str]) -> Result<(), WebhookError> {
         match self.kinds.iter().find(|it| !known.contains(&it.as_str())) {
             None => Ok(()),
@@ -333,24 +336,24 @@ impl Webhook {
         }
     }
 
-    /// Whether it gets conditions of this kind. Maintenance alarms only those who ask for it.
+    /// Whether the webhook gets conditions of this kind. It gets `node-drained` only if it lists that kind.
     pub fn wants(&self, kind: &str) -> bool {
         let is_usual = self.wants_all() && kind != TroubleKind::NodeDrained.name();
         self.format != WebhookFormat::Heartbeat && (is_usual || self.kinds.contains(kind))
     }
 
-    /// Whether it names no kinds.
+    /// Whether the webhook has no filter on the kinds of trouble.
     pub fn wants_all(&self) -> bool {
         self.kinds.is_empty()
     }
 
-    /// The context of its messages, from a group with this name and this console.
+    /// The context for this webhook's messages, with the group's name and the console's URL.
     pub fn context(&self, group: String, console: String) -> Context {
         let time_zone = self.time_zone.as_ref().and_then(|it| it.parse().ok());
         Context { group, console, language: self.language, time_zone, ..Context::default() }
     }
 
-    /// The first of its fields that release 0.2.0 cannot read.
+    /// The first field of this webhook that release 0.2.0 cannot read, if any.
     pub fn field_after_0_2(&self) -> Option<&'static str> {
         let fields = [
             ("format", matches!(self.format, WebhookFormat::Email | WebhookFormat::Heartbeat)),
@@ -366,19 +369,19 @@ impl Webhook {
         fields.into_iter().find(|it| it.1).map(|it| it.0)
     }
 
-    /// The first of its fields that release 0.3.0 cannot read.
+    /// The first field of this webhook that release 0.3.0 cannot read, if any.
     pub fn field_after_0_3(&self) -> Option<&'static str> {
         let is_new =
             self.template.as_ref().is_some_and(|it| it.has_any(&["{headline}", "{severity}"]));
         self.min_severity.map(|_| "min_severity").or(is_new.then_some("template"))
     }
 
-    /// Whether it gets alerts of this severity.
+    /// Whether the webhook gets alerts of this severity.
     pub fn minds(&self, severity: Severity) -> bool {
         Some(severity) >= self.min_severity
     }
 
-    /// Whether a program may get its messages, and wait for the end of each alarm.
+    /// Whether the receiver may be a program that matches each alarm with its resolved event.
     pub fn may_track_alarms(&self) -> bool {
         self.format == WebhookFormat::Generic
     }
@@ -413,22 +416,22 @@ impl Webhook {
         }
     }
 
-    /// Its name.
+    /// The webhook's name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The full URL; empty if it has a plugin.
+    /// The full URL; empty if the webhook has a plugin.
     pub fn url(&self) -> &SecretString {
         &self.url
     }
 
-    /// The secret that signs messages to DingTalk or Feishu.
+    /// The secret that signs messages to DingTalk or Feishu, or the password of the mail server.
     pub fn secret(&self) -> Option<&SecretString> {
         self.secret.as_ref()
     }
 
-    /// Its plugin, if it has one.
+    /// The webhook's plugin with its settings and grants, if it has one.
     pub fn binding(&self) -> Option<&NotifierBinding> {
         self.binding.as_ref()
     }
@@ -554,7 +557,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_shown_can_be_sent_back() {
+    fn a_masked_view_can_be_sent_back_and_keeps_the_secrets() {
         let standing = Webhook::parse("ops", dingtalk(), None).unwrap();
         let mut shown = serde_json::to_value(standing.view()).unwrap();
         shown["kinds"] = json!([]);
@@ -578,7 +581,7 @@ mod tests {
         }
         let real = json!({"url": "https://hooks.example.com/set?"});
         assert!(Webhook::parse("ops", real, None).is_ok());
-        // Earlier releases have stored such URLs.
+        // A stored URL that looks masked is still accepted, because earlier releases stored such URLs.
         assert!(Webhook::stored("ops", json!({"url": "https://hooks.example.com/set"})).is_ok());
     }
 
@@ -596,7 +599,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_with_its_path() {
+    fn an_invalid_field_is_reported_with_its_path() {
         let with = |field: &str, value: Value| {
             let mut body = dingtalk();
             body[field] = value;
@@ -630,7 +633,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_of_ones_own_is_a_choice() {
+    fn allow_private_permits_plain_http_to_a_private_address() {
         let own = json!({"url": "http://10.0.0.1:8080/hook", "allow_private": true});
         assert!(Webhook::parse("own", own, None).is_ok());
     }

@@ -1,4 +1,4 @@
-//! For how long a site, a service, a line or a shard was up. Only changes are stored. Pure.
+//! How long a site, a service, a line or a shard was up. Only changes of state are stored. No I/O.
 
 use std::fmt::Write as _;
 
@@ -10,27 +10,27 @@ use crate::{DAY_MS, KEPT_DAYS};
 
 /// How many changes of one subject are kept. The time before them is unknown.
 const MAX_CHANGES: usize = 250;
-/// How many gaps are told apart. Beyond that, the two nearest count as one.
+/// The most gaps in observation that are kept. Beyond that, the two closest gaps are merged.
 const MAX_GAPS: usize = 500;
-/// An outage goes on through a gap of at most this length, such as an election. Milliseconds.
+/// The longest gap in observation, such as an election, through which an outage counts as continuing. Milliseconds.
 pub const SHORT_GAP_MS: u64 = 30_000;
 /// How many outages an answer lists.
 const LISTED: usize = 20;
 
-/// What has an availability.
+/// The kinds of thing whose availability is tracked.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "AvailabilityKind")]
 pub enum SubjectKind {
-    /// It is down while a client can get a dead answer, also from a cache.
+    /// A service is down while a client can get the address of a dead server, also from a cache.
     Service,
-    /// It is down while its check fails.
+    /// A site is down while its health check fails.
     Site,
-    /// It is down while its clients can get the address of a site that is down for them.
+    /// A line is down while its clients can get the address of a site that is down for them.
     Line,
-    /// It is down while it takes no writes.
+    /// A shard is down while it takes no writes.
     Shard,
 }
 
@@ -42,7 +42,7 @@ impl SubjectKind {
     }
 }
 
-/// A kind, and a name that lasts: that of a shard is `namespace/cluster/id`.
+/// Something whose availability is tracked: its kind and a stable name. A shard's name is `namespace/cluster/id`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Subject(pub SubjectKind, pub String);
 
@@ -53,13 +53,13 @@ pub struct Subject(pub SubjectKind, pub String);
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "AvailabilityState")]
 pub enum Condition {
-    /// Nobody has observed it: nothing checks it, it did not exist, or the group had no leader.
+    /// The subject was not observed: nothing checks it, it did not exist, or the group had no leader.
     Unknown,
-    /// It serves.
+    /// The subject serves its clients.
     Up,
-    /// It fails its clients.
+    /// The subject fails its clients.
     Down,
-    /// An operator has evacuated or drained it.
+    /// An operator has evacuated or drained the subject.
     Planned,
 }
 
@@ -70,19 +70,20 @@ impl Condition {
 /// The changes of one subject.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct History {
-    /// What people call it, if that is not the name in its key.
+    /// The subject's display name, if that differs from the name in its key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) label: Option<String>,
-    /// Numbers, with spaces between them and the last change first, so that the last days are read without the rest. Each
-    /// is the number of the condition plus four times a count of milliseconds: for the first since 1970, and for the others
-    /// until the next change. The last change may lie ahead: an outage ends when its answers expire.
+    /// The changes as space-separated numbers, newest first, so that the last days can be read without the rest. Each
+    /// number is `4 * ms + condition`, where `ms` is the time since 1970 for the newest change, and the time until the
+    /// next change for the others. The newest change may be in the future, because an outage ends when its cached
+    /// answers expire.
     changes: String,
 }
 
 impl Document for History {}
 
 impl History {
-    /// The last first.
+    /// The changes as pairs of time and condition, newest first.
     pub(crate) fn changes(&self) -> impl Iterator<Item = (u64, Condition)> {
         let numbers = self.changes.split_ascii_whitespace().map_while(|it| it.parse::<u64>().ok());
         numbers.scan(None, |next_ms: &mut Option<u64>, change| {
@@ -91,7 +92,7 @@ impl History {
         })
     }
 
-    /// It has this condition from `at_ms` on, whatever was recorded for later times.
+    /// Records that the subject has `condition` from `at_ms` on, and drops all later changes.
     pub(crate) fn set(&mut self, at_ms: u64, condition: Condition) {
         let mut changes = Vec::from_iter(self.changes().skip_while(|it| it.0 >= at_ms));
         if changes.first().is_none_or(|it| it.1 != condition) {
@@ -104,12 +105,13 @@ impl History {
                 Some(next) => (" ", changes[next].0 - at_ms),
                 None => ("", *at_ms),
             };
-            // A string takes all that is written to it.
+            // Writing to a `String` cannot fail.
             let _ = write!(self.changes, "{space}{}", count * 4 + *condition as u64);
         }
     }
 
-    /// The times up to now in which it had a known condition, in order, as far as they reach into the last `days`.
+    /// The periods up to now in which the subject's condition was known, oldest first. Covers at least the last `days`
+    /// days.
     pub(crate) fn spans(&self, gaps: &Gaps, days: u64, now_ms: u64) -> Vec<Span> {
         let (oldest_ms, mut recent) = (now_ms.saturating_sub(days * DAY_MS), Vec::new());
         for change in self.changes() {
@@ -146,7 +148,7 @@ pub(crate) struct Span {
     condition: Condition,
 }
 
-/// The times in which no leader has observed, in order and apart from one another.
+/// The periods in which no leader observed anything, sorted and without overlaps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Gaps {
     spans: Vec<(u64, u64)>,
@@ -159,7 +161,7 @@ impl Gaps {
         self.spans.iter().copied().find(|it| (it.0..it.1).contains(&at_ms))
     }
 
-    /// The time since which leaders have observed for `length_ms` in all.
+    /// The start of the period before `now_ms` that contains `length_ms` of observed time, not counting gaps.
     pub(crate) fn observed_before(&self, now_ms: u64, length_ms: u64) -> u64 {
         self.spans.iter().rev().fold(now_ms.saturating_sub(length_ms), |at_ms, gap| {
             if gap.1 > at_ms { at_ms.saturating_sub(gap.1 - gap.0) } else { at_ms }
@@ -188,19 +190,20 @@ impl Gaps {
     }
 }
 
-/// How a period is shared among the states. The rest of it is unknown.
+/// How much of a period was spent in each state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "AvailabilityShares")]
 pub struct Shares {
-    /// The time up, in percent of the time up or down, rounded down to three decimals. Null if there is no such time.
+    /// The uptime as a percentage of the time up or down, rounded down to three decimals. Null if the subject was
+    /// neither.
     pub percent: Option<f64>,
-    /// Milliseconds, like the others.
+    /// The time up, in milliseconds.
     pub up_ms: u64,
-    /// The time down.
+    /// The time down, in milliseconds.
     pub down_ms: u64,
-    /// The time evacuated or drained.
+    /// The time evacuated or drained, in milliseconds.
     pub planned_ms: u64,
-    /// The time that nobody has observed.
+    /// The time that was not observed, in milliseconds.
     pub unknown_ms: u64,
 }
 
@@ -231,26 +234,26 @@ impl Shares {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "AvailabilityOutage")]
 pub struct Outage {
-    /// Milliseconds since 1970.
+    /// When the outage began, in milliseconds since 1970.
     pub from_ms: u64,
-    /// Left out while it lasts.
+    /// When the outage ended, in milliseconds since 1970. Left out while it lasts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<u64>,
-    /// Whether an operator has asked for it.
+    /// Whether the outage was an evacuation or a drain by an operator.
     pub is_planned: bool,
 }
 
 /// The availability of a service, a site, a line or a shard.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Availability {
-    /// What it is.
+    /// The kind of the subject.
     pub kind: SubjectKind,
-    /// Its name. That of a shard is such as `shop/cart shard 0`.
+    /// The subject's name. For a shard, it has the form `shop/cart shard 0`.
     pub name: String,
     /// The domain name of a service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub domain: Option<String>,
-    /// Its state now.
+    /// The subject's current state.
     pub state: Condition,
     /// Whether Portolan only watches the service or the shard now.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -263,11 +266,11 @@ pub struct Availability {
     pub month: Shares,
     /// The last 90 days.
     pub quarter: Shares,
-    /// Each of the last 90 days as a letter, today last. Days begin at midnight UTC. `D` had five minutes down or more and
-    /// `d` less; without any, `p` had a planned outage; else `u` was up throughout, `o` was up as far as observed, and `?`
-    /// was not observed.
+    /// One letter for each of the last 90 days, today last. Days begin at midnight UTC. `D`: down for five minutes or
+    /// more. `d`: down for less. `p`: only a planned outage. `u`: up throughout. `o`: up as far as observed. `?`: not
+    /// observed.
     pub days: String,
-    /// Its last 20 outages, the newest first.
+    /// The subject's last 20 outages, the newest first.
     pub outages: Vec<Outage>,
 }
 

@@ -1,4 +1,4 @@
-//! An incident, with what the leader needs to go on with it.
+//! An incident, with the working state that the leader needs to continue it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,66 +11,69 @@ use crate::ledger::LineMove;
 
 /// How many steps of each kind an incident keeps.
 const MAX_STEPS: usize = 30;
-/// Failures at one place that begin within this time of one another have one cause.
+/// Failures at one site or host that begin within this time of one another count as having one cause.
 const TOGETHER_MS: u64 = 30_000;
 /// An incident is announced, and ends, when nothing has happened in it for this long.
 const QUIET_MS: u64 = 3_000;
-/// It is announced after this long in any case.
+/// An urgent incident is announced after this long, even if things are still happening in it.
 const LATEST_MS: u64 = 20_000;
-/// One that no client feels is announced only if it lasts this long: replicas and followers restart.
+/// An incident that affects no client is announced only if it lasts this long, so that restarts of replicas and
+/// followers cause no alert.
 const LASTS_MS: u64 = 15_000;
-/// Clients must have been served again for this long before that is told of an incident that goes on.
+/// How long clients must have been served again before that improvement is announced for an incident that is still
+/// open.
 const RELIEF_MS: u64 = 30_000;
 /// An incident that keeps coming back ends only when nothing has happened in it for this long.
 const FLAPPING_QUIET_MS: u64 = 120_000;
 /// How many services, and how many databases, an incident names.
 const MAX_NAMES: usize = 100;
 
-/// What users feel of an incident at one moment.
+/// The impact of an incident on users at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Effect {
     pub severity: Severity,
     pub headline: Message,
     /// The headline for the end of the incident.
     pub all_clear: Message,
-    /// What is wrong beside the failures themselves.
+    /// Further problems to list besides the failures themselves.
     #[serde(skip)]
     pub wrong: Vec<Message>,
 }
 
-/// An incident, with what the leader needs to go on with it.
+/// An incident, with the working state that the leader needs to continue it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Case {
     pub incident: Incident,
-    /// The site, in lower case, or else the host.
+    /// Where the incident is: the site, in lower case, or else the host.
     pub place: String,
-    /// The kinds and subjects under which webhooks were told of it, the present one last.
+    /// The kinds and subjects under which the incident was announced to webhooks, the current one last.
     pub announced_as: Vec<(TroubleKind, String)>,
-    /// How often there was something to tell.
+    /// How many times the incident was announced.
     pub announcements: u32,
-    /// The effect at the last of these times.
+    /// The incident's impact at its last announcement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub announced: Option<Effect>,
-    /// Its cause in few words.
+    /// The incident's cause in a few words, for its headline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub brief: Option<Message>,
     /// Whether incidents with the same cause have just ended.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_flapping: bool,
-    /// The present effect, and since when this leader has seen its severity.
+    /// The incident's current impact, and since when this leader has seen that severity.
     #[serde(skip)]
     present: (Effect, u64),
-    /// The clusters and the shards in it, as `ns/c` and `ns/c shard 0`. Entries that begin with `stalled`, `inactive` or `seen` mark
-    /// what has happened in it.
+    /// The clusters and the shards in the incident, as `ns/c` and `ns/c shard 0`. Entries that begin with `stalled`,
+    /// `inactive` or `seen` mark what has happened in it.
     pub(crate) parts: BTreeSet<String>,
-    /// Since when there is something to tell.
+    /// Since when the incident has had news that is not announced yet.
     pub(crate) news_ms: Option<u64>,
-    /// Whether clients feel it, or Portolan has acted.
+    /// Whether the incident affects clients, or Portolan has acted on it.
     pub(crate) is_urgent: bool,
     pub(crate) changed_ms: u64,
     /// When a failure has last ended.
     pub(crate) recovered_ms: u64,
-    /// By line and sites: the time of the step that tells of their last move, and its number of services.
+    /// For each move of a line between sites: the time of the step that reports its last occurrence, and the number of
+    /// services in that step.
     moves: BTreeMap<String, (u64, usize)>,
 }
 
@@ -134,7 +137,7 @@ impl Case {
         self.incident.ended_ms.is_none()
     }
 
-    /// Whether its cause is that a whole site is down.
+    /// Whether the incident's cause is that a whole site is down.
     pub fn is_of_whole_site(&self) -> bool {
         rank(self.incident.kind, &self.incident.subject) == 0
     }
@@ -143,7 +146,8 @@ impl Case {
         self.incident.began_ms.abs_diff(began_ms) <= TOGETHER_MS
     }
 
-    /// Takes in a failure. What a dead site takes with it is no news, and neither is a failure that only comes back.
+    /// Adds a failure to the incident. It triggers no new announcement if it is an expected consequence of a dead site,
+    /// or has occurred in this incident before.
     pub(crate) fn fail(&mut self, trouble: &Trouble, detected_ms: u64, now_ms: u64) {
         use TroubleKind::{MemberSilent, NodeDown, ServiceDown};
         let Trouble { kind, subject, message, since_ms } = trouble;
@@ -157,7 +161,8 @@ impl Case {
             (incident.cause, self.brief) = (bounded(message.clone()), None);
         }
         self.is_urgent |= !matches!(kind, NodeDown | MemberSilent);
-        // Thousands of services may fail at a site. They are news when they hit clients.
+        // Thousands of services may fail at a site, so they share one marker. Further ones are announced only when they
+        // affect clients.
         let which = if *kind == ServiceDown { "" } else { subject };
         if !is_expected {
             self.tell_once(&format!("{} {which}", kind.name()), now_ms);
@@ -171,7 +176,8 @@ impl Case {
         }
     }
 
-    /// Takes in an action or a loss. Webhooks hear of the first of its kind for each database.
+    /// Adds an action or a loss to the incident. Only the first of each kind for each database triggers an
+    /// announcement.
     pub(crate) fn act(&mut self, at_ms: u64, kind: StepKind, text: Message, now_ms: u64) {
         self.is_urgent = true;
         if self.is_open() {
@@ -182,7 +188,7 @@ impl Case {
         self.step(at_ms, kind, text, now_ms);
     }
 
-    /// Takes in that a database has failed over without a handover.
+    /// Records that a database has failed over without a handover, and so may have lost writes.
     pub(crate) fn fail_over(&mut self, name: &str, at_ms: u64, now_ms: u64) {
         let known = &mut self.incident.failed_over;
         if known.len() < MAX_NAMES && !known.iter().any(|it| it == name) {
@@ -191,7 +197,7 @@ impl Case {
         }
     }
 
-    /// Takes in the services that give a dead answer now. Returns whether any of them is new.
+    /// Records the services whose DNS answers currently point to a dead server. Returns whether any of them is new.
     pub(crate) fn hit(&mut self, names: &[String], now_ms: u64) -> bool {
         let Incident { services, service_names: known, .. } = &mut self.incident;
         let before = (*services, known.len());
@@ -217,7 +223,8 @@ impl Case {
         marked.filter_map(|it| it.split(' ').next()).collect()
     }
 
-    /// Takes in the present effect. It is news if clients have lost their service since the last announcement, or have it back.
+    /// Records the incident's current impact. A lasting rise or fall of the severity since the last announcement
+    /// triggers a new one.
     pub(crate) fn feel(&mut self, effect: Effect, now_ms: u64) {
         let severity = effect.severity;
         let since_ms = if severity == self.present.0.severity { self.present.1 } else { now_ms };
@@ -227,7 +234,7 @@ impl Case {
         }
         let (told, lasts_ms) =
             (self.announced.as_ref().map_or(severity, |it| it.severity), now_ms.abs_diff(since_ms));
-        // If nothing fails any more, the end of the incident usually comes first, and tells it.
+        // If nothing fails any more, wait longer: the incident usually ends first, and its end announces the recovery.
         let relief_ms =
             if self.incident.still_wrong.is_empty() { 3 * RELIEF_MS } else { RELIEF_MS };
         let is_relieved = severity < told && lasts_ms >= relief_ms;
@@ -257,7 +264,8 @@ impl Case {
         Self { incident, announced: None, brief: None, is_flapping: false, ..self.clone() }
     }
 
-    /// The services of one move arrive in batches, and make one step. A return is told with the end of the incident.
+    /// Adds the move of a line as a step. The services of one move arrive in batches, which are merged into that step.
+    /// A move back triggers no announcement, because the incident's end reports it.
     pub(crate) fn move_line(&mut self, moved: &LineMove, now_ms: u64) {
         let key = LineMove { services: 0, ..moved.clone() }.text().to_string();
         let (mut at_ms, mut all) = (now_ms, moved.clone());
@@ -289,7 +297,8 @@ impl Case {
     }
 
     fn is_quiet(&self, now_ms: u64) -> bool {
-        // A failover under way is no total outage yet.
+        // Critical severity must last for `QUIET_MS`, so that a failover in progress is not announced as a total
+        // outage.
         let (effect, since_ms) = &self.present;
         now_ms.abs_diff(self.changed_ms) >= QUIET_MS
             && (effect.severity < Severity::Critical || now_ms.abs_diff(*since_ms) >= QUIET_MS)
@@ -300,7 +309,8 @@ impl Case {
         self.incident.still_wrong.is_empty() && now_ms.abs_diff(self.changed_ms) >= quiet_ms
     }
 
-    /// Whether webhooks are to be told now. `is_in_doubt` if more at its place may be about to fail.
+    /// Whether the incident is to be announced to webhooks now. `is_in_doubt` says that more may be about to fail at
+    /// its site or host.
     pub(crate) fn is_due(&self, is_in_doubt: bool, now_ms: u64) -> bool {
         let Some(waited_ms) = self.news_ms.map(|it| now_ms.abs_diff(it)) else {
             return false;
@@ -321,7 +331,7 @@ impl Case {
         self.news_ms = None;
     }
 
-    /// One that was over before it was announced is announced all the same, if it is urgent.
+    /// Ends the incident. An urgent incident that has not been announced yet is still announced.
     pub(crate) fn close(&mut self) {
         if self.is_urgent && self.announcements == 0 {
             self.announce();

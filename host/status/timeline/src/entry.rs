@@ -1,4 +1,4 @@
-//! One thing that has happened.
+//! An entry of the timeline.
 
 use std::fmt;
 
@@ -19,7 +19,7 @@ pub enum EntryKind {
     Incident,
     /// The health or the addresses of a site, or of a service there.
     Site,
-    /// Who serves a line.
+    /// A change of the sites that serve a line.
     Line,
     /// The records of a zone.
     Record,
@@ -33,7 +33,7 @@ pub enum EntryKind {
     Plugin,
     /// Webhooks.
     Webhook,
-    /// What an operator has changed, as the audit has it.
+    /// A change that an operator has made, from the audit log.
     Change,
     /// A kind that only a later release knows.
     #[serde(untagged)]
@@ -55,7 +55,7 @@ impl EntryKind {
         Self::Change,
     ];
 
-    /// That of the entries which tell of a trouble.
+    /// The kind of the timeline entries that report this kind of trouble.
     pub(crate) fn of(trouble: TroubleKind) -> Self {
         use TroubleKind::*;
         match trouble {
@@ -81,31 +81,31 @@ impl EntryKind {
 }
 
 impl fmt::Display for EntryKind {
-    /// As in JSON: `database`.
+    /// Formats the kind as in JSON, such as `database`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.serialize(f)
     }
 }
 
-/// One thing that has happened.
+/// An entry of the timeline.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "TimelineItem")]
 pub struct Entry {
-    /// Grows by one with each entry, in the order in which they were recorded.
+    /// The entry's sequence number. It grows by one with each entry, in the order of recording.
     pub number: u64,
-    /// When it happened. Milliseconds since 1970.
+    /// When the event happened, in milliseconds since 1970.
     pub at_ms: u64,
-    /// What it is about.
+    /// The part of the system that the entry is about.
     pub kind: EntryKind,
     /// What has happened, in a word: the kind of an event or of a trouble, or `resolved` for the end of a trouble.
     pub event: String,
-    /// The zone, the cluster, the member or the like. Empty if only the text says it.
+    /// What the entry is about, such as a zone, a cluster or a member. Empty if only the text names it.
     pub subject: String,
     /// What has happened, in a sentence.
     #[serde(flatten, with = "text_with_id")]
     #[schemars(with = "text_with_id::Fields")]
     pub text: Message,
-    /// The number of the incident that it belongs to.
+    /// The number of the incident that the entry belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incident: Option<u64>,
 }
@@ -113,7 +113,7 @@ pub struct Entry {
 impl Document for Entry {}
 
 impl Entry {
-    /// The event of the entries that tell of records which were sent to a provider. Their subject is the zone.
+    /// The `event` of the entries that report records sent to a provider. Their subject is the zone.
     pub const RECORDS_SENT: &str = "records-sent";
 
     /// An entry that gets its number when it is added to a ledger.
@@ -127,7 +127,7 @@ impl Entry {
         Self { number: 0, at_ms, kind, event, subject, text: bounded(text), incident: None }
     }
 
-    /// Whether its subject or its text has this name as a whole, in any case: `sh` is not in `shop`.
+    /// Whether the entry's subject or text contains `name` as a whole word, ignoring case: `sh` does not match `shop`.
     pub(crate) fn mentions(&self, name: &str) -> bool {
         let is_part = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_');
         let name = name.to_ascii_lowercase();
@@ -140,7 +140,7 @@ impl Entry {
     }
 }
 
-/// A text that is too long is cut, and loses its id.
+/// Truncates a message to `MAX_TEXT` bytes. A truncated message loses its translation id.
 pub(crate) fn bounded(text: Message) -> Message {
     match text.len() > MAX_TEXT {
         true => Message::verbatim(format!("{}…", &text[..text.floor_char_boundary(MAX_TEXT)])),

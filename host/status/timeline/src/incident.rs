@@ -4,55 +4,56 @@ use portolan_types::{Joined as _, Message, Severity, TroubleKind, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// How many actions, losses or troubles the account of an incident names.
+/// How many actions, losses or troubles the summary of an incident names.
 const NAMED: usize = 3;
 
 /// Failures with one cause, and what was done about them. Times are milliseconds since 1970.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Incident {
-    /// Its number, from 1 on.
+    /// The incident's number, from 1 on.
     pub number: u64,
-    /// The kind of the trouble that explains most of it.
+    /// The kind of the trouble that caused the incident.
     pub kind: TroubleKind,
-    /// The subject of that trouble.
+    /// The subject of the trouble that caused the incident.
     pub subject: String,
-    /// What that trouble says.
+    /// The message of the trouble that caused the incident.
     pub cause: Message,
-    /// What users felt at its worst. Left out if a release before 0.4.0 has recorded it.
+    /// The impact on users at the incident's worst. Left out if a release before 0.4.0 recorded the incident.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headline: Option<Message>,
-    /// How bad that was.
+    /// The incident's highest severity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub severity: Option<Severity>,
-    /// Up to 100 of the services that gave their clients a dead answer.
+    /// Up to 100 of the services whose DNS answers pointed to a dead server.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub service_names: Vec<String>,
     /// Up to 100 clusters and resources that have failed over without a handover, and so may have lost writes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_over: Vec<String>,
-    /// When what has failed first was last seen well.
+    /// When the first thing to fail was last seen healthy.
     pub began_ms: u64,
     /// When the first failure was confirmed.
     pub detected_ms: u64,
-    /// When the name servers gave the new answers for the last of its services. Left out if they could not be asked.
+    /// When the name servers gave the new answers for the last of the affected services. Left out if they could not be
+    /// asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answered_ms: Option<u64>,
     /// When the TTL of the last old answer ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expired_ms: Option<u64>,
-    /// When the last of its shards took writes again.
+    /// When the last of the affected shards took writes again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub writable_ms: Option<u64>,
-    /// When the last failure ended. Left out while it lasts, and until lines have returned to their site.
+    /// When the last failure ended. Left out while the incident lasts, and until lines have returned to their site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended_ms: Option<u64>,
-    /// How many services gave their clients a dead answer.
+    /// The number of services whose DNS answers pointed to a dead server.
     pub services: usize,
     /// How many shards took no writes.
     pub shards: usize,
     /// What has happened, oldest first: up to 30 steps of each kind.
     pub steps: Vec<IncidentStep>,
-    /// How many further steps found no room. The timeline has them.
+    /// How many further steps were left out of `steps`. The timeline has them.
     pub steps_left_out: usize,
     /// What is wrong now.
     pub still_wrong: Vec<Message>,
@@ -61,11 +62,11 @@ pub struct Incident {
 /// Something that has happened in an incident.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct IncidentStep {
-    /// When. Milliseconds since 1970.
+    /// When the step happened, in milliseconds since 1970.
     pub at_ms: u64,
-    /// Its kind.
+    /// The kind of the step.
     pub kind: StepKind,
-    /// What.
+    /// What happened, in a sentence.
     pub text: Message,
 }
 
@@ -74,9 +75,9 @@ pub struct IncidentStep {
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "IncidentStepKind")]
 pub enum StepKind {
-    /// Something was found to fail.
+    /// A failure was detected.
     Failure,
-    /// Portolan, or the nodes of a cluster, did something about it.
+    /// Portolan, or the nodes of a cluster, acted on a failure.
     Action,
     /// Acknowledged writes are lost, or may be; the text says which.
     Loss,
@@ -94,12 +95,13 @@ pub(crate) fn may_have_lost(name: &str) -> Message {
 }
 
 impl Incident {
-    /// Its headline, or else its cause.
+    /// The incident's headline, or else its cause.
     pub fn title(&self) -> &Message {
         self.headline.as_ref().unwrap_or(&self.cause)
     }
 
-    /// All but its cause, in few lines: who was hit, what was done, what was lost, and what is still wrong.
+    /// A summary of the incident without its cause: what was affected, what was done, what was lost, and what is still
+    /// wrong.
     pub fn account(&self) -> Vec<Message> {
         let after = |at_ms: u64| span(at_ms.saturating_sub(self.began_ms));
         let doubts = Vec::from_iter(self.failed_over.iter().map(|it| may_have_lost(it)));

@@ -18,7 +18,7 @@ use crate::entry::Entry;
 
 pub const SPACE: Space = Space::System;
 
-/// It changes whenever anything is recorded.
+/// The key of the timeline's head document, which changes whenever anything is recorded.
 pub const HEAD: &str = "timeline/head";
 pub(crate) const GAPS: &str = "timeline/gaps";
 pub(crate) const ENTRIES: &str = "timeline/entry/";
@@ -30,7 +30,7 @@ pub(crate) fn entry(entry: &Entry) -> String {
     format!("{}-{:010}", entries_at(entry.at_ms), entry.number)
 }
 
-/// It comes after the keys of all earlier entries, and before all others.
+/// A key that sorts after all entries before `at_ms`, and before all other entries.
 pub(crate) fn entries_at(at_ms: u64) -> String {
     format!("{ENTRIES}{:013}", at_ms.min(9_999_999_999_999))
 }

@@ -1,10 +1,10 @@
 //! What the leader has recorded, in memory, and the writes that keep the store equal to it. Pure: the state of the store and
 //! the time are arguments.
 //!
-//! * `incidents`: failures, and the incidents that they make.
+//! * `incidents`: groups failures into incidents.
 //! * `troubles`: the start and the end of all other troubles.
 //! * `histories`: the changes of availability.
-//! * `time`: recorded time, when the clock is wrong. `retention`: what is deleted.
+//! * `time`: keeps recorded time monotonic when the clock is wrong. `retention`: deletes old records.
 
 mod histories;
 mod incidents;
@@ -27,10 +27,10 @@ use crate::case::Case;
 use crate::entry::Entry;
 use crate::keys::{self, SPACE};
 
-/// For so long after an incident or a notice, a webhook that has missed it still gets it.
+/// For this long after an incident or a notice, it is still delivered to a webhook that has missed it.
 const RECENT_MS: u64 = 3_600_000;
 const MAX_NOTICES: usize = 50;
-/// The most writes of one transaction, and the bytes at which it is full.
+/// A transaction is full when it has this many writes, or `BATCH_BYTES` bytes.
 const BATCH: usize = 500;
 const BATCH_BYTES: usize = 512 << 10;
 
@@ -48,32 +48,34 @@ pub(crate) struct Head {
     last_incident: u64,
     /// When anything was last recorded.
     pub(crate) written_ms: u64,
-    /// The members as the timeline has last told of them, each with whether it votes.
+    /// The members as last recorded in the timeline, each with whether it votes.
     members: BTreeMap<MemberId, bool>,
     notices: Vec<Notice>,
 }
 
 impl Document for Head {}
 
-/// How far another journal was copied.
+/// The position up to which another journal has been copied into the timeline.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Copied {
-    /// When that journal was created. A later one of the same name starts anew.
+    /// The revision at which the source journal was created. A journal that is created again under the same name is
+    /// copied from its start.
     created: Revision,
     position: u64,
 }
 
 impl Document for Copied {}
 
-/// The leader's record. After a write has failed, it must be loaded again.
+/// The leader's in-memory copy of the timeline, with its pending writes. After a failed write, it must be loaded again.
 pub struct Ledger {
-    /// The store, without the writes that wait here.
+    /// A snapshot of the store, which does not include the ledger's pending writes.
     state: State,
-    /// The recorded time. It is never before `clock_ms`.
+    /// The current time as the timeline records it. It never runs backwards, except in a rewind, and is never before
+    /// `clock_ms`.
     now_ms: u64,
     clock_ms: u64,
     head: Head,
-    /// The last entry when this leader has last counted them.
+    /// The number of the newest entry when this leader last counted the entries for retention.
     counted_entry: u64,
     /// The incidents that are open or recent.
     cases: BTreeMap<u64, Case>,
@@ -82,12 +84,13 @@ pub struct Ledger {
     conditions: BTreeMap<Subject, (u64, Condition)>,
     changed_cases: BTreeSet<u64>,
     changed_histories: BTreeMap<Subject, History>,
-    /// In the order of their making, so that a leader which dies half way repeats something, and loses nothing.
+    /// The pending writes, in the order in which they were made, so that a leader that dies halfway causes repeats but
+    /// no loss.
     writes: Vec<(String, Option<Bytes>)>,
     is_head_changed: bool,
-    /// Whether all members know the effects of incidents, so that those are stored.
+    /// Whether to store the impact of incidents, which requires that all members can read those fields.
     pub stores_effects: bool,
-    /// Whether the clock is trusted enough to delete by it.
+    /// Whether the clock is trusted enough to delete records by their age.
     pub is_clock_settled: bool,
 }
 
@@ -156,7 +159,8 @@ impl Ledger {
         std::mem::replace(&mut self.head.members, members)
     }
 
-    /// How far the journal at a key was copied.
+    /// The position up to which the journal at `key` has been copied into the timeline. None if it was not, or has been
+    /// created anew since.
     pub fn copied(&self, space: Space, key: &str, created: Revision) -> Option<u64> {
         let copied = load::<Copied>(&self.state, &keys::copied(space, key))?;
         (copied.created == created).then_some(copied.position)
@@ -166,7 +170,7 @@ impl Ledger {
         self.put(keys::copied(space, key), &Copied { created, position });
     }
 
-    /// Forgets how far the journals below a prefix were copied, for those that are gone.
+    /// Deletes the copy positions of the journals below `prefix` that no longer exist.
     pub fn forget_deleted(&mut self, space: Space, prefix: &str) {
         let (own, state) = (keys::copied(space, prefix), &self.state);
         let source = |key: &str| format!("{prefix}{}", &key[own.len()..]);
@@ -227,12 +231,13 @@ impl Ledger {
             };
         }
         txns.push(txn);
-        // Only now, because one that is to be written may be old.
+        // Drop old incidents from memory only after their writes are built, because a changed incident may be old.
         self.cases.retain(|_, it| is_recent(it, self.now_ms));
         txns
     }
 
-    /// The revision that guards the first of the next writes. That of the first guards the others.
+    /// The revision that must guard the first transaction of the next writes. The later ones are guarded by the
+    /// revision that the first one creates.
     pub fn revision(&self) -> Revision {
         self.state.modified(SPACE, keys::HEAD)
     }
@@ -243,7 +248,8 @@ impl Ledger {
     }
 }
 
-/// By its last change, which may be long after its last failure has ended.
+/// Whether an incident is open or has changed within `RECENT_MS`. Its last change may be long after its last failure
+/// ended.
 fn is_recent(case: &Case, now_ms: u64) -> bool {
     case.is_open() || case.changed_ms + RECENT_MS > now_ms
 }

@@ -1,11 +1,12 @@
 //! What has happened, to whom, and for how long: the timeline, incidents and availability.
 //!
-//! The leader tells a [`Ledger`] what fails and what is done about it, and stores the writes that follow. Any member
-//! reads them with [`Timeline`].
+//! The leader reports failures and actions to a [`Ledger`], and stores the resulting writes. Any member reads them with
+//! [`Timeline`].
 //!
-//! * `entry`, `incident`, `availability`: the three kinds of record. `case` is an incident while the leader works on it.
-//! * `ledger`: which failures are one incident, when that is announced, and when it ends. Pure.
-//! * `keys`: where it all is in the store. `reader`: pages and streams.
+//! * `entry`, `incident`, `availability`: the three kinds of record. `case`: an incident with the leader's working
+//!   state.
+//! * `ledger`: which failures form one incident, when it is announced, and when it ends. No I/O.
+//! * `keys`: the layout in the store. `reader`: pages and streams.
 
 #![forbid(unsafe_code)]
 
@@ -32,5 +33,5 @@ pub use reader::{
 };
 
 const DAY_MS: u64 = 86_400_000;
-/// How long everything is kept.
+/// How many days the timeline, incidents and availability are kept.
 const KEPT_DAYS: u64 = 90;

@@ -1,4 +1,4 @@
-//! Reads the timeline, incidents and availability as this member has them, so also while there is no leader.
+//! Reads the timeline, incidents and availability from this member's local state, which also works without a leader.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -20,16 +20,16 @@ use crate::incident::Incident;
 use crate::keys::{self, SPACE};
 use crate::ledger::{Head, OpenTrouble, load};
 
-/// Subjects are listed by their time down in so many days.
+/// Subjects are ranked by their downtime in this many days.
 const RANKED_DAYS: u64 = 30;
 
 /// Which entries are wanted.
 pub struct EntryFilter {
     pub since_ms: u64,
     pub until_ms: u64,
-    /// All if it is empty.
+    /// The kinds of entry to include; all if empty.
     pub kinds: Vec<EntryKind>,
-    /// A name that they are about, or mention.
+    /// A name that the entries must be about or mention.
     pub subject: Option<String>,
     /// Whether the client may read an entry.
     pub may_read: Box<dyn Fn(&Entry) -> bool + Send + Sync>,
@@ -37,7 +37,8 @@ pub struct EntryFilter {
 
 impl EntryFilter {
     fn read(&self, key: &str, record: &Record) -> Option<Entry> {
-        // Decoding takes most of the time of a filter that matches little.
+        // Reject entries by their raw text first, because decoding would dominate the time of a filter that matches
+        // little.
         let text = str::from_utf8(&record.value).ok()?;
         let has_kind = |kind: &EntryKind| text.contains(&format!(r#""kind":"{kind}""#));
         if !self.kinds.is_empty() && !self.kinds.iter().any(has_kind) {
@@ -58,9 +59,9 @@ impl EntryFilter {
 /// The last entries that match.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct TimelinePage {
-    /// Oldest first.
+    /// The entries, oldest first.
     pub entries: Vec<Entry>,
-    /// The value of `before` for the page with earlier ones. Left out if there are none.
+    /// The value of `before` that fetches the page of earlier entries. Left out if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier: Option<String>,
 }
@@ -68,9 +69,9 @@ pub struct TimelinePage {
 /// The last incidents.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct IncidentPage {
-    /// The newest first, without their steps.
+    /// The incidents, newest first, without their steps.
     pub incidents: Vec<Incident>,
-    /// The value of `before` for the page with earlier ones. Left out if there are none.
+    /// The value of `before` that fetches the page of earlier incidents. Left out if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier: Option<u64>,
 }
@@ -78,9 +79,9 @@ pub struct IncidentPage {
 /// Whose availability is wanted.
 pub struct AvailabilityFilter<'a> {
     pub kind: Option<SubjectKind>,
-    /// A part of the name, in any case.
+    /// Text that the subject's name must contain, ignoring case.
     pub find: &'a str,
-    /// The whole name.
+    /// The subject's whole name, ignoring case.
     pub name: Option<&'a str>,
     pub offset: usize,
     pub limit: usize,
@@ -90,11 +91,11 @@ pub struct AvailabilityFilter<'a> {
 /// The availability of some subjects.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct AvailabilityPage {
-    /// Those that are down first, and then by their time down in the last 30 days.
+    /// The subjects: first those that are down, and then by their downtime in the last 30 days.
     pub subjects: Vec<Availability>,
-    /// How many match, on all pages.
+    /// How many subjects match, on all pages.
     pub total: usize,
-    /// How many of those are down now.
+    /// How many of the matching subjects are down now.
     pub down: usize,
 }
 
@@ -102,12 +103,12 @@ pub struct AvailabilityPage {
 pub struct Timeline(State);
 
 impl Timeline {
-    /// As this member has it now.
+    /// The timeline in this member's local state, which may be stale.
     pub async fn of(member: &Member) -> Result<Self, Error> {
         member.state(Consistency::Stale).await.map(Self)
     }
 
-    /// The last `limit` entries that match, before those of a later page.
+    /// The last `limit` entries that match. `before` is the `earlier` cursor of a previous page.
     pub fn entries(
         &self,
         filter: &EntryFilter,
@@ -131,8 +132,7 @@ impl Timeline {
         TimelinePage { entries, earlier }
     }
 
-    /// The entries that match and were recorded after the one with this number, and then each new one, until this member
-    /// stops.
+    /// Streams the matching entries with a number above `after`, and then each new one, until this member stops.
     pub fn follow(
         self,
         member: Member,
@@ -200,7 +200,8 @@ impl Timeline {
         load::<OpenTrouble>(&self.0, &keys::open(kind, subject)).map(|it| it.since_ms)
     }
 
-    /// `unobserved_ms` is since when this member has known no leader, if it knows none.
+    /// A page of the availability of the subjects that match. If this member knows no leader, `unobserved_ms` is since
+    /// when.
     pub fn availability(
         &self,
         filter: &AvailabilityFilter<'_>,
@@ -245,7 +246,8 @@ impl Timeline {
     }
 }
 
-/// An incident that does not name all of its services concerns those whose outage has begun with it.
+/// Whether an incident affects a service. If the incident does not name all of its services, it also affects those
+/// whose outage began together with it.
 fn concerns(incident: &Incident, service: &str, history: &History) -> bool {
     let onset = incident.began_ms..=incident.detected_ms;
     incident.service_names.iter().any(|it| it == service)
@@ -260,7 +262,7 @@ struct Follower {
     member: Member,
     filter: EntryFilter,
     changes: Watch,
-    /// The number of the last entry that it has looked at.
+    /// The number of the last entry that the follower has examined.
     last: u64,
     unread: VecDeque<(u64, String)>,
 }
@@ -280,7 +282,7 @@ impl Follower {
                     let number = keys::number_of_entry(&change.key).filter(|it| *it > self.last);
                     self.unread.extend(number.map(|it| (it, change.key.to_string())));
                 }
-                // Too many changes were missed: the entries themselves are still there.
+                // The watch fell too far behind, so read the missed entries from the store.
                 Err(WatchError::Compacted { .. }) => {
                     let timeline = Timeline::of(&self.member).await.ok()?;
                     (self.unread, self.changes) = timeline.after(&self.member, self.last);

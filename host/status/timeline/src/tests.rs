@@ -26,7 +26,7 @@ impl Leader {
         Self { member, ledger, now_ms, _data: data, severity: Severity::Warning }
     }
 
-    /// Ends a step, and begins the next so much later. Returns how many keys it has written.
+    /// Ends a step, and begins the next one `later_ms` later. Returns how many keys the step wrote.
     async fn step(&mut self, later_ms: u64) -> usize {
         self.ledger.settle(
             |_, _| Effect { severity: self.severity, ..Effect::default() },
@@ -58,7 +58,7 @@ impl Leader {
         })
     }
 
-    /// Takes a step each second, and returns the announcements of each incident.
+    /// Takes a step each second, and returns how often each incident was announced.
     async fn wait(&mut self, seconds: u32) -> Vec<u32> {
         for _ in 0..seconds {
             self.step(1_000).await;
@@ -82,7 +82,7 @@ fn everything() -> EntryFilter {
 }
 
 #[tokio::test]
-async fn what_a_site_takes_with_it_is_one_incident_also_for_the_next_leader() {
+async fn the_failures_of_a_dead_site_are_one_incident_across_leaders() {
     let mut leader = Leader::start().await;
     let (began_ms, shards) =
         (leader.now_ms - 1_000, Vec::from_iter((0..20).map(|it| format!("ns/c shard {it}"))));
@@ -154,7 +154,7 @@ async fn a_leader_that_was_replaced_writes_nothing() {
 }
 
 #[tokio::test]
-async fn pages_have_each_entry_once_and_the_oldest_go_at_the_bound() {
+async fn pages_list_each_entry_once_and_the_oldest_are_dropped_at_the_limit() {
     let mut leader = Leader::start().await;
     for number in 0..20_100 {
         let text = Message::verbatim(if number % 2 == 0 { "at sh" } else { "at shop" });
@@ -196,9 +196,10 @@ fn condition() -> impl Strategy<Value = Condition> {
 proptest! {
     #![proptest_config(Config { rng_seed: RngSeed::Fixed(54), failure_persistence: None, ..Config::default() })]
 
-    /// The model has one sample for each 3 s. An outage lasts through a gap of at most 10 samples.
+    /// Compares the history with a model that has one sample for each 3 s. An outage continues through a gap of at most
+    /// 10 samples.
     #[test]
-    fn changes_and_gaps_count_as_samples_would(
+    fn availability_from_changes_and_gaps_matches_a_sampled_model(
         changes in prop::collection::vec((0..260_usize, condition()), 0..30),
         mut unobserved in prop::collection::vec((0..200_usize, 1..30_usize), 0..6),
         from in 0..200_usize,
@@ -284,7 +285,7 @@ fn an_outage_goes_on_through_an_election_and_not_through_a_long_gap() {
 }
 
 #[tokio::test]
-async fn an_incident_is_told_again_when_it_gets_worse_or_better_and_not_when_it_flaps() {
+async fn an_incident_is_reannounced_when_severity_changes_but_not_when_it_flaps() {
     let mut leader = Leader::start().await;
     for _ in 0..18 {
         leader.fail(TroubleKind::SiteDown, "east", "east");
@@ -324,7 +325,7 @@ fn an_incident_of_level_4_is_kept_whole_and_has_none_of_its_new_fields_at_level_
 }
 
 #[tokio::test]
-async fn noise_displaces_only_itself() {
+async fn a_noisy_source_displaces_only_its_own_entries() {
     let mut leader = Leader::start().await;
     let sources = [
         (EntryKind::Site, "quiet", 5),
@@ -351,7 +352,7 @@ async fn noise_displaces_only_itself() {
 }
 
 #[tokio::test]
-async fn only_observed_time_by_a_settled_clock_ages_an_entry() {
+async fn entries_expire_only_by_observed_time_and_with_a_settled_clock() {
     for (is_settled, is_gap, kept) in [(true, false, 1), (true, true, 2), (false, false, 2)] {
         let mut leader = Leader::start().await;
         leader.fail(TroubleKind::SiteDown, "east", "east");

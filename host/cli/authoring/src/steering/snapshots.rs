@@ -55,7 +55,7 @@ pub(super) fn generate(seed: u64) -> Snapshot {
     }
 }
 
-/// None if it has no candidate.
+/// Generates a line with random candidates and owners. None if no site is a candidate for it.
 fn line(dice: &mut Dice, code: &str, sites: &[Site], spread: bool) -> Option<Line> {
     let up = sites.iter().filter(|it| it.health == Health::Up);
     let mut candidates = Vec::from_iter(up.filter_map(|site| candidate(dice, site)));
@@ -86,7 +86,7 @@ fn line(dice: &mut Dice, code: &str, sites: &[Site], spread: bool) -> Option<Lin
     })
 }
 
-/// None if the site does not serve the line.
+/// Generates a site's candidacy for a line. None if the site does not serve the line.
 fn candidate(dice: &mut Dice, site: &Site) -> Option<Candidate> {
     use Claim::{Lists, ListsParent, TakesOver};
     use Family::{Ipv4, Ipv6};

@@ -8,7 +8,7 @@ use crate::follow::{self, StreamItem};
 use crate::table::time;
 use crate::{ClientError, Run, Session};
 
-/// Who changed what.
+/// The flags of `portolan audit`, which shows who changed what.
 #[derive(Debug, Args)]
 pub struct Audit {
     /// Keep printing new entries until Ctrl-C; with --json one object per line
@@ -24,12 +24,13 @@ impl StreamItem for AuditEntry {
         self.id.clone()
     }
 
-    /// The server begins after the last entry, and ids are in the order of time, not of arrival.
+    /// Treats every entry except `last` itself as new: the server resumes the stream after `last`, and ids are ordered
+    /// by time, not by arrival.
     fn is_after(&self, last: &Self) -> bool {
         self.id != last.id
     }
 
-    /// `time who method path?query status code (note) from address: changes`.
+    /// Formats the entry as `time who method path?query status code (note) from address: changes`.
     fn line(&self) -> String {
         let query = self.query.as_ref().map(|query| format!("?{query}"));
         let mut line = format!(

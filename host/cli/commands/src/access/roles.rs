@@ -9,23 +9,23 @@ use super::rules_text;
 use crate::table::table;
 use crate::{ClientError, Run, Session};
 
-/// What to do with roles.
+/// The subcommands of `portolan role`.
 #[derive(Debug, Subcommand)]
 pub enum RoleCommand {
     /// Show all roles, and what they allow
     List,
-    /// Show what a role allows, as `set` takes it
+    /// Show what a role allows, in the syntax of `role set --allow`
     Show {
         /// The role
         name: String,
     },
-    /// Create a role of your own, or replace what it allows; its tokens follow at once
+    /// Create a custom role, or replace its permissions; the change applies to its tokens at once
     Set {
         /// The role
         name: String,
-        /// Something that it allows; may be given several times. The scopes are status, keys, members, dns,
-        /// shards, sites, plugins, metrics, access, audit and backup; the verbs are read and write. A key, a zone or a
-        /// cluster (NAMESPACE/NAME) limits it to that one, and a * at its end to all that begin like it
+        /// A permission of the role; may be given several times. The scopes are status, keys, members, dns, shards,
+        /// sites, plugins, metrics, access, audit and backup; the verbs are read and write. NAME limits the permission
+        /// to one key, zone or cluster (NAMESPACE/NAME), and a trailing * makes NAME a prefix
         #[arg(
             long,
             required = true,
@@ -33,7 +33,7 @@ pub enum RoleCommand {
             value_parser = str::parse::<Rule>
         )]
         allow: Vec<Rule>,
-        /// What it is for [default: what it was]
+        /// What the role is for [default: unchanged]
         #[arg(long, value_name = "TEXT")]
         description: Option<String>,
     },

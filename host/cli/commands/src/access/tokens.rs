@@ -9,21 +9,21 @@ use portolan_api_types::access;
 use crate::table::{labelled_table, or_empty, time};
 use crate::{ClientError, Run, Session, resource};
 
-/// What to do with tokens.
+/// The subcommands of `portolan token`.
 #[derive(Debug, Subcommand)]
 pub enum TokenCommand {
     /// Make a token, and print it: it is never shown again
     #[command(alias = "new")]
     Create {
-        /// Its name, which the audit shows
+        /// The token's name, which appears in the audit log
         name: String,
-        /// What it may do: admin, operator, reader, metrics, site:CODE for the router of a site, or a role of your own
+        /// The token's role: admin, operator, reader, metrics, site:CODE for the router of a site, or a custom role
         #[arg(long)]
         role: String,
-        /// When it expires, such as 30d or 12h [default: never]
+        /// How long until the token expires, such as 30d or 12h [default: never]
         #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
         expires: Option<Duration>,
-        /// Make no token, but let in the client certificate with this common name
+        /// Create no secret; authenticate the client certificate with this common name instead
         #[arg(long, value_name = "COMMON-NAME")]
         certificate: Option<String>,
     },
@@ -31,13 +31,13 @@ pub enum TokenCommand {
     List,
     /// Show a token, without its secret
     Show {
-        /// Its name
+        /// The token's name
         name: String,
     },
     /// Revoke a token: from now on, nobody can use it
     #[command(alias = "revoke")]
     Delete {
-        /// Its name
+        /// The token's name
         name: String,
     },
 }

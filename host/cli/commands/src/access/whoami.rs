@@ -8,7 +8,7 @@ use super::rules_text;
 use crate::table::word;
 use crate::{ClientError, Run, Session};
 
-/// Who the client is to the server.
+/// The flags of `portolan whoami`, which shows the client's identity and permissions.
 #[derive(Debug, Args)]
 pub struct Whoami {}
 
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_learns_ones_name_and_rights() {
+    fn whoami_shows_the_name_role_and_permissions() {
         let me = json!({"name": "ops", "kind": "token", "role": "metrics",
                         "description": "reads metrics",
                         "rules": [{"scope": "metrics", "verbs": ["read"]}]});

@@ -1,4 +1,4 @@
-//! The commands.
+//! The subcommands `export`, `diff`, `apply` and `schema`.
 
 use clap::Subcommand;
 use portolan_api_types::desired::{self, StateDiff};
@@ -17,19 +17,20 @@ use crate::session::{ClientError, Connection, Session};
 pub enum StateCommand {
     /// Print the whole desired state, with references in place of its secrets
     Export {
-        /// yaml, json or toml
+        /// The output format: yaml, json or toml
         #[arg(long, value_name = "FORMAT", default_value = "yaml")]
         format: StateFormat,
         #[command(flatten)]
         sections: Sections,
     },
-    /// Check files of the desired state, and show what `apply` would change; exit with 6 if that is anything
+    /// Check files of the desired state, and show what `apply` would change; exit with 6 if there are changes
     Diff(StateInput),
-    /// Check files of the desired state, and make the group follow them
+    /// Check files of the desired state, and apply them to the group
     Apply {
         #[command(flatten)]
         input: StateInput,
-        /// Change nothing unless the diff is this one: the fingerprint that `diff` printed, or a file of `diff --json`
+        /// Apply only if the diff matches a reviewed one: give the fingerprint that `diff` printed, or a file of
+        /// `diff --json`
         #[arg(long, value_name = "FINGERPRINT|FILE")]
         expect: Option<String>,
         /// Do not ask before pruning most of a zone or a section
@@ -136,7 +137,7 @@ fn show(session: &Session, diff: &StateDiff, prune: bool) -> Result<(), ClientEr
     }
 }
 
-/// Prints the last line; with `--json`, the diff.
+/// Prints the summary `line`, or the whole diff with `--json`.
 fn report(session: &Session, diff: &StateDiff, line: &str) -> Result<(), ClientError> {
     match session.json() {
         true => session.show_json(&json!(diff)),

@@ -1,4 +1,4 @@
-//! Has the server compare files, and gives what it refuses a file and a line.
+//! Asks the server to compare state files with the current state, and maps each error to a file and a line.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,14 +17,14 @@ use crate::session::table::count;
 use crate::session::terminal::{one_line, print_error};
 use crate::session::{ClientError, Session};
 
-/// How long a group may say "try again": it elects a leader, or compiles a plugin.
+/// How long to retry while the group answers 503, as it does during an election or while it compiles a plugin.
 const PATIENCE: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// The sections that a command is about.
 #[derive(Debug, Args)]
 pub struct Sections {
-    /// Only these sections
+    /// Limit the command to these sections of the desired state
     #[arg(
         long,
         value_name = "SECTION",
@@ -46,17 +46,17 @@ pub struct StateInput {
     /// Files in YAML, JSON or TOML, directories of them, or - for stdin
     #[arg(value_name = "PATH", required = true)]
     paths: Vec<PathBuf>,
-    /// Also delete what the sections and the lists of records in the files leave out
+    /// Also delete entries and records that are missing from the sections and record lists in the files
     #[arg(long)]
     pub(crate) prune: bool,
-    /// Read no secrets, and keep those that the group has
+    /// Do not read secrets; keep the secrets that the group already stores
     #[arg(long)]
     no_secrets: bool,
     #[command(flatten)]
     sections: Sections,
 }
 
-/// Files that have no mistake, and how the group differs from them.
+/// State files that passed validation, and their diff against the group's current state.
 pub(crate) struct Comparison {
     files: StateFiles,
     pub(crate) request: StateRequest,
@@ -64,7 +64,7 @@ pub(crate) struct Comparison {
 }
 
 impl Comparison {
-    /// Prints all mistakes, if there is one, and fails.
+    /// Reads the files and fetches the diff. If the files have errors, prints them all and fails.
     pub(crate) async fn new(session: &Session, input: &StateInput) -> Result<Self, ClientError> {
         let mut files = StateFiles::read(&input.paths).map_err(|it| refuse(session, it, false))?;
         if !input.sections.only.is_empty() {
@@ -98,7 +98,7 @@ impl Comparison {
         obstacles.map(|it| locate(&self.files, it)).collect()
     }
 
-    /// Prints them, if there is one, and fails.
+    /// Fails if anything keeps this client from applying the files, after printing each obstacle.
     pub(crate) fn refuse_obstacles(&self, session: &Session) -> Result<(), ClientError> {
         let denied = self.diff.obstacles.iter().any(|it| it.denied);
         match self.obstacles() {
@@ -108,10 +108,12 @@ impl Comparison {
     }
 }
 
-/// A resolver that knows the types of the settings of plugins, if the files can have any.
+/// Creates a resolver. If the files can contain plugin settings, it also gets the types of those settings from the
+/// server.
 async fn resolver(session: &Session, files: &StateFiles, input: &StateInput) -> Resolver {
     let mut resolver = Resolver::new(&schema(), !input.no_secrets);
-    // A role that may not list plugins has to put a number that is a text into quotation marks.
+    // If the role may not list plugins, the types stay unknown, and the user must quote string settings that look like
+    // numbers.
     if (files.has("providers") || files.has("clusters"))
         && let Ok(list) = session.fetch(plugins::list()).await
     {
@@ -124,7 +126,7 @@ async fn resolver(session: &Session, files: &StateFiles, input: &StateInput) -> 
     resolver
 }
 
-/// Sends a call that changes nothing.
+/// Sends a read-only call, and retries for up to `PATIENCE` while the server answers 503.
 pub(crate) async fn fetch<A: Payload>(
     session: &Session,
     call: impl Fn() -> Call<A>,
@@ -181,7 +183,8 @@ mod tests {
     fn the_schema_accepts_the_example_and_no_bare_secret() {
         let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/two-sites/state");
         let files = StateFiles::read(&[example.into()]).unwrap();
-        // Without a schema it reads as an editor does, and references stay as they are.
+        // Without a schema, the resolver leaves secret references unresolved, so the result is what an editor would
+        // validate.
         let state = Value::from(Resolver::new(&Value::Null, false).resolve(&files).state);
         let schema = jsonschema::validator_for(&schema()).unwrap();
         assert_eq!(schema.validate(&state).map_err(|it| it.to_string()), Ok(()));

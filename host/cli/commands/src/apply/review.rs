@@ -28,7 +28,8 @@ impl Review {
         })
     }
 
-    /// Refuses any other diff. A saved one also covers what an interrupted apply of it has left.
+    /// Fails unless `diff` is the reviewed diff. A saved diff also matches the changes that remain after an interrupted
+    /// apply.
     pub(crate) fn check(&self, diff: &StateDiff) -> Result<(), ClientError> {
         let is_covered = match self {
             Self::Fingerprint(fingerprint) => *fingerprint == diff.fingerprint,
@@ -46,7 +47,7 @@ impl Review {
     }
 }
 
-/// Whether some changes of `whole` were made, and nothing else has happened.
+/// Whether `diff` is what remains of `whole` after some of its changes were applied and nothing else changed.
 fn is_rest_of(diff: &StateDiff, whole: &StateDiff) -> bool {
     let (rest, all) = (of_fields(diff), of_fields(whole));
     let mut changes = rest.iter();
@@ -55,13 +56,14 @@ fn is_rest_of(diff: &StateDiff, whole: &StateDiff) -> bool {
         && changes.all(|(key, change)| all.get(key).is_some_and(|it| it.before == change.before))
 }
 
-/// The changes by kind and name, without those of secrets alone, which a review may not have compared.
+/// Indexes a diff's changes by kind and name. Skips changes that affect only secrets, because the review may not have
+/// compared secrets.
 fn of_fields(diff: &StateDiff) -> HashMap<(&str, &str), &StateChange> {
     let changes = diff.changes.iter().filter(|it| it.before != it.after);
     changes.map(|it| ((&*it.kind, &*it.name), it)).collect()
 }
 
-/// A warning if most of a zone or a section is pruned. That is what a file looks like that was cut short or left out.
+/// A warning if the diff prunes most of a zone or a section, which suggests a truncated or forgotten file.
 pub(crate) fn large_deletions(diff: &StateDiff) -> Option<String> {
     let unlisted = diff.unlisted.iter();
     let large = unlisted.filter(|it| it.count > FEW && it.count * 2 > it.total);
@@ -75,7 +77,7 @@ mod tests {
 
     use super::*;
 
-    /// Changes of sites from some weights to 9.
+    /// A diff that changes each named site from the given weight to 9.
     fn diff(weights: &[(&str, u32)], outcome: &str) -> StateDiff {
         let change = |(name, weight): &(&str, u32)| {
             let change = json!({"kind": "site", "name": name, "before": {"weight": weight}, "after": {"weight": 9}});
@@ -90,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_saved_diff_covers_its_rest_and_nothing_else() {
+    fn a_saved_diff_matches_only_itself_or_its_unapplied_remainder() {
         let saved = Review::Saved(Box::new(diff(&[("a", 1), ("b", 1)], "x")));
         let covers =
             |weights: &[(&str, u32)], outcome: &str| saved.check(&diff(weights, outcome)).is_ok();

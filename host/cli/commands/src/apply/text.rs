@@ -10,7 +10,7 @@ use crate::session::terminal::one_line;
 
 type Fields = Map<String, Value>;
 
-/// The changes, and then what the files leave out.
+/// Formats a diff as lines: first the changes, then the entries that are missing from the files.
 pub(crate) fn lines(diff: &StateDiff, prune: bool) -> Vec<String> {
     let unlisted = diff.unlisted.iter().map(|it| {
         let more = if it.count > it.first.len() { ", …" } else { "" };
@@ -24,14 +24,14 @@ pub(crate) fn lines(diff: &StateDiff, prune: bool) -> Vec<String> {
     lines.map(|line| one_line(&line)).collect()
 }
 
-/// `3 of 20 record sets of example.com`
+/// Formats how many entries are missing from the files, such as `3 of 20 record sets of example.com`.
 pub(crate) fn share(unlisted: &UnlistedEntries) -> String {
     let zone = unlisted.zone.as_ref().map(|zone| format!(" of {zone}"));
     let all = count(unlisted.total, &unlisted.kind);
     format!("{} of {all}{}", unlisted.count, zone.unwrap_or_default())
 }
 
-/// How much is created, changed and deleted, in these words.
+/// Formats the numbers of created, changed and deleted entries, each followed by the given word.
 pub(crate) fn counts(diff: &StateDiff, [created, changed, deleted]: [&str; 3]) -> String {
     let new = diff.changes.iter().filter(|it| it.before.is_none()).count();
     let gone = diff.changes.iter().filter(|it| it.after.is_none()).count();
@@ -52,7 +52,7 @@ fn change(change: &StateChange) -> Vec<String> {
         (before, after) => {
             let title = title(if before.is_none() { '+' } else { '-' });
             let fields = before.iter().chain(after).flatten();
-            // Its name has the rest.
+            // For a record set, print only the TTL and the values: the title already identifies the set.
             if change.kind == "record set" {
                 let data = fields.filter(|(key, _)| ["ttl", "values"].contains(&key.as_str()));
                 let data = Vec::from_iter(data.map(|(_, value)| plain(value)));
@@ -84,7 +84,7 @@ fn compare(lines: &mut Vec<String>, prefix: &str, before: &Fields, after: &Field
     }
 }
 
-/// A value in few characters. A text has quotation marks if it would pass for a number or the like.
+/// Formats a JSON value compactly. A string is quoted only if it could be mistaken for a number or another JSON value.
 fn plain(value: &Value) -> String {
     match value {
         Value::String(text) if text.starts_with('"') || text.parse::<Value>().is_err() => {

@@ -11,7 +11,7 @@ use crate::outline::outline;
 use crate::settings::{schema_of, typed_settings};
 use crate::{ClientError, Run, Session, key_value};
 
-/// What to do with a cluster that could balance itself.
+/// The subcommands of `portolan cluster balancing`.
 #[derive(Debug, Subcommand)]
 pub enum BalancingCommand {
     /// Show whether a cluster balances itself, and how
@@ -20,7 +20,7 @@ pub enum BalancingCommand {
         #[arg(value_name = "NS/NAME")]
         cluster: ClusterRef,
     },
-    /// Have a cluster balance itself; replaces all earlier options of that
+    /// Turn automatic balancing on; replaces all earlier balancing options
     Set {
         /// The cluster
         #[arg(value_name = "NS/NAME")]
@@ -28,7 +28,7 @@ pub enum BalancingCommand {
         #[command(flatten)]
         how: Balancing,
     },
-    /// Have a cluster no longer balance itself
+    /// Turn automatic balancing off
     Delete {
         /// The cluster
         #[arg(value_name = "NS/NAME")]
@@ -36,7 +36,7 @@ pub enum BalancingCommand {
     },
 }
 
-/// The same as earlier releases spell it, with the cluster before the verb.
+/// The syntax of `portolan cluster balancing` in earlier releases, with the cluster before the verb.
 #[derive(Debug, Args)]
 pub struct AutomaticArgs {
     /// The cluster
@@ -52,7 +52,7 @@ enum AutomaticCommand {
     Show,
     /// Turn automatic balancing off
     Off,
-    /// Turn automatic balancing on; replaces all earlier options of it
+    /// Turn automatic balancing on; replaces all earlier balancing options
     On(Balancing),
 }
 
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_given_has_the_default_of_the_api() {
+    fn omitted_balancing_flags_get_the_defaults_of_the_api() {
         let usual: Automatic = serde_json::from_value(json!({"policy": "even-slots"})).unwrap();
         assert_eq!(sent("automatic a/b on --policy even-slots"), json!(usual));
         let all = "automatic a/b on --policy p --setting x=3 --setting y=z --interval-s 60 \
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_is_looked_at_if_nothing_else_is_said() {
+    fn the_balancing_command_defaults_to_show() {
         let line = Line::try_parse_from(["automatic", "a/b"]).unwrap();
         assert!(line.automatic.command.is_none());
         assert!(Line::try_parse_from(["automatic", "a/b", "on"]).is_err());

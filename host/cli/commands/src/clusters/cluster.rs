@@ -19,12 +19,12 @@ use crate::maintenance::Roll;
 use crate::signals::Signals;
 use crate::{ClientError, Run, Session};
 
-/// What to do with clusters.
+/// The subcommands of `portolan cluster`.
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     /// List all clusters
     List {
-        /// Only those of this namespace, without its name
+        /// List only the clusters of this namespace, without the namespace prefix
         namespace: Option<Name>,
     },
     /// Show a cluster's shards, nodes and slots
@@ -38,7 +38,7 @@ pub enum ClusterCommand {
         /// Ask the nodes for their current state
         #[arg(long)]
         status: bool,
-        /// Show its own settings and the effective ones instead
+        /// Show the cluster's own and effective settings instead of its topology
         #[arg(long, conflicts_with_all = ["secrets", "status"])]
         settings: bool,
     },
@@ -66,7 +66,7 @@ pub enum ClusterCommand {
         /// Overwrite a node's topology even if its version is higher
         #[arg(long, conflicts_with = "adopt")]
         force: bool,
-        /// Take over the nodes' topology instead
+        /// Adopt the topology that the nodes report, instead of sending Portolan's
         #[arg(long)]
         adopt: bool,
     },

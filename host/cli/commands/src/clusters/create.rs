@@ -31,7 +31,7 @@ pub struct CreateCluster {
     /// The nodes are not in cluster mode: the first is the master, and all others are its replicas
     #[arg(long, conflicts_with_all = ["replicas", "spread"])]
     replica_set: bool,
-    /// Spread each shard over sites and hosts, whatever the order of the nodes [default: if a node has a site]
+    /// Spread each shard over sites and hosts, whatever the order of the nodes [default: true if any node has a site]
     #[arg(long, value_name = "true|false", hide_possible_values = true)]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     spread: Option<bool>,

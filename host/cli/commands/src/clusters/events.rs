@@ -7,7 +7,7 @@ use super::listing::{ClusterFilter, each, print_all};
 use crate::follow::{self, Event, StreamItem as _};
 use crate::{ClientError, Run, Session};
 
-/// What to do with the events of clusters.
+/// The subcommands of `portolan event`.
 #[derive(Debug, Subcommand)]
 pub enum EventCommand {
     /// Show the events of all clusters, or of some, oldest first

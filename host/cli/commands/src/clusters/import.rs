@@ -24,14 +24,14 @@ pub struct ImportCluster {
     /// The cluster; its namespace is created if it is missing
     #[arg(value_name = "NS/NAME")]
     cluster: ClusterRef,
-    /// One or more of its nodes
+    /// One or more of the cluster's nodes
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     #[arg(required_unless_present = "sentinel")]
     nodes: Vec<NodeAddr>,
     /// A Sentinel to ask for the nodes
     #[arg(long, value_name = "HOST:PORT")]
     sentinel: Option<NodeAddr>,
-    /// The name under which the Sentinel monitors them [default: the cluster's name]
+    /// The master name under which the Sentinel monitors the nodes [default: the cluster's name]
     #[arg(long, value_name = "NAME", requires = "sentinel")]
     master_name: Option<String>,
     /// The user name for the Sentinel [default: the default user]

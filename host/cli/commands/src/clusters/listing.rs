@@ -1,4 +1,4 @@
-//! Lists of what is in clusters: in one, in those of a namespace, or in all.
+//! Lists shards, nodes or other items across one cluster, one namespace or all clusters.
 
 use portolan_access::{Rule, Scope, Verb};
 use portolan_api_types::client::{CallError, Reply};
@@ -39,7 +39,7 @@ impl Place {
 impl ClusterFilter {
     pub(super) const ALL: Self = Self { place: None };
 
-    /// The cluster, if one is named.
+    /// The cluster that the filter names, if it names a single cluster.
     pub(super) fn one(&self) -> Option<&ClusterRef> {
         match &self.place {
             Some(Place::Cluster(cluster)) => Some(cluster),
@@ -47,7 +47,7 @@ impl ClusterFilter {
         }
     }
 
-    /// The clusters, in order.
+    /// The clusters that match the filter, sorted by name.
     pub(super) async fn clusters(&self, session: &Session) -> Result<Vec<ClusterRef>, CallError> {
         let places = match &self.place {
             Some(place) => vec![place.clone()],
@@ -76,7 +76,7 @@ impl ClusterFilter {
         Ok(clusters)
     }
 
-    /// Makes a call for each cluster, and returns the list in this field of its data.
+    /// Makes `call` for each matching cluster, and collects the array `field` from each answer.
     pub(super) async fn gather<A>(
         &self,
         session: &Session,
@@ -86,7 +86,7 @@ impl ClusterFilter {
         let mut all = Vec::new();
         for cluster in self.clusters(session).await? {
             let reply = match session.api.call(call(&cluster)).await {
-                // It was deleted meanwhile.
+                // The cluster was deleted after it was listed.
                 Err(error) if error.status() == Some(404) && self.one().is_none() => continue,
                 reply => reply?,
             };
@@ -103,7 +103,8 @@ pub(crate) async fn all_clusters(session: &Session) -> Result<Vec<ClusterRef>, C
     ClusterFilter::ALL.clusters(session).await
 }
 
-/// All namespaces; for a role that may not list them, what its rules name.
+/// Lists all namespaces. If the caller's role may not list them, returns the namespaces and clusters that its rules
+/// name.
 async fn all_places(session: &Session) -> Result<Vec<Place>, CallError> {
     match session.fetch(api::namespaces()).await {
         Ok(all) => {
@@ -118,7 +119,8 @@ async fn all_places(session: &Session) -> Result<Vec<Place>, CallError> {
     }
 }
 
-/// None if the rules allow no cluster, or have a pattern that only a list of all could resolve.
+/// The namespaces and clusters that `rules` allow to read. None if they name no cluster, or contain a wildcard that
+/// cannot be expanded without listing all clusters.
 fn readable(rules: &[Rule]) -> Option<Vec<Place>> {
     let reads = |rule: &&Rule| rule.scope == Scope::Shards && rule.verbs.contains(&Verb::Read);
     let patterns = rules.iter().filter(reads).flat_map(|rule| &rule.only);
@@ -127,7 +129,8 @@ fn readable(rules: &[Rule]) -> Option<Vec<Place>> {
     (!places.is_empty()).then_some(places)
 }
 
-/// Prints the items as one list in `field`, each with its `cluster` if there may be several; or as `text` writes them.
+/// Prints the items of all clusters, formatted by `text`. With `--json`, prints one array named `field`, where each
+/// item has a `cluster` unless a single cluster was requested.
 pub(super) fn print_all<T: DeserializeOwned>(
     session: &Session,
     field: &str,
@@ -147,7 +150,7 @@ pub(super) fn print_all<T: DeserializeOwned>(
     session.show_json(&json!({field: items}))
 }
 
-/// An object with one more field.
+/// Adds a field to a JSON object.
 pub(super) fn with_field(mut item: Value, name: &str, value: Value) -> Value {
     if let Some(fields) = item.as_object_mut() {
         fields.insert(name.to_owned(), value);

@@ -18,7 +18,7 @@ use crate::{ClientError, Run, Session, resource};
 pub struct Migrate {
     #[command(flatten)]
     start: Option<Start>,
-    // Where earlier releases had the commands of `portolan migration`.
+    // Earlier releases had the subcommands of `portolan migration` here, so they stay as hidden aliases.
     #[command(subcommand)]
     command: Option<MigrationCommand>,
 }
@@ -37,7 +37,7 @@ struct Start {
     /// Move only the ownership of the slots, and leave their keys where they are
     #[arg(long)]
     slot_only: bool,
-    /// Migrate although no replica of the target follows its master, so that the keys have one copy
+    /// Migrate even if no replica follows the target shard's master, which leaves only one copy of the keys
     #[arg(long)]
     force: bool,
     /// Wait for the end and show the progress; the migration goes on if you interrupt the wait
@@ -45,7 +45,7 @@ struct Start {
     wait: bool,
 }
 
-/// What to do with existing migrations.
+/// The subcommands of `portolan migration`.
 #[derive(Debug, Subcommand)]
 pub enum MigrationCommand {
     /// Show the migrations of all clusters, or of some, including those that have ended
@@ -70,7 +70,7 @@ pub struct MigrationRef {
     id: u64,
 }
 
-/// A list of ranges, as it is sent.
+/// A comma-separated list of slot ranges, in the form that the API takes.
 #[derive(Debug, Clone)]
 struct Slots(String);
 

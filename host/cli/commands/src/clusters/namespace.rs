@@ -8,24 +8,24 @@ use serde_json::json;
 use super::output::{done, show};
 use crate::{ClientError, Run, Session, resource};
 
-/// What to do with namespaces.
+/// The subcommands of `portolan namespace`.
 #[derive(Debug, Subcommand)]
 pub enum NamespaceCommand {
     /// List all namespaces
     List,
     /// Show a namespace and its clusters
     Show {
-        /// Its name
+        /// The namespace
         name: Name,
     },
     /// Create a namespace
     Create {
-        /// Its name
+        /// The namespace
         name: Name,
     },
     /// Delete a namespace without clusters
     Delete {
-        /// Its name
+        /// The namespace
         name: Name,
     },
 }
@@ -67,7 +67,7 @@ pub(super) async fn within(
     };
     let added = add.await;
     if added.is_err() && is_own {
-        // It is refused if the namespace has got a cluster after all.
+        // Ignore errors: the server refuses the deletion if the namespace contains a cluster after all.
         let _ = session.api.call(api::delete_namespace(namespace)).await;
     }
     added

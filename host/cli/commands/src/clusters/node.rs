@@ -16,17 +16,17 @@ use crate::maintenance::{DrainNode, ResumeNode};
 use crate::table::{json_text, or_empty, table};
 use crate::{ClientError, Run, Session, resource};
 
-/// What to do with nodes.
+/// The subcommands of `portolan node`.
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
     /// Show the nodes of all clusters, or of some
     List {
         #[command(flatten)]
         filter: ClusterFilter,
-        /// Only those of the shard with this index, from 0
+        /// List only the nodes of the shard with this index, from 0
         shard: Option<usize>,
     },
-    /// Show a node in full, with its figures and its events
+    /// Show a node in full, with its statistics and its events
     Show {
         /// The cluster
         #[arg(value_name = "NS/NAME")]
@@ -54,10 +54,10 @@ pub enum NodeCommand {
             hide_possible_values = true
         )]
         role: Role,
-        /// The site that it is in
+        /// The site that the node is in
         #[arg(long)]
         site: Option<String>,
-        /// A failover prefers a lower one, and never promotes 0 [default: the server's own]
+        /// The node's failover priority: lower is preferred, and 0 is never promoted [default: the server's own]
         #[arg(long, value_name = "N")]
         priority: Option<u32>,
         #[command(flatten)]
@@ -74,7 +74,8 @@ pub enum NodeCommand {
         #[command(flatten)]
         changes: PlacementChanges,
     },
-    /// Accept the server at a node's address as that node, although its data is unknown; as a replica, it loses that data
+    /// Accept an unrecognized server at a node's address as that node; if it becomes a replica, it loses its current
+    /// data
     Adopt {
         /// The cluster
         #[arg(value_name = "NS/NAME")]
@@ -100,7 +101,8 @@ pub enum NodeCommand {
         #[arg(value_name = "NODE_ID")]
         node: NodeId,
     },
-    /// Lift the restraints that Portolan has left at a server, without a daemon; a replica then copies its master
+    /// Remove the write fence and replication holds that Portolan left on a server, without a daemon; a replica then
+    /// syncs from its master
     Release(ReleaseNode),
     /// Change the address of a node that has moved
     Move {

@@ -13,25 +13,25 @@ use crate::{ClientError, Run, Session};
 /// How the members reach the nodes.
 #[derive(Debug, Args)]
 pub(super) struct NodeTlsFlags {
-    /// The nodes speak TLS; each of the next four flags says so too
+    /// Connect to the nodes over TLS; implied by the other TLS flags
     #[arg(long)]
     node_tls: bool,
-    /// The authorities of the nodes' certificates, in PEM [default: those that each member's system trusts]
+    /// The CA certificates that verify the nodes, in PEM [default: those that each member's system trusts]
     #[arg(long, value_name = "FILE")]
     node_ca_file: Option<PathBuf>,
     /// The name in the nodes' certificates [default: each node's host]
     #[arg(long, value_name = "NAME")]
     node_server_name: Option<String>,
-    /// A certificate to show to the nodes, in PEM, perhaps with its key
+    /// A client certificate to present to the nodes, in PEM; the file may also contain its key
     #[arg(long, value_name = "FILE")]
     client_certificate_file: Option<PathBuf>,
-    /// The private key of that certificate, in PEM
+    /// The private key of the client certificate, in PEM
     #[arg(long, value_name = "FILE", requires = "client_certificate_file")]
     client_key_file: Option<PathBuf>,
 }
 
 impl NodeTlsFlags {
-    /// None without any of the flags.
+    /// Reads the files that the TLS flags name. None if no TLS flag is given.
     pub(super) fn read(self) -> Result<Option<TlsSettings>, ClientError> {
         let certificate_file = self.client_certificate_file.as_deref();
         let key_file = self.client_key_file.as_deref().or(certificate_file);
@@ -46,7 +46,7 @@ impl NodeTlsFlags {
     }
 }
 
-/// A cluster, and the new way to its nodes.
+/// The flags of `portolan cluster set-tls`.
 #[derive(Debug, Args)]
 pub struct SetTls {
     /// The cluster
@@ -54,10 +54,10 @@ pub struct SetTls {
     cluster: ClusterRef,
     #[command(flatten)]
     tls: NodeTlsFlags,
-    /// Address the nodes in clear
+    /// Connect to the nodes without TLS
     #[arg(long, conflicts_with = "NodeTlsFlags")]
     off: bool,
-    /// Store it even if a node cannot be reached in the new way
+    /// Store the TLS settings even if a node cannot be reached with them
     #[arg(long)]
     force: bool,
 }

@@ -1,4 +1,5 @@
-//! Prints answers about clusters, which wrap their `data` and may say which nodes a change has not reached.
+//! Prints the answers of the cluster API, which wrap the result in `data` and may list nodes that a change did not
+//! reach.
 
 use portolan_api_types::Call;
 use portolan_api_types::client::Reply;
@@ -12,7 +13,7 @@ use serde_json::Value;
 use crate::table::json_text;
 use crate::{ClientError, Session, for_people};
 
-/// Makes a call, and prints its data as `text` writes it.
+/// Makes a call, and prints its data, formatted by `text`.
 pub(super) async fn show<T: DeserializeOwned>(
     session: &Session,
     call: Call<Envelope<T>>,
@@ -22,7 +23,8 @@ pub(super) async fn show<T: DeserializeOwned>(
     print(session, &reply, |reply| Ok(text(reply.read()?.data)))
 }
 
-/// Makes a call, and prints its data as `text` writes the JSON, so that the fields of a newer daemon appear too.
+/// Makes a call, and prints its data, which `text` formats from raw JSON so that the fields of a newer daemon appear
+/// too.
 pub(super) async fn show_any<A: DeserializeOwned>(
     session: &Session,
     call: Call<A>,
@@ -41,7 +43,8 @@ pub(super) async fn done<A: DeserializeOwned>(
     show_any(session, call, |_| sentence).await
 }
 
-/// Prints the warnings in an answer, and then its JSON or its text. `text` gets it safe for a terminal.
+/// Prints the warnings in an answer, and then the answer as JSON or text. `text` receives the answer already sanitized
+/// for a terminal.
 pub(super) fn print<A: DeserializeOwned>(
     session: &Session,
     reply: &Reply<A>,
@@ -85,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn programs_get_the_data_and_what_was_queued() {
+    fn json_output_has_the_data_and_the_queued_migrations() {
         let plain = json!({"data": {"shards": []}});
         assert_eq!(for_programs(&plain), json!({"shards": []}));
         let queued = json!({"data": "ok", "migrations": [3]});
@@ -95,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_have_not_heard_are_named() {
+    fn a_warning_names_each_node_that_missed_the_change() {
         let failed = json!([{"addr": "a:1", "reason": "no answer"}]);
         let pushed = json!({"version": 2, "reached": [], "failed": failed});
         assert_eq!(

@@ -21,7 +21,7 @@ const NODE_COLUMNS: [&str; 12] = [
     "STATUS",
 ];
 
-/// The cluster in a line, its nodes, its slots if it is sharded, and its TLS.
+/// Formats a cluster: a headline, its nodes, its slots if it is sharded, and its TLS settings.
 pub(super) fn overview(name: &ClusterRef, cluster: &ClusterView, width: Option<u16>) -> String {
     let shards = cluster.shards.iter().enumerate();
     let nodes = table(NODE_COLUMNS, shards.clone().flat_map(node_rows), width);

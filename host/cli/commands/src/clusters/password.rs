@@ -14,7 +14,7 @@ use secrecy::{ExposeSecret as _, SecretString};
 use crate::ClientError;
 use crate::input::secret;
 
-/// The variable that gives the password.
+/// The environment variable with the nodes' password.
 pub const PASSWORD_VARIABLE: &str = "PORTOLAN_NODE_PASSWORD";
 
 /// Where the nodes' password comes from. It is never an argument, which every user of the machine can
@@ -33,7 +33,7 @@ pub struct PasswordSource {
 }
 
 impl PasswordSource {
-    /// Nodes with the user name and the password for them.
+    /// Builds a request body with these nodes and the user name and password from the flags.
     pub(super) fn for_nodes(&self, nodes: &[NodeAddr]) -> Result<NodesBody, ClientError> {
         Ok(NodesBody {
             name: String::new(),
@@ -44,7 +44,7 @@ impl PasswordSource {
         })
     }
 
-    /// The password. Fails if no source was given, even for an empty one.
+    /// Reads the password, which may be empty. Fails if neither a flag nor the environment variable provides it.
     pub(super) fn read_given(&self) -> Result<SecretString, ClientError> {
         let by_variable = || env::var_os(PASSWORD_VARIABLE).is_some_and(|text| !text.is_empty());
         if self.password_file.is_none() && !self.password_stdin && !by_variable() {
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mark_and_line_ends_are_not_the_password() {
+    fn a_bom_and_trailing_newlines_are_stripped_from_the_password() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let source = PasswordSource {
             username: None,

@@ -48,19 +48,20 @@ fn of_node<T: FromStr<Err: Display>>(text: &str) -> Result<(NodeAddr, T), String
     Ok((addr, T::from_str(value).map_err(|error| error.to_string())?))
 }
 
-/// The placement of one node. What is not given stays the same.
+/// The flags that change a node's site or priority. Omitted values stay the same.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
 pub struct PlacementChanges {
-    /// The site that it is in; '' for none
+    /// The site that the node is in; '' for none
     #[arg(long)]
     site: Option<String>,
-    /// A failover prefers a lower one, and never promotes 0; default is the server's own
+    /// The node's failover priority: lower is preferred, and 0 is never promoted; `default` uses the server's own
     #[arg(long, value_name = "N|default", value_parser = priority)]
     priority: Option<Priority>,
 }
 
-/// None for the server's own. To clap, a plain `Option<Option<_>>` is a flag whose value may be left out.
+/// A failover priority, or none to use the server's own. The alias is needed because clap reads a literal
+/// `Option<Option<_>>` as a flag whose value may be left out.
 type Priority = Option<u32>;
 
 fn priority(text: &str) -> Result<Priority, &'static str> {

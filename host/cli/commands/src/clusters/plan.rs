@@ -14,7 +14,7 @@ use crate::outline::outline;
 use crate::table::{count, decimal, or_empty, table, time, word};
 use crate::{ClientError, Run, Session};
 
-/// What to do with plans.
+/// The subcommands of `portolan slot-plan`.
 #[derive(Debug, Subcommand)]
 pub enum PlanCommand {
     /// Show the plans of all clusters, or of some

@@ -16,7 +16,7 @@ use crate::{ClientError, Session};
 
 /// How often the progress is read: often enough for a person, without load on the server.
 const POLL: Duration = Duration::from_millis(500);
-/// How long the server may be away: an election, or a member that restarts, does not end the wait.
+/// How long the server may be unreachable before the wait fails. Long enough for an election or a member's restart.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 const BAR: &str = "{prefix}  [{bar:32}] {percent:>3}%  {msg}";
@@ -64,7 +64,7 @@ async fn migrations(
     Ok(sent.zip(reply.read()?.data.migrations).collect())
 }
 
-/// One migration under watch.
+/// The progress bar and last known state of one awaited migration.
 struct MigrationProgress {
     bar: ProgressBar,
     /// The migration as the server sent it last: its JSON, and the fields that are printed.
@@ -82,7 +82,7 @@ impl<'a> Progress<'a> {
         let bars = MultiProgress::new();
         let watched = ids.iter().map(|id| {
             let bar = bars.add(ProgressBar::new(0));
-            // Without the style it is a plainer bar.
+            // If the template is invalid, the bar keeps its default style.
             if let Ok(style) = ProgressStyle::with_template(BAR) {
                 bar.set_style(style.progress_chars("█▒·"));
             }
@@ -101,7 +101,8 @@ impl<'a> Progress<'a> {
                 listed.push(id);
             }
         }
-        // The server drops migrations that ended long ago. Those were seen to end before.
+        // The server drops migrations that ended long ago. A missing migration is an error only if its end was not
+        // observed.
         let gone = |(id, watched): (&u64, &MigrationProgress)| {
             (!listed.contains(id) && !watched.is_over()).then_some(*id)
         };
@@ -177,7 +178,7 @@ pub(super) fn slots_done(migration: &JobView) -> u16 {
     }
 }
 
-/// `running, 120 slots/s, 4096 keys, 2.00 KiB to go, 34 seconds left`.
+/// Describes a migration's progress, such as `running, 120 slots/s, 4096 keys, 2.00 KiB to go, 34 seconds left`.
 fn describe(migration: &JobView, now_ms: u64) -> String {
     let mut parts = vec![word(&migration.job.state)];
     if !is_over(migration) {
@@ -213,13 +214,13 @@ mod tests {
     use crate::clusters::tests::migration;
 
     #[test]
-    fn a_migration_needs_no_progress() {
+    fn slots_done_follows_the_state_if_no_progress_is_reported() {
         assert_eq!(slots_done(&migration("starting", json!({}))), 0);
         assert_eq!(slots_done(&migration("done", json!({}))), 10);
     }
 
     #[test]
-    fn what_is_known_is_said() {
+    fn the_progress_text_lists_each_known_figure() {
         for (migration, text) in [
             (migration("queued", json!({})), "queued"),
             (migration("queued", json!({"reason": "no answer"})), "queued, no answer"),

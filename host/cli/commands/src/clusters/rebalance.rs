@@ -12,7 +12,7 @@ use super::words::one_of;
 use crate::settings::{schema_of, typed_settings};
 use crate::{ClientError, Run, Session, key_value};
 
-/// Which policy proposes the moves.
+/// The flags of `portolan rebalance`.
 #[derive(Debug, Args)]
 pub struct Rebalance {
     /// The cluster
@@ -27,7 +27,7 @@ pub struct Rebalance {
     /// One of the policy's settings; may be given several times
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value::label)]
     setting: Vec<(String, String)>,
-    /// The occasion that the policy is told [default: manual]
+    /// The reason for the rebalancing, which is passed to the policy [default: manual]
     #[arg(
         long,
         value_name = "manual|scale-out|drain|periodic|hot",
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_settings_at_once_are_an_object() {
+    fn the_settings_flag_takes_only_a_json_object() {
         assert!(object("[1]").is_err() && object(r#"{"a": 1}"#).is_ok());
     }
 }

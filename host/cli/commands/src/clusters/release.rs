@@ -8,13 +8,13 @@ use super::node_tls::NodeTlsFlags;
 use super::password::PasswordSource;
 use crate::{ClientError, Run, Session};
 
-/// A server, and the way to it.
+/// The flags of `portolan node release`: a server's address, password and TLS settings.
 #[derive(Debug, Args)]
 pub struct ReleaseNode {
     /// The server's address
     #[arg(value_name = "HOST:PORT")]
     addr: NodeAddr,
-    /// The master of a held Kvrocks replica
+    /// The master to reattach a Kvrocks replica to, if Portolan has paused its replication
     #[arg(long, value_name = "HOST:PORT")]
     master: Option<NodeAddr>,
     #[command(flatten)]

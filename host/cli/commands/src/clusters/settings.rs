@@ -15,7 +15,7 @@ use super::output::{done, show};
 use crate::table::{json_text, table};
 use crate::{ClientError, Session};
 
-/// What `--default` takes.
+/// The setting names that `--default` accepts.
 const NAMES: [&str; 14] = [
     "probe_interval_ms",
     "probe_timeout_ms",
@@ -37,7 +37,7 @@ const NAMES: [&str; 14] = [
 #[derive(Debug, Args, Serialize)]
 #[group(required = true, multiple = true)]
 pub struct Changes {
-    /// Only watch the cluster and give its nodes their settings back, or take it over
+    /// `watch` only observes the cluster and restores its nodes' own settings; `manage` takes the cluster over
     #[arg(long, value_name = "watch|manage")]
     #[serde(skip)]
     mode: Option<Mode>,
@@ -85,15 +85,16 @@ pub struct Changes {
     #[arg(long, value_name = "NAME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     sentinel_name: Option<String>,
-    /// A master of Redis or Valkey refuses writes while fewer replicas follow it
+    /// Have a Redis or Valkey master refuse writes while fewer than this many replicas follow it
     #[arg(long, value_name = "N")]
     #[serde(skip_serializing_if = "Option::is_none")]
     min_replicas_to_write: Option<u32>,
-    /// How far a replica may lag behind to be named to readers, in writes (Kvrocks) or bytes
+    /// How far a replica may lag behind and still be offered to clients for reads, in writes (Kvrocks) or bytes
     #[arg(long, value_name = "N|auto|off")]
     #[serde(skip_serializing_if = "Option::is_none")]
     replica_max_lag: Option<MaxLag>,
-    /// In what replicas may differ from their masters, by the names that `portolan site check` shows; replaces the list
+    /// The accepted differences between replicas and their masters, by the names that `portolan site check` shows;
+    /// replaces the list
     #[arg(long = "accept-differences", value_name = "NAME,...", value_delimiter = ',')]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     accepted_differences: Vec<String>,
@@ -176,7 +177,8 @@ pub(super) async fn change(
         api::put_mode(cluster, mode),
         format!("cluster {cluster} has the mode {mode}"),
     );
-    // The settings change while the cluster is watched, so Portolan never acts on those that were meant for the other mode.
+    // Store the settings while the cluster is in watch mode, so that Portolan never acts on settings meant for the
+    // other mode.
     match mode {
         Mode::Watch => {
             switch.await?;
@@ -212,7 +214,7 @@ fn is_empty_list(value: &Value) -> bool {
     value.as_array().is_some_and(Vec::is_empty)
 }
 
-/// Lists as `0-99, 200`, or none.
+/// Formats a setting's value. A list appears as `0-99, 200`, and an empty list as `none`.
 fn text(value: &Value) -> String {
     match value {
         Value::Array(items) if items.is_empty() => "none".to_owned(),
@@ -245,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_given_is_changed() {
+    fn only_the_given_settings_are_changed() {
         let before = json!({"failover_after": 5, "probe_interval_ms": 200, "newer": [1]});
         let line = "--automatic-failover false --exclude-slots 7,0-5 --default probe_interval_ms";
         let after = json!({
@@ -258,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_meant_is_refused() {
+    fn invalid_or_contradictory_setting_flags_are_refused() {
         for line in ["", "--default nothing", "--exclude-slots 9-5", "--automatic-failover perhaps"]
         {
             assert!(changes(line).is_err(), "{line}");
@@ -269,7 +271,7 @@ mod tests {
 
     #[test]
     fn every_setting_can_be_returned_to_its_default() {
-        // These are left out unless they are set.
+        // These settings are serialized only when they are set, so set them all.
         let known = json!(ClusterSettings {
             home_site: Some("a".into()),
             sentinel_name: Some("a".into()),
@@ -286,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_shown_beside_what_is_in_force() {
+    fn own_settings_are_shown_beside_the_effective_ones() {
         let own = json!({"excluded_slots": [], "failover_after": 5, "probe_timeout_ms": null});
         let effective = json!({"failover_after": 5, "probe_timeout_ms": 1000});
         let shown =

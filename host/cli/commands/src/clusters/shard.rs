@@ -14,7 +14,7 @@ use super::placement::PlacementFlags;
 use crate::table::{or_empty, table};
 use crate::{ClientError, Run, Session, key_value, resource};
 
-/// What to do with shards.
+/// The subcommands of `portolan shard`.
 #[derive(Debug, Subcommand)]
 pub enum ShardCommand {
     /// Show the shards of all clusters, or of some
@@ -32,7 +32,7 @@ pub enum ShardCommand {
         /// The cluster
         #[arg(value_name = "NS/NAME")]
         cluster: ClusterRef,
-        /// Its nodes, the master first
+        /// The shard's nodes, the master first
         #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', required = true)]
         nodes: Vec<NodeAddr>,
         #[command(flatten)]
@@ -48,7 +48,7 @@ pub enum ShardCommand {
         /// The shard's index in the cluster, from 0
         index: usize,
     },
-    /// Set the attributes of a shard that policies use for rebalancing, or accept a loss
+    /// Set the attributes of a shard that policies use for rebalancing, or accept its loss of writes
     Set {
         /// The cluster
         #[arg(value_name = "NS/NAME")]
@@ -64,16 +64,16 @@ pub enum ShardCommand {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
 pub struct ShardAttributes {
-    /// Its weight relative to the other shards; 100 is normal
+    /// The shard's weight relative to the other shards; 100 is normal
     #[arg(long, value_name = "N")]
     weight: Option<u32>,
-    /// The availability zone that it is in; empty for none
+    /// The shard's availability zone; empty for none
     #[arg(long)]
     zone: Option<String>,
-    /// Whether to move all slots away from it
+    /// Whether to move all slots away from the shard
     #[arg(long, action = ArgAction::Set, value_name = "true|false", hide_possible_values = true)]
     draining: Option<bool>,
-    /// Accept that it has lost writes: its replicas copy its master as it is
+    /// Accept that the shard's master has lost writes, and let its replicas sync from it
     #[arg(long)]
     accept_loss: bool,
     /// A label for policies; KEY= removes it; may be given several times
@@ -84,7 +84,8 @@ pub struct ShardAttributes {
 type Labels = BTreeMap<String, String>;
 
 impl ShardAttributes {
-    /// `labels` are those that the shard has now, if some change: the server replaces all of them at once.
+    /// Builds the request body. If any label changes, `labels` must hold the shard's current labels, because the server
+    /// replaces them all at once.
     fn body(&self, labels: Option<Labels>) -> TraitsBody {
         let labels = labels.map(|mut labels| {
             for (key, value) in self.label.iter().cloned() {
@@ -111,7 +112,8 @@ impl Run for ShardCommand {
         match self {
             Self::List(filter) => {
                 let mut all = filter.gather(session, api::shards, "shards").await?;
-                // In one list, a shard's place no longer tells its index.
+                // In a list that spans clusters, a shard's position does not give its index, so add the index as a
+                // field.
                 for (_, shards) in all.iter_mut().filter(|_| filter.one().is_none()) {
                     for (index, shard) in shards.iter_mut().enumerate() {
                         *shard = with_field(shard.take(), "index", index.into());
@@ -153,7 +155,7 @@ pub(super) fn slots(ranges: &[SlotRange]) -> String {
     texts.join(", ")
 }
 
-/// `disk=ssd, rack=4`.
+/// Formats labels as `disk=ssd, rack=4`.
 fn labels(labels: &Labels) -> String {
     let texts: Vec<String> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
     texts.join(", ")
@@ -190,7 +192,7 @@ mod tests {
     use crate::clusters::tests::{node, shard};
 
     #[test]
-    fn only_what_was_given_is_changed() {
+    fn only_the_given_shard_attributes_are_changed() {
         let mut attributes = ShardAttributes {
             accept_loss: false,
             weight: None,
@@ -212,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_known_has_a_column() {
+    fn the_shard_table_omits_empty_columns() {
         let nodes = [node(json!({}))];
         let plain = json!({"nodes": nodes, "slot_ranges": ["0-9"]});
         assert_eq!(

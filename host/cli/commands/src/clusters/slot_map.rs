@@ -13,18 +13,18 @@ use portolan_shards::ShardView;
 /// The width if the output is not a terminal.
 pub(super) const COLUMNS: u16 = 64;
 
-/// All of a column's slots, some, and none of them.
+/// The symbols for a column of which the shard serves all slots, some, or none.
 const FULL: char = '█';
 const SOME: char = '▒';
 const NONE: char = '·';
-/// Some of a column's slots are on their way.
+/// The symbols for a column with slots that are migrating out or in.
 const LEAVING: char = '>';
 const ARRIVING: char = '<';
 
 /// Room for the number of slots and their share, right of the map.
 const COUNTS: u16 = 15;
 
-/// Draws the map for a terminal of so many columns, or [`COLUMNS`] wide.
+/// Draws the slot map to fit the width `terminal`, or [`COLUMNS`] wide without a terminal.
 pub(super) fn slot_map(shards: &[ShardView], terminal: Option<u16>) -> String {
     let index_width = shards.len().saturating_sub(1).to_string().len();
     let around = COUNTS + 2 + u16::try_from(index_width).unwrap_or_default();
@@ -43,7 +43,7 @@ pub(super) fn slot_map(shards: &[ShardView], terminal: Option<u16>) -> String {
 
 /// The slots that a column stands for.
 fn column_slots(column: u16, columns: u16) -> Range<u16> {
-    // Both are below 2^14 or equal to it: the products fit, and the quotients are slots.
+    // `column` and `SLOTS` are at most 2^14, so the product fits in a `u32` and the quotient in a `u16`.
     let at = |column: u16| (u32::from(column) * u32::from(SLOTS) / u32::from(columns)) as u16;
     at(column)..at(column + 1)
 }
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn it_fills_the_terminal_and_no_more() {
+    fn the_slot_map_is_exactly_as_wide_as_the_terminal() {
         let ranges: Vec<String> = (0..SLOTS / 2).map(|n| (n * 2).to_string()).collect();
         let shards = shards(json!([{"slot_ranges": ranges}, {"slot_ranges": ["1"]}]));
         for width in [40, 80, 133] {

@@ -1,4 +1,4 @@
-//! Parts of answers, with the fields that 0.1.0 sends and one that no version has.
+//! Fixtures for the answers of the cluster API. They have the fields that 0.1.0 sends, and one unknown field.
 
 use portolan_api_types::clusters::{self as api, FailoverBody, MigrateBody, NumberOrText};
 use portolan_engine::SlotRange;

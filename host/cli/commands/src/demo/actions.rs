@@ -20,7 +20,8 @@ use crate::demo::narrator::Narrator;
 use crate::demo::screen::{Screen, ScreenEvent, Tone};
 use crate::demo::servers::Servers;
 
-/// Less than an empty server needs. A replica ignores its limit until it becomes a master.
+/// The `maxmemory` that `break` sets, which is less than an empty server needs. A replica ignores the limit until it
+/// becomes a master.
 const TOO_LITTLE: &str = "100kb";
 
 /// A command that has been given, and whose effects are under way.
@@ -46,7 +47,7 @@ pub(crate) struct Demo<'a> {
 }
 
 impl<'a> Demo<'a> {
-    /// Waits until each client is served by its own site. The timeline begins there.
+    /// Creates the demo, and waits until each client is served by its home site. Earlier events are not shown.
     pub(crate) async fn new(
         screen: &'a Screen,
         servers: &'a Servers,
@@ -61,7 +62,7 @@ impl<'a> Demo<'a> {
         Ok(demo)
     }
 
-    /// Shows what happens, whoever has caused it. Returns only if the demo cannot go on.
+    /// Keeps printing new events, whatever caused them. Returns only if the demo cannot go on.
     pub(crate) async fn narrate(&self) -> anyhow::Result<()> {
         loop {
             match self.servers.take_ended() {
@@ -76,7 +77,7 @@ impl<'a> Demo<'a> {
         }
     }
 
-    /// Gives a command, and returns what there is to wait for.
+    /// Starts a command, and returns the change to wait for, if there is one.
     pub(crate) async fn begin(&self, command: Command) -> anyhow::Result<Option<Change>> {
         let (began, counts_before) = (Instant::now(), self.clients.counts());
         let mut goal = None;
@@ -98,12 +99,14 @@ impl<'a> Demo<'a> {
             Command::Help => self.screen.say(Tone::Plain, HELP),
             Command::Quit => {}
         }
-        // Nothing recovers while Portolan watches. The timeline shows what it would have done.
+        // In watch mode nothing recovers, so there is nothing to wait for. The timeline shows what Portolan would have
+        // done.
         let goal = goal.filter(|_| !self.is_watching.load(Relaxed));
         Ok(goal.map(|goal| Change { goal, began, counts_before }))
     }
 
-    /// Waits until a change has reached the clients, and sums it up. It can be dropped and called again.
+    /// Waits until a change has reached the clients, and prints a summary. The future can be cancelled and the call
+    /// repeated.
     pub(crate) async fn finish(&self, change: &Change) -> anyhow::Result<()> {
         let result = match change.goal {
             Goal::PlanDone(id) => self.wait_for_plan(id).await?,
@@ -226,7 +229,8 @@ impl<'a> Demo<'a> {
         self.wait_until_served().await
     }
 
-    /// Waits for a new answer to each client. The writer has then compared its writes with the present master.
+    /// Waits until each client has had a new successful response. By then the writer has checked its acknowledged
+    /// writes against the current master.
     async fn wait_until_served(&self) -> anyhow::Result<()> {
         let since = Some(Instant::now());
         wait_until("all clients are served", async || {
@@ -239,7 +243,7 @@ impl<'a> Demo<'a> {
         .await
     }
 
-    /// Waits until all is as redundant as it can be with the sites that run and are in service.
+    /// Waits until the running sites are healthy and, if both are in service, until redundancy is restored.
     async fn wait_until_restored(&self) -> anyhow::Result<()> {
         wait_until("the sites are ready", async || {
             let mut views = self.group.call(sites::list()).await?.sites;

@@ -22,11 +22,11 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, Default, Serialize)]
 pub(crate) struct Counts {
     requests: u64,
-    /// None is sent a second time.
+    /// The number of failed requests. Requests are not retried.
     failed: u64,
     /// Acknowledged writes; none without a database.
     writes: Option<u64>,
-    /// Acknowledged writes that a master has lacked afterwards.
+    /// The number of acknowledged writes that were later missing on the master.
     lost: u64,
 }
 
@@ -56,7 +56,7 @@ impl fmt::Display for Counts {
 pub(crate) struct Route {
     /// The client's line; none for the writer.
     pub(crate) line: Option<&'static str>,
-    /// The site that has answered its last request; none if that has failed.
+    /// The site that answered the client's last request; none if that request failed.
     pub(crate) site: Option<Location>,
     pub(crate) last_success: Option<Instant>,
 }
@@ -80,7 +80,7 @@ impl fmt::Display for Route {
 pub(crate) struct Clients {
     counts: Mutex<Counts>,
     routes: Mutex<Vec<Route>>,
-    /// What the narrator has not shown yet.
+    /// The events that the narrator has not shown yet.
     entries: Mutex<Vec<ScreenEvent>>,
 }
 

@@ -1,4 +1,4 @@
-//! What a user can ask of the demo.
+//! The commands that a user can type in the demo.
 
 use std::str::FromStr;
 
@@ -31,7 +31,7 @@ pub(crate) const STORY: [(&str, &str); 8] = [
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Command {
-    /// Of one site, or of each.
+    /// Forecasts the loss of the given site, or of each site.
     Check(Option<Location>),
     Break(Location),
     Mend(Location),

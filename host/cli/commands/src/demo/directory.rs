@@ -1,7 +1,7 @@
 //! A temporary directory that is removed even if the demo gets SIGKILL.
 //!
-//! A child process, the janitor, creates it and reads a pipe to which nobody writes. The demo and its servers hold the
-//! other end, so the read ends when the last of them has died, and nothing can create a file any more.
+//! A child process, the janitor, creates the directory and blocks reading a pipe. The demo and its servers hold the
+//! write end, so the read returns when the last of them has died. The janitor then removes the directory.
 
 use std::ffi::OsString;
 use std::fs::{self, Permissions};
@@ -49,12 +49,13 @@ impl Directory {
         &self.path
     }
 
-    /// The standard input of a server. The janitor waits until it is closed.
+    /// A copy of the pipe's write end, to use as a server's stdin. The janitor keeps the directory until all copies are
+    /// closed.
     pub(crate) fn hold(&self) -> io::Result<PipeWriter> {
         self.in_use.try_clone()
     }
 
-    /// Removes it now. Its servers must have ended.
+    /// Removes the directory at once. All servers must have ended.
     pub(crate) async fn remove(&self) -> anyhow::Result<()> {
         match fs::remove_dir_all(&self.path) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
@@ -65,7 +66,8 @@ impl Directory {
     }
 }
 
-/// The janitor's whole life.
+/// The main function of the janitor process: creates the temporary directory, prints its path, and removes it when
+/// stdin closes.
 pub(crate) fn run_janitor() -> anyhow::Result<()> {
     let directory = tempfile::Builder::new()
         .prefix("portolan-demo-")

@@ -15,16 +15,16 @@ use crate::demo::layout::{Port, WITNESS};
 use crate::demo::process::{THIS_PROGRAM, supervised};
 use crate::demo::servers::Servers;
 
-/// How long the demo waits for what takes seconds, unless the machine is very busy.
+/// The timeout for anything that the demo waits for. Such waits take only seconds unless the machine is very busy.
 const PATIENCE: Duration = Duration::from_secs(90);
-/// The pause between two looks at something that the demo waits for.
+/// The polling interval while the demo waits for something.
 pub(crate) const POLL: Duration = Duration::from_millis(200);
 
-/// The three members.
+/// A client for the demo's group of three members.
 pub(crate) struct Group {
     api: Client,
     server: SocketAddr,
-    /// Where the command line looks for contexts, and finds none.
+    /// The `XDG_CONFIG_HOME` for child commands. It has no contexts, so the user's own are not used.
     config_home: PathBuf,
 }
 
@@ -61,7 +61,7 @@ impl Group {
         Ok(())
     }
 
-    /// Fails unless either site could be lost now.
+    /// Fails unless the forecast shows no risk for the loss of either site.
     pub(crate) async fn check_redundancy(&self) -> anyhow::Result<()> {
         let forecasts = self.call(sites::check_all(false)).await?.forecasts;
         match forecasts.iter().flat_map(|it| &it.risks).next() {

@@ -9,17 +9,18 @@ use tokio::sync::mpsc::{Receiver, channel};
 
 use crate::demo::command::Command;
 
-/// A longer line is cut, and is no command. Bytes.
+/// The maximum length of an input line, in bytes. A longer line is truncated and matches no command.
 const MAX_LINE: usize = 80;
-/// How often a demo in the background looks whether it has the terminal again.
+/// How often a demo in the background checks whether it is in the foreground again.
 const BACKGROUND_PAUSE: Duration = Duration::from_millis(500);
 
-/// Ctrl-D at a terminal is `quit`. The end of a file or a pipe is not, so that the demo runs without any input.
+/// Returns a channel with the lines of stdin. Ctrl-D at a terminal becomes `quit`. The end of a file or a pipe does
+/// not, so that the demo can run without input.
 pub(crate) fn lines() -> Receiver<String> {
     let (sender, lines) = channel(1);
-    // Not a task, because the runtime would wait for the read at its end.
+    // Use a thread, not a task: at shutdown the runtime would wait for the blocking read.
     thread::spawn(move || {
-        // A read in the background then fails, and does not stop the process.
+        // With SIGTTIN blocked, a read from a background job fails instead of stopping the process.
         let _ = SigSet::from(Signal::SIGTTIN).thread_block();
         let mut input = io::stdin().lock();
         loop {
@@ -32,7 +33,7 @@ pub(crate) fn lines() -> Receiver<String> {
                 }
                 (_, false) => return,
             };
-            // What is typed after `quit` is for the shell.
+            // Stop reading after `quit`, so that later input goes to the shell.
             let is_last = matches!(line.parse(), Ok(Command::Quit));
             if sender.blocking_send(line).is_err() || is_last {
                 return;

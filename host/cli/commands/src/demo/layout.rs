@@ -14,11 +14,12 @@ pub(crate) const DOMAIN: &str = "shop.demo.test";
 /// The replica set.
 pub(crate) const CLUSTER: &str = "shop/orders";
 
-/// Below the kernel's source ports, so that no connection takes the port of a server while that is killed.
+/// The ports that a demo may use. They are below the kernel's ephemeral range, so that no outgoing connection takes the
+/// port of a killed server.
 const PORTS: Range<u16> = 10_420..11_420;
 const PORTS_PER_DEMO: u16 = 10;
 
-/// A site or the witness: a machine of its own, as far as loopback has one.
+/// A site or the witness. Each has its own loopback address, to simulate a separate machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Location {
     pub(crate) name: &'static str,
@@ -53,7 +54,7 @@ impl fmt::Display for Location {
 pub(crate) struct IspLine {
     pub(crate) code: &'static str,
     pub(crate) subnet: &'static str,
-    /// The site that serves it while all is well.
+    /// The site that normally serves the line.
     pub(crate) home: Location,
 }
 
@@ -62,7 +63,7 @@ pub(crate) const LINES: [IspLine; 2] = [
     IspLine { code: "CU", subnet: "198.51.100.0/24", home: WEST },
 ];
 
-/// What listens. It has the same port at each location.
+/// The kinds of listener in the demo. Each kind uses the same port number at every location.
 #[derive(Clone, Copy)]
 pub(crate) enum Port {
     Console,
@@ -80,7 +81,8 @@ pub(crate) struct Ports {
 }
 
 impl Ports {
-    /// Finds free ports. The listener is the console's, and keeps other demos away from all of them.
+    /// Finds a free block of ports. Also returns the console's listener, whose bound port keeps other demos from using
+    /// the block.
     pub(crate) async fn reserve() -> anyhow::Result<(Self, TcpListener)> {
         for first in PORTS.step_by(PORTS_PER_DEMO.into()) {
             let ports = Self { first };

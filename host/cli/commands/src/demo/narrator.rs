@@ -13,10 +13,11 @@ use crate::demo::group::Group;
 use crate::demo::layout::{CLUSTER, LOCATIONS};
 use crate::demo::screen::{ScreenEvent, Tone};
 
-/// Without a leader the group does not answer, and what the clients see must not wait for that.
+/// How long to wait for the group's events. A group without a leader does not answer, and that must not delay the
+/// clients' events.
 const GROUP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Knows what has been shown.
+/// Collects the events of the group and the clients, and tracks which have been shown.
 #[derive(Default)]
 pub(crate) struct Narrator {
     has_database: bool,
@@ -31,9 +32,9 @@ impl Narrator {
         Self { has_database, ..Self::default() }
     }
 
-    /// What has happened since the last call, oldest first. A call that is dropped loses nothing.
+    /// The events since the last call, oldest first. Cancelling the call loses no events.
     pub(crate) async fn news(&mut self, group: &Group, clients: &Clients) -> Vec<ScreenEvent> {
-        // The next call reads what this one has missed.
+        // On a timeout or an error, the next call reads the missed events.
         let _ = timeout(GROUP_TIMEOUT, self.read(group)).await;
         self.unshown.extend(clients.take_entries());
         self.unshown.sort_by_key(|it| it.at_ms);
@@ -74,7 +75,7 @@ impl Narrator {
     }
 }
 
-/// The timeline of a plan, with what its steps have achieved in place of the beginning and the end of each.
+/// The timeline of a plan, where the result of each step replaces the step's "begins" and "is done" entries.
 fn milestones(plan: &Plan) -> Vec<(u64, String)> {
     let is_routine = |text: &str| {
         text.starts_with("started by ") || text.ends_with(" begins") || text.ends_with(" is done")
@@ -87,7 +88,7 @@ fn milestones(plan: &Plan) -> Vec<(u64, String)> {
     all
 }
 
-/// None for a step that the events of DNS, the database or the group show.
+/// Describes the result of a finished step. None if the events of DNS, the database or the group already show it.
 fn achievement(step: &Step) -> Option<String> {
     Some(match (step.kind, step.phase) {
         (StepKind::VerifyAnswers, Some(Phase::Traffic)) => {

@@ -11,13 +11,15 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use tokio::process::{Child, Command};
 
-/// Unlike the program's path, this stays valid when a build or an upgrade replaces the file.
+/// The path of the running executable. It stays valid when a build or an upgrade replaces the file.
 pub(crate) const THIS_PROGRAM: &str = "/proc/self/exe";
 
-/// What programs need to start. Other variables could configure them.
+/// The environment variables that child processes inherit. The others are dropped because they could change a child's
+/// configuration.
 const KEPT_VARIABLES: [&str; 4] = ["PATH", "HOME", "LD_LIBRARY_PATH", "TMPDIR"];
 
-/// This program, without the user's settings. In a process group of its own, it does not get the terminal's Ctrl-C.
+/// A command that runs this program with a minimal environment. It has its own process group, so it does not get the
+/// terminal's Ctrl-C.
 pub(crate) fn this_program() -> Command {
     let kept = KEPT_VARIABLES.into_iter().filter_map(|name| Some((name, env::var_os(name)?)));
     let mut command = Command::new(THIS_PROGRAM);
@@ -26,8 +28,8 @@ pub(crate) fn this_program() -> Command {
     command
 }
 
-/// A program that the kernel kills when the demo is gone. Safe code cannot ask for that between `fork` and `exec`, so
-/// the child begins as this program, in [`exec`].
+/// A command for `program`, which the kernel kills when the demo exits. Safe Rust cannot set the parent-death signal
+/// between `fork` and `exec`, so the child starts as `portolan` and sets it in [`exec`].
 pub(crate) fn supervised(program: impl AsRef<OsStr>) -> Command {
     let mut command = this_program();
     command.args(["demo", "--child-of", &std::process::id().to_string(), "--exec"]);
@@ -35,7 +37,7 @@ pub(crate) fn supervised(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// Becomes the program in `words`, which dies with `parent`. Returns only an error.
+/// Replaces this process with the command in `words`, set to be killed when `parent` exits. Returns only on error.
 pub(crate) fn exec(parent: u32, words: &[OsString]) -> anyhow::Result<()> {
     let (program, arguments) = words.split_first().context("--exec needs a program")?;
     set_pdeathsig(Signal::SIGKILL)?;
@@ -49,7 +51,8 @@ pub(crate) fn exec(parent: u32, words: &[OsString]) -> anyhow::Result<()> {
 
 /// Kills the children at the same moment, each with all that it has forked, and waits for their end.
 pub(crate) async fn kill_all(children: Vec<Child>) {
-    // A child has an id only until it is reaped, so that cannot be another process's. Errors mean that it is gone.
+    // A child has an id only until it is reaped, so the id cannot belong to another process. An error means that the
+    // child is gone.
     for id in children.iter().filter_map(Child::id) {
         let _ = killpg(Pid::from_raw(id.cast_signed()), Signal::SIGKILL);
     }

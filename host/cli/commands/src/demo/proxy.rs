@@ -1,4 +1,5 @@
-//! The witness's console, with a bar that kills and starts sites. So no daemon needs a route that kills anything.
+//! A proxy for the witness's web console that adds a bar for killing and starting sites, so that the daemon needs no
+//! such routes.
 
 use std::sync::Arc;
 
@@ -19,15 +20,16 @@ use crate::demo::layout::{Location, Port, SITES, WITNESS};
 use crate::demo::servers::Servers;
 use crate::demo::web;
 
-/// Files of the same origin, which the console's content security policy allows.
+/// The tags that load the demo's bar into a page. They use same-origin files, which the console's content security
+/// policy allows.
 const END_OF_HEAD: &str = r#"<link rel="stylesheet" href="/demo/bar.css"><script type="module" src="/demo/bar.js"></script></head>"#;
-/// Far more than a page of the console has. Bytes.
+/// The size limit for a buffered page, in bytes. Console pages are far smaller.
 const MAX_PAGE: usize = 64 << 20;
 
 pub(crate) struct Proxy {
     pub(crate) servers: Arc<Servers>,
     pub(crate) clients: Arc<Clients>,
-    /// Takes what a button stands for, as it would be typed. None while the demo plays by itself.
+    /// The channel for button presses, each sent as the equivalent typed command. None with `--play`.
     pub(crate) commands: Option<Sender<String>>,
 }
 
@@ -46,13 +48,13 @@ impl Proxy {
             .route("/", get(Redirect::temporary("/ui/sites")))
             .fallback(forward)
             .with_state(Arc::new(self));
-        // It never returns: it tries a failed `accept` again.
+        // `serve` never returns, because it retries a failed `accept`.
         let _ = axum::serve(listener, router).await;
     }
 }
 
-/// Any page in the user's browser can send requests to loopback. The browser names that page in `Origin` of a POST,
-/// and after DNS rebinding in `Host`. The port is free, for tunnels.
+/// Refuses requests from other web pages, since any page in the user's browser can reach loopback. A foreign page shows
+/// in `Origin` of a POST, or in `Host` after DNS rebinding. Any port is accepted, so that tunnels work.
 async fn refuse_other_pages(request: Request, next: Next) -> Response {
     let [host, origin] =
         [header::HOST, header::ORIGIN].map(|name| request.headers().get(name)?.to_str().ok());
@@ -98,7 +100,8 @@ async fn press(
     }
 }
 
-/// All headers pass unchanged, so the member's own checks of `Host` and `Origin` apply.
+/// Forwards a request to the witness. All headers pass unchanged, so the member's own checks of `Host` and `Origin`
+/// apply.
 async fn forward(State(proxy): Shared, request: Request) -> Response {
     let witness = proxy.servers.ports.at(WITNESS, Port::Api);
     let response = async { add_bar(web::send(witness, request).await?).await };
@@ -107,7 +110,8 @@ async fn forward(State(proxy): Shared, request: Request) -> Response {
     })
 }
 
-/// Only pages are buffered. Downloads and streams of events pass as they come.
+/// Adds the demo's bar to an HTML response. Other responses, such as downloads and event streams, pass through
+/// unbuffered.
 async fn add_bar(response: Response) -> anyhow::Result<Response> {
     let kind = response.headers().get(header::CONTENT_TYPE);
     if !kind.is_some_and(|it| it.as_bytes().starts_with(b"text/html")) {

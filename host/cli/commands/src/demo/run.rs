@@ -26,12 +26,12 @@ use crate::demo::servers::{Database, Servers};
 use crate::demo::setup::set_up;
 use crate::demo::{input, process, web};
 
-/// Before each command of `--play`, at a terminal.
+/// The pause before each command of `--play` at a terminal, so that the user can read the output.
 const TIME_TO_READ: Duration = Duration::from_secs(3);
 /// How many presses of the console's buttons may wait.
 const MAX_PRESSES: usize = 4;
 
-/// The flags of `portolan demo`. With the hidden ones it starts its own child processes.
+/// The flags of `portolan demo`. The hidden flags are for the demo's own child processes.
 #[derive(Debug, clap::Args)]
 pub struct DemoArgs {
     /// Check, evacuate, return, kill and restart a site without being asked, and exit
@@ -46,15 +46,16 @@ pub struct DemoArgs {
     /// Be the web server of a site
     #[arg(long, hide = true, value_name = "IP:PORT")]
     web_server: Option<SocketAddr>,
-    /// End with this process
+    /// Exit when the process with this PID exits
     #[arg(long, hide = true, value_name = "PID", requires = "exec")]
     child_of: Option<u32>,
-    /// Become this program
+    /// Replace this process with the given program and arguments
     #[arg(long, hide = true, value_name = "WORD", num_args = 1.., allow_hyphen_values = true, requires = "child_of")]
     exec: Vec<OsString>,
 }
 
-/// Runs the demo until it is ended, and removes all that it has made. Its servers die with the thread that polls this.
+/// Runs the demo until the user ends it, and then removes its processes and data. The servers are killed if the thread
+/// that polls this future exits.
 ///
 /// # Errors
 /// If it cannot start, if a command of `--play` fails, or if its data cannot be removed.
@@ -177,8 +178,8 @@ async fn play(demo: &Demo<'_>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns at `quit`. A person may kill a site in the middle of a plan, while each line of a script waits for the
-/// one before.
+/// Runs commands from stdin and the console's buttons until `quit`. At a terminal, a command can interrupt a running
+/// plan. In a script, each line waits for the previous one to finish.
 async fn take_commands(demo: &Demo<'_>, mut presses: Receiver<String>) {
     let is_typed = io::stdin().is_terminal();
     let mut lines = input::lines();

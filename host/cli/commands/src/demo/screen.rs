@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use crate::session::terminal::{Inert, print_next};
 
-/// How long the last lines wait for a reader.
+/// How long to wait at exit for the remaining output to be written.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy)]
@@ -37,11 +37,11 @@ impl Tone {
     }
 }
 
-/// Something that has happened.
+/// An event in the demo's timeline.
 pub(crate) struct ScreenEvent {
     /// Milliseconds since 1970.
     pub(crate) at_ms: u64,
-    /// Who says so.
+    /// The origin of the event, such as `dns` or `clients`.
     pub(crate) source: &'static str,
     pub(crate) tone: Tone,
     pub(crate) text: String,
@@ -55,7 +55,7 @@ impl ScreenEvent {
 
 /// Standard output.
 pub(crate) struct Screen {
-    /// `None` ends the thread.
+    /// The queue of lines for the writer thread. `None` ends the thread.
     lines: UnboundedSender<Option<Inert>>,
     started_ms: u64,
 }
@@ -85,10 +85,11 @@ impl Screen {
         self.send(Some(Inert::join([margin, entry.tone.paint(&entry.text)], "  ")));
     }
 
-    /// Completes when nobody reads any more, even while there is nothing to print.
+    /// Completes when the reader of stdout has gone away, even while there is nothing to print.
     pub(crate) async fn closed(&self) {
         let hung_up = async {
-            // Nothing is written through this copy, so it can stay blocking, as the shell expects it.
+            // This duplicate of stdout is only polled, never written, so it can stay in blocking mode, which the shell
+            // expects.
             let copy = io::stdout().as_fd().try_clone_to_owned();
             match copy.and_then(pipe::Sender::from_owned_fd_unchecked) {
                 Ok(output) => drop(output.ready(Interest::ERROR).await),
@@ -109,7 +110,7 @@ impl Screen {
     }
 
     fn send(&self, line: Option<Inert>) {
-        // `closed` reports the failure.
+        // Ignore a send error: `closed` reports that the writer thread has ended.
         let _ = self.lines.send(line);
     }
 }

@@ -14,7 +14,7 @@ use crate::demo::directory::Directory;
 use crate::demo::layout::{EAST, LINES, Location, Port, Ports, WITNESS};
 use crate::demo::process::{THIS_PROGRAM, kill_all, supervised};
 
-/// How much of its log is shown when a server has ended by itself.
+/// How many log lines are shown for a server that has exited unexpectedly.
 const LAST_LINES: usize = 5;
 
 /// The database server of this machine.
@@ -24,7 +24,7 @@ pub(crate) struct Database {
 }
 
 impl Database {
-    /// Looks on `PATH`.
+    /// Looks for `valkey-server`, and then for `redis-server`, on `PATH`.
     pub(crate) fn find() -> Option<Self> {
         let folders = env::var_os("PATH")?;
         let is_program = |file: &PathBuf| {
@@ -44,7 +44,7 @@ pub(crate) struct Servers {
     pub(crate) ports: Ports,
     pub(crate) database: Option<Database>,
     pub(crate) directory: Directory,
-    /// By location and kind. The kind also names the log.
+    /// The running processes, by location and kind of server. The kind also names the log file.
     running: Mutex<BTreeMap<(Location, &'static str), Child>>,
 }
 
@@ -53,7 +53,7 @@ impl Servers {
         Self { ports, database, directory, running: Mutex::default() }
     }
 
-    /// Starts what does not run at a location, with the data that it had. Returns whether that was anything.
+    /// Starts the servers of a location that are not running, with their existing data. Returns whether it started any.
     pub(crate) fn start(&self, location: Location) -> anyhow::Result<bool> {
         let home = self.directory.path().join(location.name);
         if !home.exists() {
@@ -88,7 +88,8 @@ impl Servers {
         self.running.lock().keys().any(|(at, _)| *at == location)
     }
 
-    /// A server that has ended although the demo has not killed it, and what it said last. Each is returned once.
+    /// Returns the location and the last log lines of a server that has exited unexpectedly. Each exit is returned
+    /// once.
     pub(crate) fn take_ended(&self) -> Option<(Location, String)> {
         let mut running = self.running.lock();
         let ((location, kind), status) =
@@ -133,7 +134,8 @@ impl Servers {
         commands
     }
 
-    /// Only once, because the database keeps its role in its file.
+    /// Writes the configuration files of a location. Call it only once, because the database stores its role in its
+    /// configuration file.
     fn configure(&self, location: Location, home: &Path) -> std::io::Result<()> {
         fs::create_dir(home)?;
         let lines = LINES.map(|it| format!("{} {}\n", it.code, it.subnet));

@@ -11,10 +11,10 @@ use crate::demo::group::{Group, POLL, wait_until};
 use crate::demo::layout::{CLUSTER, DOMAIN, EAST, LINES, LOCATIONS, Port, Ports, SITES};
 use crate::demo::servers::Servers;
 
-/// Short, because every move of a line waits for it. Seconds.
+/// The TTL of the shop's record, in seconds. It is short because every move of a line waits for it to expire.
 const TTL: u32 = 2;
 
-/// Returns when either site could be lost.
+/// Starts and configures all servers. Returns once the demo could survive the loss of either site.
 pub(crate) async fn set_up(servers: &Servers, group: &Group) -> anyhow::Result<()> {
     for location in LOCATIONS {
         servers.start(location)?;
@@ -64,7 +64,7 @@ async fn create_service(ports: Ports, group: &Group) -> anyhow::Result<()> {
     wait_for_listeners(ports, Port::Web).await?;
     let (record, zone) = DOMAIN.split_once('.').unwrap_or_default();
     group.run(&format!("dns provider set embedded --plugin local --zone {zone}")).await?;
-    // By default a line returns only after a minute without a failure.
+    // Set `stable_ms` to 0: by default, a line fails back only after a minute without a failed check.
     let check = json!({
         "type": "http", "port": ports.number(Port::Web), "path": "/",
         "interval_ms": 500, "up_after": 2, "stable_ms": 0,

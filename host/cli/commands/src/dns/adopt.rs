@@ -23,10 +23,10 @@ pub struct Adopt {
     /// The zone
     #[arg(value_name = "ZONE", value_parser = ZoneName::parse)]
     zone: ZoneName,
-    /// Only the record sets of these names; @ is the zone's own
+    /// Adopt only the record sets at these names; @ is the zone apex
     #[arg(value_name = "NAME")]
     names: Vec<String>,
-    /// The account that is to serve the zone, if none does yet and several have it
+    /// The provider account to bind the zone to, if it is not bound yet and several accounts have it
     #[arg(long, value_parser = BindingName::parse, conflicts_with = "file")]
     provider: Option<BindingName>,
     /// Take the records from a zone file, or from a table that the provider has exported
@@ -83,19 +83,19 @@ fn report_text(report: &AdoptionReport, dry_run: bool) -> String {
     lines.join("\n")
 }
 
-/// Which record sets to give up.
+/// The flags of `portolan dns release`: which record sets to stop managing.
 #[derive(Debug, Args)]
 pub struct Release {
     /// The zone
     #[arg(value_name = "ZONE", value_parser = ZoneName::parse)]
     zone: ZoneName,
-    /// The names whose record sets are given up; @ is the zone's own
+    /// The names whose record sets to release; @ is the zone apex
     #[arg(value_name = "NAME", required_unless_present = "all")]
     names: Vec<String>,
-    /// Give up all record sets of the zone, except those of services
+    /// Release all record sets of the zone, except those of services
     #[arg(long, conflicts_with = "names")]
     all: bool,
-    /// Say how many would be given up, and change nothing
+    /// Show how many record sets would be released, and change nothing
     #[arg(long)]
     dry_run: bool,
 }

@@ -16,7 +16,7 @@ use super::zone_filter::ZoneFilter;
 use crate::terminal::confirm;
 use crate::{ClientError, Run, Session};
 
-/// How many entries or changes are printed without `--limit`.
+/// How many history entries, or changes of one entry, are printed without `--limit`.
 const ENTRIES: usize = 20;
 const CHANGES: usize = 100;
 
@@ -25,7 +25,7 @@ const CHANGES: usize = 100;
 pub struct ZoneHistoryCommand {
     #[command(flatten)]
     zone: ZoneFilter,
-    /// The entry whose changes to show
+    /// The history entry whose changes to show
     #[arg(value_name = "ID", conflicts_with_all = ["name", "author", "before"])]
     id: Option<u64>,
     /// Only entries that changed this name
@@ -34,16 +34,17 @@ pub struct ZoneHistoryCommand {
     /// Only entries of this author
     #[arg(long, value_name = "TOKEN_NAME")]
     author: Option<String>,
-    /// Only entries before this one
+    /// Only entries older than the entry with this id
     #[arg(long, value_name = "ID")]
     before: Option<u64>,
-    /// Skip so many changes of the entry
+    /// Skip this many changes of the entry
     #[arg(long, value_name = "N", requires = "id")]
     offset: Option<usize>,
-    /// How many to show, up to 1000 [default: 20 entries, or 100 changes]
+    /// How many entries or changes to show, up to 1000 [default: 20 entries, or 100 changes]
     #[arg(long, value_name = "N")]
     limit: Option<usize>,
-    /// Show what was sent to the providers instead, including failovers; only this works without a zone
+    /// Show the writes that were sent to the providers instead, including failovers; with this flag the zone is
+    /// optional
     #[arg(long, conflicts_with_all = ["id", "name", "author", "before", "limit"])]
     sent: bool,
 }
@@ -75,7 +76,7 @@ impl Run for ZoneHistoryCommand {
     }
 }
 
-/// What to revert.
+/// The flags of `portolan dns zone revert`.
 #[derive(Debug, Args)]
 pub struct ZoneRevertCommand {
     /// The zone
@@ -93,16 +94,16 @@ pub struct ZoneRevertCommand {
     /// Only show the preview
     #[arg(long)]
     dry_run: bool,
-    /// Overwrite what has changed since
+    /// Also overwrite records that were changed again after the entry to undo
     #[arg(long)]
     force: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long, short = 'y')]
     yes: bool,
-    /// Refuse unless the changes are still those of this earlier preview
+    /// Revert only if the changes still match this preview, whose id --dry-run prints
     #[arg(long, value_name = "PREVIEW", conflicts_with = "dry_run")]
     expect: Option<String>,
-    /// Skip so many changes of the preview
+    /// Skip this many changes of the preview
     #[arg(long, value_name = "N", requires = "dry_run")]
     offset: Option<usize>,
     /// How many changes of the preview to show, up to 1000
@@ -137,7 +138,7 @@ impl Run for ZoneRevertCommand {
         if let Some(obstacle) = preview.obstacle {
             return Err(ClientError::refused(409, obstacle.to_string()));
         }
-        // The server refuses conflicts and names them, so there is nothing to ask.
+        // Without `--force`, the server refuses a revert with conflicts and lists them, so do not ask for confirmation.
         let is_refused = preview.conflicts > 0 && !self.force;
         if !(self.yes || is_empty || is_refused) {
             confirm(&format!("this reverts {zone}: {}", text::counts(preview.counts)))?;
@@ -159,7 +160,7 @@ async fn newest(session: &Session, zone: &ZoneName) -> Result<u64, ClientError> 
     newest.ok_or_else(|| ClientError::refused(404, format!("the history of {zone} is empty")))
 }
 
-/// The name of this machine's time zone. If it has none, the server refuses times that need it.
+/// The name of this machine's time zone. If the result is no valid name, the server refuses times that lack an offset.
 pub(crate) fn local_time_zone() -> String {
     const FILE: &str = "/etc/localtime";
     let named = match env::var("TZ") {

@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 pub(super) use self::secrets::{seal_secrets, take_secrets};
 use crate::resource::Fields;
 
-/// The health check. It is replaced as a whole.
+/// The flags that set a health check. Each replaces the whole check.
 #[derive(Debug, Default, Args)]
 #[group(multiple = false)]
 pub struct CheckFlags {
@@ -46,8 +46,8 @@ impl CheckFlags {
     }
 }
 
-/// A URL, or `[:PORT]/PATH`, for a request without a `Host`. Either way, the check connects to the site's
-/// address.
+/// Parses `--check-http`: a URL, or `[:PORT]/PATH` for a request without a `Host`. Either way, the check connects to
+/// the site's address.
 fn http(text: &str) -> Result<Value, String> {
     let wrong = |reason: &str| {
         format!("{reason}; write http://HOST/PATH, https://HOST:PORT/PATH or :PORT/PATH")
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_url_says_what_is_asked() {
+    fn a_check_url_becomes_type_host_port_and_path() {
         for (text, check) in [
             (
                 "http://shop.example.com/healthz?deep=1",
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_check_is_given_taken_away_or_left_alone() {
+    fn check_flags_set_remove_or_keep_the_check() {
         let changes = |flags: CheckFlags| {
             let mut changes = Fields::new();
             flags.add_to(&mut changes);

@@ -9,19 +9,19 @@ use super::joined;
 use crate::table::{table, time, word};
 use crate::{ClientError, Run, Session};
 
-/// What to do with the signing of a zone.
+/// The subcommands of `portolan dns dnssec`.
 #[derive(Debug, Subcommand)]
 pub enum DnssecCommand {
     /// Show the signed zones
     List,
-    /// Sign a zone of the embedded DNS server, or change the servers of its parent
+    /// Sign a zone of the embedded DNS server, or change which servers are asked for the parent zone's DS record
     Enable {
         #[command(flatten)]
         zone: SignedZoneName,
         /// Ask this server for the zone's DS, instead of the parent's servers in the public DNS; can be repeated
         #[arg(long = "parent-server", value_name = "HOST[:PORT]")]
         parent_servers: Vec<String>,
-        /// Ask the parent's servers in the public DNS again
+        /// Go back to asking the parent zone's servers in the public DNS
         #[arg(long, conflicts_with = "parent_servers")]
         public_parent: bool,
     },
@@ -33,13 +33,14 @@ pub enum DnssecCommand {
     },
     /// Replace the key of a zone; the old one stays until the parent has the new DS and caches have expired
     Roll(SignedZoneName),
-    /// Vouch that a parent that cannot be asked has had the wanted DS, or none, for longer than its TTL
+    /// Confirm by hand that the parent zone's DS record has been up to date (or removed) for longer than its TTL; use
+    /// this when Portolan cannot query the parent
     Confirm(SignedZoneName),
     /// Stop signing a zone, once the parent has removed its DS and caches have expired
     Disable(SignedZoneName),
 }
 
-/// The zone that an order is about.
+/// The zone argument of a DNSSEC command.
 #[derive(Debug, Args)]
 pub struct SignedZoneName {
     /// The zone
@@ -80,7 +81,7 @@ fn zones_table(zones: &[SigningView], width: Option<u16>) -> String {
     table(["ZONE", "PHASE", "NEXT", "TROUBLE"], rows, width)
 }
 
-/// Records are never wrapped, so that they can be copied.
+/// Formats a zone's signing state. DS and DNSKEY records are never wrapped, so that they can be copied.
 fn text(view: &SigningView) -> String {
     let zone = &view.zone;
     let mut lines = vec![format!("{zone}: {}", word(&view.phase)), format!("next: {}", view.next)];

@@ -5,7 +5,7 @@ use portolan_api_types::dns;
 
 use crate::{ClientError, Run, Session, follow};
 
-/// What to do with the events of sites and lines.
+/// The subcommands of `portolan dns event`.
 #[derive(Debug, Subcommand)]
 pub enum DnsEventCommand {
     /// Show the events of sites and lines, oldest first

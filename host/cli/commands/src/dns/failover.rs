@@ -12,7 +12,7 @@ use super::verify;
 use crate::table::labelled_table;
 use crate::{ClientError, Run, Session, resource};
 
-/// A name, and the servers that it shall point to.
+/// The flags of `portolan dns failover`: a domain name, and the servers that it should point to.
 #[derive(Debug, Args)]
 #[command(
     after_help = "The check is the strongest of HTTPS, HTTP and TCP that the preferred server passes, unless a flag \
@@ -25,23 +25,24 @@ pub struct Failover {
     /// The addresses of the servers, the preferred one first; each can have a code for its site, as in web1=192.0.2.1
     #[arg(value_name = "[SITE=]ADDRESS", value_parser = server, value_delimiter = ',', required = true)]
     servers: Vec<FailoverServer>,
-    /// The zone of the name [default: the one that a provider has, or else the name's parent]
+    /// The zone of the name [default: the matching zone at a provider, or else the name's parent]
     #[arg(long, value_name = "NAME", value_parser = ZoneName::parse)]
     zone: Option<ZoneName>,
     /// The provider of the zone [default: the account that has it; without any account, the embedded DNS server]
     #[arg(long, value_name = "NAME", value_parser = BindingName::parse)]
     provider: Option<BindingName>,
-    /// For how long resolvers may keep an answer
+    /// The TTL of the records: how long resolvers may cache an answer
     #[arg(long, value_name = "SECONDS")]
     ttl: Option<u32>,
     #[command(flatten)]
     attributes: AttributeFlags,
     #[command(flatten)]
     check: CheckFlags,
-    /// Replace all else that leads to a server: other or paused addresses, another family or line, a CNAME or an ALIAS
+    /// Replace conflicting records at the name: other or paused addresses, records of another address family or line, a
+    /// CNAME or an ALIAS
     #[arg(long)]
     replace: bool,
-    /// Only watch the zone and change nothing, or manage it [default: as it is; a new zone is managed]
+    /// Only watch the zone and change nothing, or manage it [default: unchanged; a new zone is managed]
     #[arg(long, value_name = "watch|manage")]
     mode: Option<Mode>,
 }

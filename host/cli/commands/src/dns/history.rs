@@ -7,7 +7,7 @@ use super::zone_filter::ZoneFilter;
 use crate::table::{labelled_table, or_empty, time};
 use crate::{ClientError, Session};
 
-/// Prints the last changes that were made.
+/// Prints the last writes that were sent to DNS providers.
 pub(super) async fn show(session: &Session, zone: &ZoneFilter) -> Result<(), ClientError> {
     let at = zone.at();
     let Some(zone) = &zone.zone else {
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_are_told_from_the_first() {
+    fn changes_are_listed_oldest_first() {
         let key = json!({"name": "www.a.example", "type": "A", "line": "CT", "set_id": ""});
         let data =
             |address: &str| json!({"ttl": 60, "values": [{"content": address, "enabled": true}]});

@@ -21,13 +21,13 @@ use super::secrets::from_file;
 use crate::table::count;
 use crate::{ClientError, Run, Session, resource, terminal};
 
-/// What to take over, and from where.
+/// The flags of `portolan dns import`: the CocoaSyncer deployment to import, and which of its zones.
 #[derive(Debug, Args)]
 pub struct Import {
-    /// Any node of the deployment; the import only reads from it
+    /// Any node of the CocoaSyncer deployment; the import only reads from it
     #[arg(long, value_name = "URL")]
     from: Server,
-    /// The file with that node's secret
+    /// The file with the secret of the --from node
     #[arg(long, value_name = "FILE")]
     secret_file: PathBuf,
     /// Take over only the services of this zone; may be given several times

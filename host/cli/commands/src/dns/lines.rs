@@ -17,19 +17,19 @@ use crate::{ClientError, Run, Session};
 /// How often a command asks whether a download has ended.
 const POLL: Duration = Duration::from_millis(200);
 
-/// What to do with line data.
+/// The subcommands of `portolan dns line`.
 #[derive(Debug, Subcommand)]
 pub enum LineCommand {
     /// Import networks from files, or on a schedule from a URL: lists, ip2region's text, APNIC's delegated file, MMDB
     Import(Box<ImportLines>),
-    /// Show all line sources, in the order in which they count
+    /// Show all line sources, in order of priority
     List,
     /// Show a line source
     Show {
         /// The source
         name: String,
     },
-    /// Explain the line of a client
+    /// Show which ISP line a client's address belongs to, and which source decides that
     Lookup {
         /// The client's address
         address: IpAddr,
@@ -38,7 +38,7 @@ pub enum LineCommand {
     Set {
         /// The source
         name: String,
-        /// Where sources overlap, the lowest wins
+        /// The new priority; where sources overlap, the lowest number wins
         #[arg(long, value_name = "NUMBER")]
         priority: u32,
     },
@@ -47,12 +47,12 @@ pub enum LineCommand {
         /// The source
         name: String,
     },
-    /// Put a held download in force
+    /// Activate a download that was held back for review
     Accept {
         /// The source
         name: String,
     },
-    /// Drop a held download
+    /// Discard a download that was held back for review
     Discard {
         /// The source
         name: String,
@@ -75,7 +75,7 @@ impl Run for LineCommand {
                 session.query(line_sources::lookup(address), explain).await
             }
             Self::Set { name, priority } => {
-                // It would create one that is misspelt.
+                // Check that the source exists first, because `set` would create one for a misspelt name.
                 session.fetch(LineSourceResource::get(&name)).await?;
                 let given = SetArguments {
                     file: None,
@@ -105,7 +105,7 @@ async fn download(session: &Session, name: &str) -> Result<(), ClientError> {
     await_download(session, name).await
 }
 
-/// Prints the result of a download that was asked for. One that fails or is held is an error.
+/// Waits for a requested download and prints its result. Returns an error if the download fails or is held back.
 async fn await_download(session: &Session, name: &str) -> Result<(), ClientError> {
     loop {
         let reply = session.api.call(LineSourceResource::get(name)).await?;

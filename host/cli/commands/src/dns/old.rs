@@ -1,4 +1,4 @@
-//! The spellings of earlier releases that are more than another name of a command. They work, and no help shows them.
+//! Hidden commands that keep the syntax of earlier releases working, where a simple alias is not enough.
 
 use clap::Subcommand;
 use portolan_api_types::client::Client;
@@ -13,7 +13,7 @@ use crate::gateways::WebhookProvider;
 use crate::webhook::WebhookCommand;
 use crate::{ClientError, Run, Session};
 
-/// A command below `portolan dns`.
+/// The hidden subcommands of `portolan dns` from earlier releases.
 #[derive(Debug, Subcommand)]
 pub enum OldCommand {
     /// The same as `portolan dns zone`

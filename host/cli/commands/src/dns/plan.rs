@@ -19,9 +19,10 @@ use crate::{ClientError, Run, Session};
 
 /// The first pause between two reads of the plan. The pauses grow, because every plan asks the providers.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
-/// The longest pause.
+/// The longest pause between two reads of the plan.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
-/// How long a zone may fail before the wait ends: a temporary failure, or an earlier one, is retried.
+/// How long a zone may keep failing before `--wait` gives up. This leaves the daemon time to retry a temporary or
+/// earlier failure.
 const FAILING_LIMIT: Duration = Duration::from_secs(30);
 
 /// Which zones to apply.
@@ -66,8 +67,7 @@ impl Run for Apply {
 
 /// Waits until the plan has nothing left to do.
 ///
-/// It reads the plan rather than the status, because a follower only knows the status that the leader last
-/// stored.
+/// Polls the plan rather than the status, because a follower only knows the status that the leader last stored.
 async fn wait(
     session: &Session,
     zone: &ZoneFilter,
@@ -76,9 +76,9 @@ async fn wait(
     let began = Instant::now();
     let mut pause = FIRST_PAUSE;
     let mut lost = None;
-    // A rejection from before the request may have been remedied since.
+    // Ignore rejections from before this request: their cause may have been fixed since.
     let rejected_before = last_rejection(&plans);
-    // The request has left out the zones that are only watched.
+    // Wait only for the zones in the answer to the request, which excludes zones in watch mode.
     let requested = BTreeSet::from_iter(plans.iter().map(|it| it.zone.clone()));
     while !plans.iter().all(is_done) {
         let is_rejected = last_rejection(&plans) > rejected_before;

@@ -1,4 +1,4 @@
-//! A plan as text for people: like a diff, with the reasons.
+//! Formats a DNS plan as text: like a diff, with the reason for each change.
 
 use console::{Alignment, Style, measure_text_width, pad_str};
 use portolan_api_types::dns::{ActionView, PlanView, RefusalView, is_settled};
@@ -12,7 +12,7 @@ pub(crate) fn plans_text(plans: &[PlanView], colours: bool) -> Inert {
     Inert::join(plans.iter().map(|plan| plan_text(plan, colours)), "\n\n")
 }
 
-/// A zone in a line, then a line for each change, refusal and warning.
+/// Formats a zone's plan: a title line, then a line for each change, refusal and warning.
 fn plan_text(plan: &PlanView, colours: bool) -> Inert {
     let pending = plan.actions.iter().filter(|it| !is_settled(it));
     let (waiting, changes): (Vec<_>, Vec<_>) =
@@ -29,7 +29,7 @@ fn plan_text(plan: &PlanView, colours: bool) -> Inert {
     Inert::join(lines, "\n")
 }
 
-/// `example.com at ali: 1 to create, 2 to update; 3 stay`.
+/// The title of a zone's plan, such as `example.com at ali: 1 to create, 2 to update`.
 fn title(plan: &PlanView) -> String {
     let PlanView { zone, provider, .. } = plan;
     let zone = match provider {
@@ -65,7 +65,7 @@ fn title(plan: &PlanView) -> String {
     format!("{zone}: {}", parts.join(", "))
 }
 
-/// How a line begins.
+/// The symbol at the start of a row, which shows the kind of change.
 #[derive(Debug, Clone, Copy)]
 enum Sign {
     Created,
@@ -89,7 +89,7 @@ impl Sign {
     }
 }
 
-/// One line.
+/// One row of a printed plan: a change, a refusal or a warning.
 struct Row {
     sign: Sign,
     key: String,
@@ -195,7 +195,7 @@ a.example at ali: 1 to create, 1 to update, 1 to delete, 1 refused, 1 warning, 2
     }
 
     #[test]
-    fn colours_are_for_terminals() {
+    fn colouring_a_plan_does_not_change_its_text() {
         let coloured = plans_text(&[plan()], true).to_string();
         let green = coloured.lines().nth(1).unwrap();
         assert!(green.starts_with("\u{1b}[32m  + www"), "{green:?}");

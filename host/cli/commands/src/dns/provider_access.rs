@@ -15,25 +15,25 @@ use crate::{ClientError, key_value};
 /// The proxy, the certificates and the limits of an account. Those that are not given stay the same.
 #[derive(Debug, Default, Args)]
 pub struct AccessFlags {
-    /// The proxy for all that the plugin sends: http, https, socks5 or socks5h; '' for none
+    /// The proxy for all of the plugin's requests: http, https, socks5 or socks5h; '' for none
     #[arg(long, value_name = "SCHEME://HOST:PORT")]
     proxy: Option<String>,
-    /// Whether the name of the proxy may lead to a private address
+    /// Whether the proxy's name may resolve to a private address
     #[arg(long, value_name = "true|false", hide_possible_values = true)]
     proxy_private: Option<bool>,
-    /// Whether the proxy resolves the names of hosts, whose addresses are not checked then
+    /// Whether the proxy resolves host names; Portolan then cannot check their addresses
     #[arg(long, value_name = "true|false", hide_possible_values = true)]
     proxy_resolves: Option<bool>,
     /// A file with USER:PASSWORD for the proxy; '' for none
     #[arg(long, value_name = "FILE")]
     proxy_login_file: Option<String>,
-    /// The only certificate authorities to trust for the plugin's hosts, in PEM; '' for the member's
+    /// The only certificate authorities to trust for the plugin's hosts, in PEM; '' for those that the member trusts
     #[arg(long, value_name = "FILE")]
     host_ca_file: Option<String>,
-    /// A certificate to show to the plugin's hosts, in PEM, perhaps with its key; '' for none
+    /// A client certificate to present to the plugin's hosts, in PEM; the file may also contain its key; '' for none
     #[arg(long, value_name = "FILE")]
     client_certificate_file: Option<String>,
-    /// The private key of that certificate, in PEM
+    /// The private key of the client certificate, in PEM
     #[arg(long, value_name = "FILE", requires = "client_certificate_file")]
     client_key_file: Option<String>,
     /// A limit for each call: deadline_ms, request_ms, requests, sent_bytes, received_bytes or memory_bytes; NAME=null
@@ -43,7 +43,7 @@ pub struct AccessFlags {
 }
 
 impl AccessFlags {
-    /// The changes by field; null removes one.
+    /// The account fields that these flags change. A null value removes the field.
     ///
     /// # Errors
     /// The flag or the file that is wrong.
@@ -54,7 +54,7 @@ impl AccessFlags {
             ("resolves", self.proxy_resolves.map(Value::from)),
         ]);
         if let Some(url) = self.proxy.as_deref().filter(|it| !it.is_empty()) {
-            // Not by clap, whose error would repeat a password in the URL.
+            // Parse the URL here and not in clap, whose error message would repeat a password in the URL.
             let wrong = |reason| ClientError::Usage(format!("--proxy {reason}"));
             proxy.insert("url".into(), json!(url.parse::<ProxyUrl>().map_err(wrong)?));
         }

@@ -1,4 +1,4 @@
-//! What `portolan dns provider set` changes, and how its flags say it.
+//! The flags of `portolan dns provider set`, and the account fields that they change.
 
 use clap::Args;
 use portolan_api_types::dns::ProviderResource;
@@ -19,7 +19,7 @@ pub struct ProviderChanges {
     /// The plugin for the provider
     #[arg(long, value_name = "NAME")]
     plugin: Option<String>,
-    /// A zone that it serves; the flags replace the whole list, so give one for each zone
+    /// A zone that the account serves; the flags replace the whole list, so give one for each zone
     #[arg(long = "zone", value_name = "ZONE", value_delimiter = ',', value_parser = ZoneName::parse)]
     zones: Vec<ZoneName>,
     /// One of the plugin's settings, KEY=null removes it; may be given several times
@@ -31,20 +31,21 @@ pub struct ProviderChanges {
     /// The largest number of calls per second; 0 for the limit in the members' configuration
     #[arg(long, value_name = "NUMBER")]
     calls_per_second: Option<u32>,
-    /// Whether the name servers of its zones are asked what clients get
+    /// Whether to verify the account's zones by querying their name servers
     #[arg(long, value_name = "true|false", hide_possible_values = true)]
     verify: Option<bool>,
     /// A name server to ask instead of those in the NS records; the flags replace the whole list, and '' empties it
     #[arg(long = "verify-server", value_name = "HOST[:PORT]")]
     verify_servers: Vec<String>,
-    /// A credential that each member reads anew from a JSON file below its sandbox.credentials_dir; the flags replace
-    /// the whole list, and '' empties it
+    /// A credential that each member rereads from a JSON file below its sandbox.credentials_dir; the flags replace the
+    /// whole list, and '' empties it
     #[arg(long = "rotating-credential", value_name = "NAME=FILE#FIELD")]
     rotating: Vec<String>,
 }
 
 impl ProviderChanges {
-    /// The schema of the settings that are given: that of the account's new plugin, or else of its present one.
+    /// Fetches the settings schema of the plugin in `--plugin`, or else of the account's current plugin. Null if no
+    /// setting is given.
     pub(super) async fn schema(
         &self,
         session: &Session,
@@ -61,7 +62,7 @@ impl ProviderChanges {
         schema_of(session, &plugin, &self.settings).await
     }
 
-    /// The changes by field.
+    /// The account fields that these flags change.
     pub(super) fn fields(
         self,
         schema: &Value,
@@ -96,7 +97,7 @@ impl ProviderChanges {
     }
 }
 
-/// A host as text, or `{"url": …, "private": true}`.
+/// Parses a host grant: a plain host, or JSON such as `{"url": …, "private": true}`.
 pub(crate) fn host(text: &str) -> Result<Value, String> {
     match text {
         "" => Err("name a host".to_owned()),
@@ -112,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_given_is_changed() {
+    fn only_the_given_account_fields_are_changed() {
         let fields = |changes: ProviderChanges| {
             let fields = changes.fields(&Value::Null, CredentialFlags::default());
             Value::from(fields.unwrap())

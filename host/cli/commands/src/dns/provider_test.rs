@@ -15,9 +15,9 @@ use tokio::time::{Instant, sleep};
 use crate::{ClientError, Run, Session};
 
 const POLL: Duration = Duration::from_millis(300);
-/// How often it says that the test goes on.
+/// How often a progress note is printed while the test runs.
 const PROGRESS: Duration = Duration::from_secs(15);
-/// How long the group may be away, as while it elects a leader or restarts.
+/// How long the group may be unreachable, as during an election or a restart, before the command gives up.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The arguments of `portolan dns provider test`.
@@ -26,7 +26,7 @@ pub struct TestArguments {
     /// The account
     #[arg(value_name = "NAME", value_parser = BindingName::parse)]
     name: BindingName,
-    /// One of its zones; by default the first
+    /// The zone to test in; by default the account's first zone
     #[arg(long, value_parser = ZoneName::parse)]
     zone: Option<ZoneName>,
     /// Where to write the result, with all HTTP exchanges and without secrets; by default portolan-test-NAME.json
@@ -80,7 +80,8 @@ impl Run for TestArguments {
 }
 
 impl TestArguments {
-    /// Begins the test and waits for its end. Ctrl-C stops it, and a second one leaves the rest to the leader.
+    /// Starts the test and waits for its end. Ctrl-C stops the test. A second Ctrl-C exits at once and leaves the
+    /// cleanup to the leader.
     async fn follow(&self, session: &Session) -> Result<ProviderTest, ClientError> {
         let (name, zone) = (&self.name, self.zone.clone());
         let mut interrupts = signal(SignalKind::interrupt())?;

@@ -17,7 +17,7 @@ use crate::resource::{self, SetArguments};
 use crate::table::{json_text, labelled_table, table};
 use crate::{ClientError, Run, Session};
 
-/// What to do with provider accounts.
+/// The subcommands of `portolan dns provider`.
 #[derive(Debug, Subcommand)]
 pub enum ProviderCommand {
     /// Show all accounts, with only the names of their credentials
@@ -39,15 +39,15 @@ pub enum ProviderCommand {
         credentials: CredentialFlags,
         #[command(flatten)]
         access: Box<AccessFlags>,
-        /// The whole account as JSON, from a file or, with -, from stdin; without "credentials" they stay the
-        /// same
+        /// The whole account as JSON, from a file or, with -, from stdin; if "credentials" is omitted, the credentials
+        /// stay the same
         #[arg(
             long,
             value_name = "FILE|-",
             conflicts_with_all = ["ProviderChanges", "CredentialFlags", "AccessFlags"]
         )]
         file: Option<PathBuf>,
-        /// Give up zones even if they still have records
+        /// Remove zones from the account even if they still have records
         #[arg(long)]
         force: bool,
     },
@@ -70,11 +70,11 @@ pub enum ProviderCommand {
         /// The zone
         #[arg(value_name = "ZONE", value_parser = ZoneName::parse)]
         zone: ZoneName,
-        /// Remove it even if no other account has all of its records
+        /// Unbind the zone even if no other account has all of its records
         #[arg(long)]
         force: bool,
     },
-    /// Ask the service which zones the account has; fails if one of those that it is set up for is missing
+    /// Ask the DNS service which zones the account has; fails if a configured zone is missing
     Check {
         /// The account
         #[arg(value_name = "NAME", value_parser = BindingName::parse)]
@@ -87,7 +87,7 @@ pub enum ProviderCommand {
         /// The account
         #[arg(value_name = "NAME", value_parser = BindingName::parse)]
         name: BindingName,
-        /// Delete it even if its zones still have records, which then stay as they are
+        /// Delete the account even if its zones still have records, which then stay as they are
         #[arg(long)]
         force: bool,
     },
@@ -153,7 +153,7 @@ async fn check(session: &Session, name: &BindingName) -> Result<(), ClientError>
     }
 }
 
-/// Lets an account serve one more zone.
+/// Adds a zone to the zones that an account serves.
 pub(super) async fn bind(
     session: &Session,
     zone: ZoneName,
@@ -168,7 +168,7 @@ pub(super) async fn bind(
     change_zones(session, name, Force::default(), add).await
 }
 
-/// Takes a zone from an account.
+/// Removes a zone from the zones that an account serves.
 pub(super) async fn unbind(
     session: &Session,
     zone: &ZoneName,

@@ -13,7 +13,7 @@ use self::list::{RecordList, RecordShow};
 use super::attributes::AttributeFlags;
 use crate::{ClientError, Run, Session};
 
-/// What to do with record sets.
+/// The subcommands of `portolan dns record`.
 #[derive(Debug, Subcommand)]
 pub enum RecordCommand {
     /// List the record sets of a zone, or search them
@@ -24,7 +24,7 @@ pub enum RecordCommand {
     Set {
         #[command(flatten)]
         set: OneSet,
-        /// Its values, as in a zone file: 192.0.2.1, '10 mail', 'v=spf1 -all'
+        /// The values, as in a zone file: 192.0.2.1, '10 mail', 'v=spf1 -all'
         #[arg(value_name = "VALUE", required_unless_present_any = ["ttl", "adopt", "attribute"])]
         values: Vec<String>,
         #[command(flatten)]
@@ -44,21 +44,21 @@ pub enum RecordCommand {
     Pause {
         #[command(flatten)]
         set: OneSet,
-        /// Only this value
+        /// Pause only this value
         value: Option<String>,
     },
     /// Serve a paused record set again, or one of its values
     Resume {
         #[command(flatten)]
         set: OneSet,
-        /// Only this value
+        /// Resume only this value
         value: Option<String>,
     },
     /// Delete a record set, or some of its values
     Delete {
         #[command(flatten)]
         set: OneSet,
-        /// Only these values
+        /// Delete only these values
         #[arg(value_name = "VALUE")]
         values: Vec<String>,
     },
@@ -70,26 +70,26 @@ pub struct OneSet {
     /// The zone
     #[arg(value_parser = ZoneName::parse)]
     zone: ZoneName,
-    /// The name: www, www.example.com, or @ for the zone's own
+    /// The name: www, www.example.com, or @ for the zone apex
     name: String,
     /// The type: A, AAAA, CNAME, MX, TXT, …
     #[arg(value_name = "TYPE", value_parser = RecordType::parse)]
     rtype: RecordType,
-    /// The line whose clients get it
+    /// The ISP line of the record set
     #[arg(long, value_parser = LineCode::meant_by, default_value = "default")]
     line: LineCode,
-    /// What tells it from other sets with the same name, type and line
+    /// The set identifier, for providers that allow several record sets with the same name, type and line
     #[arg(long, value_name = "ID", value_parser = SetId::parse)]
     set_id: Option<SetId>,
-    /// Change it only if it still has this ETag; with 0, only if it does not exist
+    /// Change the record set only if it still has this ETag; with 0, only if it does not exist
     #[arg(long, value_name = "ETAG")]
     if_match: Option<u64>,
 }
 
-/// What goes with the values of a command.
+/// The flags that `record set` and `record add` take besides the values.
 #[derive(Debug, Args)]
 pub struct ValueFlags {
-    /// The TTL; a new set has 300 without it, and an existing one keeps its own
+    /// The TTL; if omitted, a new set gets 300 and an existing set keeps its TTL
     #[arg(long, value_name = "SECONDS", value_parser = parse_ttl)]
     ttl: Option<Ttl>,
     #[command(flatten)]

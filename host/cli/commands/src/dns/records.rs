@@ -1,4 +1,4 @@
-//! `portolan dns records`: the hidden spelling of `dns zone import`, `export` and `set`, and of a list of records.
+//! `portolan dns records`: the hidden, older syntax for listing records and for `dns zone import`, `export` and `set`.
 
 use std::path::PathBuf;
 
@@ -63,7 +63,7 @@ impl Run for RecordsCommand {
                 let reply = session.api.call(dns::records(&zone)).await?;
                 session.print(&reply, |view| records_table(&view.records, session.width()))
             }
-            // A `--dry-run` before `import` must not pass unnoticed.
+            // Refuse flags before the subcommand: a `--dry-run` before `import` must not be silently ignored.
             _ => Err(ClientError::Usage(
                 "the zone and the flags of `import` and `export` come after those words".to_owned(),
             )),
@@ -71,7 +71,7 @@ impl Run for RecordsCommand {
     }
 }
 
-/// `192.0.2.1`, or `192.0.2.1 (weight 3) (disabled)`.
+/// Formats a value as `192.0.2.1` or `192.0.2.1 (weight 3) (disabled)`.
 fn value_text(ValueSpec(value): &ValueSpec) -> String {
     let weight = or_empty(value.weight.map(|weight| format!(" (weight {weight})")));
     let disabled = or_empty((!value.enabled).then_some(" (disabled)"));

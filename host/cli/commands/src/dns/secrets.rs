@@ -53,7 +53,7 @@ pub struct CredentialFlags {
 }
 
 impl CredentialFlags {
-    /// The credentials as members of a document.
+    /// The changed credentials as JSON fields. A credential to delete is null.
     pub(crate) fn read(self) -> Result<Fields, ClientError> {
         let mut credentials = Fields::new();
         for name in self.forget_credential {
@@ -66,7 +66,7 @@ impl CredentialFlags {
     }
 }
 
-/// A secret in a file or in one of its fields, without the mark and the line ends that editors add.
+/// Reads a secret from a file or from a field of a JSON file, without a byte order mark or trailing newlines.
 pub(crate) fn from_file(file: &Path) -> Result<SecretString, ClientError> {
     let what = format!("the secret in {}", file.display());
     let secret = input::secret(&what, read_secret(file))?;
@@ -81,7 +81,7 @@ fn from_variable(variable: &str) -> Result<SecretString, ClientError> {
     let what = format!("the secret in the variable {variable}");
     let secret = input::secret(&what, SecretText::read_from(text.as_bytes()))?;
     match secret.expose_secret() {
-        // The error does not show a value that is not Unicode.
+        // A value that is not Unicode also ends up here. The error must not show it.
         "" => Err(ClientError::Usage(format!(
             "the variable {variable} is not set, is empty or is not text"
         ))),
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credentials_come_from_files_and_go_by_name() {
+    fn credentials_are_read_from_files_and_deleted_by_name() {
         let home = tempfile::tempdir().unwrap();
         let file = home.path().join("key");
         fs::write(&file, "hunter2\n").unwrap();
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_a_wrong_command_line() {
+    fn a_missing_or_empty_secret_is_a_usage_error() {
         let home = tempfile::tempdir().unwrap();
         let empty = home.path().join("empty");
         fs::write(&empty, "\n").unwrap();

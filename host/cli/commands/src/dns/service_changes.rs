@@ -1,4 +1,4 @@
-//! What `portolan dns service set` changes, and how its flags say it.
+//! The flags of `portolan dns service set`, and the service fields that they change.
 
 use clap::{Arg, ArgAction, Args, ValueEnum};
 use portolan_dns::{LineCode, SiteCode, ZoneName};
@@ -14,13 +14,13 @@ use crate::resource::{Fields, given};
 /// The fields of a service. Those that are not given stay the same.
 #[derive(Debug, Default, Args)]
 pub struct ServiceChanges {
-    /// The zone of its records
+    /// The zone of the service's records
     #[arg(long, value_name = "ZONE", value_parser = ZoneName::parse)]
     zone: Option<ZoneName>,
-    /// The name of its records in the zone; @ for the zone itself
+    /// The name of the service's records in the zone; @ for the zone apex
     #[arg(long, value_name = "NAME")]
     record: Option<String>,
-    /// The types of its records
+    /// The types of the service's records
     #[arg(
         long = "type",
         value_name = "A,AAAA",
@@ -29,30 +29,30 @@ pub struct ServiceChanges {
         hide_possible_values = true
     )]
     types: Vec<AddressType>,
-    /// The TTL of its records, in seconds
+    /// The TTL of the service's records, in seconds
     #[arg(long, value_name = "SECONDS")]
     ttl: Option<u32>,
     #[command(flatten)]
     attributes: AttributeFlags,
-    /// The sites that it runs at
+    /// The sites that the service runs at
     #[arg(long, value_name = "CODE,...|all", value_parser = sites, conflicts_with = "follow")]
     sites: Option<Value>,
-    /// A sharded cluster whose nodes its records follow, instead of sites
+    /// Point the records to the nodes of this sharded cluster, instead of to sites
     #[arg(long, value_name = "NS/NAME[/SHARD]", value_parser = cluster)]
     follow: Option<Value>,
-    /// Which of the cluster's nodes [default: master]
+    /// Which nodes of the --follow cluster the records point to [default: master]
     #[arg(long, value_name = "master|replica", hide_possible_values = true, requires = "follow")]
     role: Option<Role>,
-    /// Serve it at the site that has the masters of this cluster
+    /// Serve the service from the site that has the masters of this cluster
     #[arg(long, value_name = "NS/NAME|none", value_parser = whole_cluster, conflicts_with = "follow")]
     follow_data: Option<Value>,
-    /// A site resource whose active instance its records point to, instead of sites
+    /// Point the records to the active instance of this site resource, instead of to sites
     #[arg(long, value_name = "NAME", conflicts_with_all = ["sites", "follow", "follow_data"])]
     resource: Option<String>,
-    /// Serve it at the site that has the active instance of this site resource
+    /// Serve the service from the site that has the active instance of this site resource
     #[arg(long, value_name = "NAME|none", conflicts_with_all = ["follow", "resource"])]
     follow_resource: Option<String>,
-    /// The lines that it has records on [default: `default` and all that its sites serve]
+    /// The lines that the service has records on [default: `default` and all lines that its sites serve]
     #[arg(long, value_name = "LINE,...|all", value_parser = lines)]
     lines: Option<Value>,
     #[command(flatten)]
@@ -62,19 +62,20 @@ pub struct ServiceChanges {
     /// What to do if the provider has no lines: create only the records of `default`, or refuse
     #[arg(long, value_name = "default|refuse", hide_possible_values = true)]
     without_lines: Option<WithoutLines>,
-    /// Survivor mode, which keeps its lines served while the group has no quorum: how often each site renews
-    /// a value in the zone; `off` turns it off
+    /// Turn on survivor mode, which keeps the service's lines served while the group has no quorum; the value is how
+    /// often each site renews its heartbeat in the zone, or `off`
     #[arg(long, value_name = "DURATION|off", value_parser = survivor)]
     survivor: Option<Value>,
-    /// How long its clients may fail after the loss of a site; a longer forecast is a risk [default: less than a day]
+    /// The longest acceptable outage for clients after the loss of a site; a longer forecast is reported as a risk
+    /// [default: less than a day]
     #[arg(long, value_name = "DURATION|none", value_parser = objective)]
     max_recovery: Option<Value>,
-    /// How much a shard of its cluster may lose with a site, in writes (Kvrocks) or bytes
+    /// How much data a shard of the service's cluster may lose when a site is lost, in writes (Kvrocks) or bytes
     #[arg(long, value_name = "N|none", value_parser = number)]
     max_data_loss: Option<Value>,
 }
 
-/// What is on or off; `--spread` is on, `--spread=false` off.
+/// The boolean flags of a service. `--spread` turns one on, and `--spread=false` turns it off.
 #[derive(Debug, Default, Args)]
 struct Switches {
     /// Put the addresses of all healthy sites of a line into its record, instead of only the first site's
@@ -88,7 +89,7 @@ struct Switches {
     update_only: Option<bool>,
 }
 
-/// The form of a flag of [`Switches`], as a method that `#[arg]` can call.
+/// Configures an argument as a boolean flag of [`Switches`]. It is a trait so that `#[arg]` can call it as a method.
 trait Switch {
     fn switch(self) -> Self;
 }
@@ -115,26 +116,26 @@ enum AddressType {
     Aaaa,
 }
 
-/// What a node is in its shard.
+/// A node's role in its shard.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Role {
-    /// Takes writes
+    /// The node that takes writes
     Master,
-    /// Follows the master
+    /// A node that follows the master
     Replica,
 }
 
 /// What to do if a provider has no lines.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum WithoutLines {
-    /// The records of the line `default`
+    /// Create only the records of the line `default`
     Default,
-    /// No records
+    /// Create no records
     Refuse,
 }
 
 impl ServiceChanges {
-    /// The changes by field.
+    /// The service fields that these flags change.
     pub(super) fn fields(self, check: CheckFlags) -> Fields {
         let target = match (self.sites, self.follow, self.role) {
             (Some(sites), ..) => Some(json!({ "sites": sites })),
@@ -180,7 +181,7 @@ fn word(value: &impl ValueEnum) -> Value {
     known.map_or(Value::Null, |value| value.get_name().into())
 }
 
-/// Codes, or `all`.
+/// Parses comma-separated site codes, or `all`.
 fn sites(text: &str) -> Result<Value, String> {
     match text {
         "all" => Ok(json!("all")),
@@ -191,7 +192,7 @@ fn sites(text: &str) -> Result<Value, String> {
     }
 }
 
-/// Codes, or `all`, which is the server's default.
+/// Parses comma-separated line codes, or `all`, which is the server's default.
 fn lines(text: &str) -> Result<Value, String> {
     match text {
         "all" => Ok(Value::Null),
@@ -202,7 +203,7 @@ fn lines(text: &str) -> Result<Value, String> {
     }
 }
 
-/// How often values are renewed; null switches survivor mode off.
+/// Parses `--survivor`: the heartbeat interval, or `off`, which becomes null.
 fn survivor(text: &str) -> Result<Value, String> {
     if text == "off" {
         return Ok(Value::Null);
@@ -210,7 +211,7 @@ fn survivor(text: &str) -> Result<Value, String> {
     Ok(json!({ "interval_ms": milliseconds(text)? }))
 }
 
-/// A duration, or `none`.
+/// Parses a duration into milliseconds, or `none` into null.
 fn objective(text: &str) -> Result<Value, String> {
     match text {
         NONE => Ok(Value::Null),
@@ -218,7 +219,7 @@ fn objective(text: &str) -> Result<Value, String> {
     }
 }
 
-/// `NAMESPACE/CLUSTER`, or `none`.
+/// Parses `NAMESPACE/CLUSTER`, or `none`.
 fn whole_cluster(text: &str) -> Result<Value, String> {
     match text {
         NONE => Ok(Value::Null),
@@ -227,7 +228,7 @@ fn whole_cluster(text: &str) -> Result<Value, String> {
     }
 }
 
-/// `NAMESPACE/CLUSTER`, with a shard or without.
+/// Parses `NAMESPACE/CLUSTER` or `NAMESPACE/CLUSTER/SHARD`.
 fn cluster(text: &str) -> Result<Value, String> {
     let name = |text: &str| text.parse::<Name>().map_err(|error| error.to_string());
     let mut parts = text.split('/');
@@ -310,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn invalid_or_conflicting_service_flags_are_refused() {
         for flags in [
             "--sites all --follow ns/c",
             "--role master",

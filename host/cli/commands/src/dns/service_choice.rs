@@ -11,30 +11,30 @@ use crate::resource::{Fields, given};
 /// How a service chooses among its sites. What is not given stays the same.
 #[derive(Debug, Default, Args)]
 pub(super) struct ChoiceFlags {
-    /// The site that serves all of its lines, whatever the sites list; none removes the spares, too
+    /// The site that serves all of the service's lines, whichever lines the sites list; none also removes the spares
     #[arg(long, value_name = "CODE|none", value_parser = site)]
     primary: Option<Value>,
     /// The sites that take over from the primary, the best first
     #[arg(long, value_name = "CODE,...|none", value_parser = spares)]
     spares: Option<Value>,
-    /// What a site has for this service in place of its own fields, such as
-    /// sh,line=CT:10,line=CU,fallback=none,weight=3; sh,none removes that; give one flag for each site
+    /// Override a site's fields for this service only, such as sh,line=CT:10,line=CU,fallback=none,weight=3; sh,none
+    /// removes the override; give one flag for each site
     #[arg(long = "override", value_name = "CODE,FIELD=VALUE,...", value_parser = site_override)]
     overrides: Vec<(String, Value)>,
     /// When a line returns to a site that has recovered; a window is written "02:00-04:00 Asia/Shanghai"
     #[arg(long, value_name = "automatic|manual|WINDOW")]
     fail_back: Option<FailBack>,
-    /// The site that serves only while no other one is healthy, such as a page of apology
+    /// The site that serves only while no other site is healthy, such as a maintenance page
     #[arg(long, value_name = "CODE|none", value_parser = site)]
     last_resort: Option<Value>,
-    /// Give each line to the site that its observers reach faster by this margin, and keep it there for the hold
-    /// time, such as 20ms,5m
+    /// Move each line to a site that the line's observers reach faster by at least MARGIN, and keep it there for HOLD,
+    /// such as 20ms,5m
     #[arg(long, value_name = "MARGIN[,HOLD]|off", value_parser = fastest)]
     fastest: Option<Value>,
 }
 
 impl ChoiceFlags {
-    /// The changes by field.
+    /// The service fields that these flags change.
     pub(super) fn fields(self) -> Fields {
         let no_spares = (self.primary == Some(Value::Null)).then(|| json!([]));
         let overrides = Fields::from_iter(self.overrides);
@@ -49,7 +49,7 @@ impl ChoiceFlags {
     }
 }
 
-/// A code, or `none`.
+/// Parses a site code, or `none`.
 fn site(text: &str) -> Result<Value, String> {
     match text {
         NONE => Ok(Value::Null),
@@ -57,13 +57,13 @@ fn site(text: &str) -> Result<Value, String> {
     }
 }
 
-/// Codes, or `none`.
+/// Parses comma-separated site codes, or `none`.
 fn spares(text: &str) -> Result<Value, String> {
     let codes = text.split(',').filter(|_| text != NONE).map(SiteCode::parse);
     Ok(json!(codes.collect::<Result<Vec<_>, _>>()?))
 }
 
-/// A site's code and its override; null removes it.
+/// Parses `--override` into a site code and its overridden fields. Null fields remove the override.
 fn site_override(text: &str) -> Result<(String, Value), String> {
     let usage = "write a site's code and its fields, such as sh,line=CT:10,weight=3, or sh,none";
     let (code, given) = text.split_once(',').ok_or(usage)?;
@@ -84,7 +84,7 @@ fn site_override(text: &str) -> Result<(String, Value), String> {
     Ok((SiteCode::parse(code)?.to_string(), fields))
 }
 
-/// A margin, with a hold time or without; null switches it off.
+/// Parses `--fastest`: a margin with an optional hold time, or `off`, which becomes null.
 fn fastest(text: &str) -> Result<Value, String> {
     let mut fields = Value::Null;
     let durations = text.splitn(2, ',').filter(|_| text != "off");
@@ -94,7 +94,7 @@ fn fastest(text: &str) -> Result<Value, String> {
     Ok(fields)
 }
 
-/// A duration, of a flag that also takes `off`.
+/// Parses a duration into milliseconds. The error also suggests `off`, which the caller handles.
 pub(super) fn milliseconds(text: &str) -> Result<u64, String> {
     let duration: humantime::Duration =
         text.parse().map_err(|error| format!("write a duration like 20s, or off: {error}"))?;

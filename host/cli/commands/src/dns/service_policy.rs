@@ -1,4 +1,5 @@
-//! The steering policy of a service on the command line: its flags, its figures, and what is shown of it.
+//! The steering policy of a service on the command line: its flags, the demand and load figures that it uses, and its
+//! status.
 
 use clap::Args;
 use portolan_api_types::dns::{self, ServiceResource, ServiceView};
@@ -17,7 +18,8 @@ use crate::{ClientError, Session, key_value};
 /// The policy of a service. What is not given stays the same.
 #[derive(Debug, Default, Args)]
 pub struct PolicyFlags {
-    /// The steering policy that proposes who serves its lines; none removes it, with its settings and capacities
+    /// The steering policy that proposes which sites serve the service's lines; none removes the policy with its
+    /// settings and capacities
     #[arg(long, value_name = "PLUGIN|none")]
     policy: Option<String>,
     /// One of the policy's settings, KEY=null removes it; may be given several times
@@ -74,14 +76,14 @@ pub struct Report {
     /// The service
     #[arg(value_name = "NAME", value_parser = ServiceName::parse)]
     name: ServiceName,
-    /// How much the clients of a line ask for, such as CT=700,CU=250; CT=none removes one
+    /// The demand of each line's clients, such as CT=700,CU=250; CT=none removes one
     #[arg(long, value_name = "LINE=NUMBER,...", value_delimiter = ',', value_parser = of_line)]
     #[arg(required_unless_present = "load")]
     demand: Vec<(LineCode, Option<Amount>)>,
     /// How much of a site's capacity other work takes, such as sh=150; sh=none removes one
     #[arg(long, value_name = "CODE=NUMBER,...", value_delimiter = ',', value_parser = of_site)]
     load: Vec<(SiteCode, Option<Amount>)>,
-    /// For how long these figures count [default: until they are replaced]
+    /// How long these figures stay valid [default: until they are replaced]
     #[arg(long, value_name = "DURATION", value_parser = milliseconds)]
     valid_for: Option<u64>,
 }
@@ -117,7 +119,7 @@ fn of_line(text: &str) -> Result<(LineCode, Option<Amount>), String> {
     Ok((LineCode::parse(code)?, amount))
 }
 
-/// `CODE=NUMBER`, or `CODE=none`.
+/// Parses `CODE=NUMBER` or `CODE=none`.
 fn figure(text: &str) -> Result<(&str, Option<Amount>), String> {
     let usage = "write a code and a number without a unit, such as sh=1000";
     match text.rsplit_once('=').ok_or(usage)? {
@@ -129,7 +131,7 @@ fn figure(text: &str) -> Result<(&str, Option<Amount>), String> {
     }
 }
 
-/// A row for each figure. Empty if there is none.
+/// A table with a row for each reported demand or load figure. Empty if there is none.
 pub(super) fn figures_table(figures: &Figures, width: Option<u16>) -> String {
     let row = |kind: &str, code: String, it: &Figure| {
         [kind.to_owned(), code, it.value.to_string(), or_empty(it.until_ms.map(time))]

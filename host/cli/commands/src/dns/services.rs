@@ -25,7 +25,7 @@ use crate::{ClientError, Run, Session};
 /// The fields that `show` lists below its title.
 const DETAILS: [&str; 6] = ["overrides", "fail_back", "last_resort", "fastest", "policy", "check"];
 
-/// What to do with services.
+/// The subcommands of `portolan dns service`.
 #[derive(Debug, Subcommand)]
 pub enum ServiceCommand {
     /// Show all services
@@ -63,7 +63,7 @@ pub enum ServiceCommand {
         /// The service
         #[arg(value_name = "NAME", value_parser = ServiceName::parse)]
         name: ServiceName,
-        /// Only this line [default: all that wait]
+        /// Fail back only this line [default: all lines that wait for fail-back]
         #[arg(long, value_name = "LINE", value_parser = LineCode::parse)]
         line: Option<LineCode>,
     },
@@ -72,7 +72,7 @@ pub enum ServiceCommand {
         /// The service
         #[arg(value_name = "NAME", value_parser = ServiceName::parse)]
         name: ServiceName,
-        /// Leave its records at the provider as they are; Portolan no longer manages them
+        /// Leave the service's records at the provider, unmanaged
         #[arg(long)]
         keep_records: bool,
     },
@@ -126,7 +126,7 @@ async fn is_out_of_reach(session: &Session, name: &ServiceName) -> Option<bool> 
     Some(zone.watched || zone.provider.is_none())
 }
 
-/// Fails at a server that would ignore `keep_records`, and delete them.
+/// Fails if the server is too old to know `keep_records`, because it would delete the records.
 async fn check_keeps_records(session: &Session) -> Result<(), ClientError> {
     let reply = session.api.call(description()).await?;
     let path = format!("{}/{{{}}}", ServiceResource::PATH, ServiceResource::KEY);
@@ -170,7 +170,7 @@ fn types(service: &Service) -> Vec<&'static str> {
     Vec::from_iter(service.types.iter().map(|it| it.family().record_type()))
 }
 
-/// `sh, then bj, hk` with a primary, and otherwise the target.
+/// Describes what a service follows: `sh, then bj, hk` if it has a primary, and otherwise its target.
 fn followed_text(service: &Service) -> String {
     let sites = match (&service.primary, service.spares.as_slice()) {
         (Some(primary), []) => primary.to_string(),
@@ -183,7 +183,7 @@ fn followed_text(service: &Service) -> String {
     }
 }
 
-/// `all sites`, `sh, bj`, or `ns/cluster/0 replica`.
+/// Formats a service's target as `all sites`, `sh, bj` or `ns/cluster/0 replica`.
 fn target_text(target: &Target) -> String {
     match target {
         Target::Sites(target) => match &target.sites {
@@ -199,7 +199,7 @@ fn target_text(target: &Target) -> String {
     }
 }
 
-/// `CT bj, default sh`: by line, whatever the family.
+/// Lists each line with the sites that serve it in any address family, such as `CT bj, default sh`.
 fn owners_in_short(view: &ServiceView) -> String {
     let lines = view.served_by.iter().map(|(line, families)| {
         let sites = families.values().flat_map(|owner| &owner.sites);
@@ -309,7 +309,7 @@ shop  www.example.com  A, AAAA  60   all sites  ali       CT bj, default bj+sh";
     }
 
     #[test]
-    fn what_is_usual_in_a_target_needs_no_word() {
+    fn a_target_is_printed_without_its_default_parts() {
         let target = |value: Value| target_text(&from_value(value).unwrap());
         assert_eq!(target(json!({"sites": "all"})), "all sites");
         assert_eq!(target(json!({"sites": ["bj", "sh"]})), "bj, sh");

@@ -1,4 +1,4 @@
-//! What `portolan site set` changes, and how its flags say it.
+//! The flags of `portolan site set`, and the site fields that they change.
 
 use std::net::IpAddr;
 
@@ -27,46 +27,47 @@ pub struct SiteChanges {
     /// A name whose fixed records may go down with the site; the flags replace the whole list
     #[arg(long = "own-name", value_name = "NAME|none", value_delimiter = ',', value_parser = own_name)]
     own_names: Vec<Value>,
-    /// How its web servers may differ from those of other sites, by the ids that `portolan site check` shows; replaces the list
+    /// The accepted differences between this site's web servers and those of other sites, by the ids that
+    /// `portolan site check` shows; replaces the list
     #[arg(long = "accept-differences", value_name = "ID,...|none", value_delimiter = ',')]
     accepted_differences: Vec<String>,
-    /// A line that it serves, with its priority (the lowest first); the flags replace the whole list, so give
-    /// one for each line
+    /// A line that the site serves, with its priority (the lowest first); the flags replace the whole list, so give one
+    /// for each line
     #[arg(long = "line", value_name = "LINE[:PRIORITY]|none", value_parser = line)]
     lines: Vec<Value>,
-    /// Its turn when a line of another site needs a new owner (the lowest first); none for never
+    /// The site's rank for taking over the lines of other sites (the lowest first); none for never
     #[arg(long, value_name = "N|none", value_parser = number)]
     fallback: Option<Value>,
-    /// Its IPv4 addresses; via:INTERFACE or via:ADDRESS to detect them through one uplink; push if its router sends
-    /// them; or {"detect":[...]}
+    /// The site's IPv4 addresses; via:INTERFACE or via:ADDRESS to detect them through one uplink; push if its router
+    /// sends them; or {"detect":[...]}
     #[arg(long, value_name = "IP,...|via:UPLINK|push|JSON|none", value_parser = ipv4)]
     ipv4: Option<Value>,
-    /// Its IPv6 addresses; via:INTERFACE or via:ADDRESS to detect them through one uplink; push if its router sends
-    /// them; or {"detect":[...]}
+    /// The site's IPv6 addresses; via:INTERFACE or via:ADDRESS to detect them through one uplink; push if its router
+    /// sends them; or {"detect":[...]}
     #[arg(long, value_name = "IP,...|via:UPLINK|push|JSON|none", value_parser = ipv6)]
     ipv6: Option<Value>,
-    /// Its host name, in place of addresses: that of a CDN, a WAF or a balancer
+    /// A host name to use instead of addresses, such as that of a CDN, a WAF or a load balancer
     #[arg(long, value_name = "NAME|none", value_parser = host)]
     host: Option<Value>,
-    /// Whether its lines get the addresses of the host even where they could get a CNAME [default: false]
+    /// Whether to publish the addresses of --host even where a CNAME would be possible [default: false]
     #[arg(long, value_name = "true|false", hide_possible_values = true)]
     host_flatten: Option<bool>,
-    /// Whether the host may have private addresses [default: false]
+    /// Whether --host may resolve to private addresses [default: false]
     #[arg(long, value_name = "true|false", hide_possible_values = true)]
     host_allow_private: Option<bool>,
-    /// The address for health checks, if not the addresses in its records
+    /// The address for health checks, if it differs from the site's published addresses
     #[arg(long, value_name = "IP|none", value_parser = address)]
     check_address: Option<Value>,
     /// How many addresses of a family must be healthy for the site to serve that family [default: 1]
     #[arg(long, value_name = "N|none", value_parser = number)]
     min_healthy: Option<Value>,
-    /// Its weight when several sites serve a line at the same time
+    /// The site's weight when several sites serve a line at the same time
     #[arg(long, value_name = "N|none", value_parser = number)]
     weight: Option<Value>,
 }
 
 impl SiteChanges {
-    /// The changes by field.
+    /// The site fields that these flags change.
     pub(super) fn fields(self, check: CheckFlags) -> Fields {
         let addresses = given([("ipv4", self.ipv4), ("ipv6", self.ipv6)]);
         let addresses = (!addresses.is_empty()).then(|| addresses.into());
@@ -106,12 +107,12 @@ impl SiteChanges {
     }
 }
 
-/// `none` among the flags adds no item.
+/// Collects the values of a repeated flag into a list, skipping `none`. None if the flag was not given.
 fn list(flags: Vec<Value>) -> Option<Value> {
     (!flags.is_empty()).then(|| flags.into_iter().filter(|it| !it.is_null()).collect())
 }
 
-/// `CT`, or `CT:10`. A provider's own codes may hold a colon, so only a number after the last one is a
+/// Parses `CT` or `CT:10`. A provider's own line codes may contain a colon, so only a number after the last colon is a
 /// priority.
 pub(super) fn line(text: &str) -> Result<Value, String> {
     if text == NONE {
@@ -125,7 +126,7 @@ pub(super) fn line(text: &str) -> Result<Value, String> {
     }
 }
 
-/// A domain name, or `none`.
+/// Parses a domain name, or `none`.
 fn own_name(text: &str) -> Result<Value, String> {
     match text {
         NONE => Ok(Value::Null),
@@ -133,7 +134,7 @@ fn own_name(text: &str) -> Result<Value, String> {
     }
 }
 
-/// A number, or `none`.
+/// Parses a number, or `none`.
 pub(super) fn number(text: &str) -> Result<Value, String> {
     match text {
         NONE => Ok(Value::Null),
@@ -144,7 +145,7 @@ pub(super) fn number(text: &str) -> Result<Value, String> {
     }
 }
 
-/// An address, or `none`.
+/// Parses an IP address, or `none`.
 fn address(text: &str) -> Result<Value, String> {
     match text {
         NONE => Ok(Value::Null),
@@ -155,7 +156,7 @@ fn address(text: &str) -> Result<Value, String> {
     }
 }
 
-/// A host name, or `none`.
+/// Parses a host name, or `none`.
 fn host(text: &str) -> Result<Value, String> {
     match text {
         NONE => Ok(Value::Null),
@@ -171,7 +172,7 @@ fn ipv6(text: &str) -> Result<Value, String> {
     addresses(Family::Ipv6, text)
 }
 
-/// Addresses of one family, the way to detect them, or `none`.
+/// Parses `--ipv4` or `--ipv6`: addresses of that family, a way to detect them, or `none`.
 fn addresses(family: Family, text: &str) -> Result<Value, String> {
     if text == NONE {
         return Ok(Value::Null);
@@ -200,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_have_priorities_and_addresses_a_family() {
+    fn lines_parse_with_priorities_and_addresses_must_match_the_family() {
         assert_eq!(line("CT"), Ok(json!("CT")));
         assert_eq!(line("CT:10"), Ok(json!({"line": "CT", "priority": 10})));
         assert_eq!(line("a:b"), Ok(json!("a:b")));
@@ -217,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_given_is_changed() {
+    fn only_the_given_site_fields_are_changed() {
         assert_eq!(SiteChanges::default().fields(CheckFlags::default()), Fields::new());
         let changes = SiteChanges {
             lines: vec![line("CT:10").unwrap(), line("default").unwrap()],

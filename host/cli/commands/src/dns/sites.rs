@@ -1,4 +1,4 @@
-//! The commands of `portolan site` that steering answers, and their old spelling `portolan dns site`.
+//! The `portolan site` commands that use the DNS steering API, and their old spelling `portolan dns site`.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ use crate::resource::{self, SetArguments};
 use crate::table::{labelled_table, or_empty, time};
 use crate::{ClientError, Run, Session};
 
-/// What to do with sites.
+/// The subcommands of `portolan dns site`.
 #[derive(Debug, Subcommand)]
 pub enum SiteCommand {
     /// Show all sites and their states
@@ -31,7 +31,7 @@ pub enum SiteCommand {
     Change(SiteChange),
 }
 
-/// How to change a site.
+/// The subcommands that change a site.
 #[derive(Debug, Subcommand)]
 pub enum SiteChange {
     /// Create or change a site, with its addresses, its lines and its check; what is not given stays the same
@@ -53,8 +53,7 @@ pub enum SiteChange {
         /// The site
         #[arg(value_name = "CODE", value_parser = SiteCode::parse)]
         code: SiteCode,
-        /// Delete it even if a service names it or runs only there; the records of that service stay as they
-        /// are
+        /// Delete the site even if a service names it or runs only there; the records of that service stay as they are
         #[arg(long)]
         force: bool,
     },
@@ -75,7 +74,7 @@ pub enum SiteChange {
         /// The site
         #[arg(value_name = "CODE", value_parser = SiteCode::parse)]
         code: SiteCode,
-        /// The state
+        /// The state to force
         #[arg(value_name = "up|down", hide_possible_values = true)]
         to: ForcedState,
     },
@@ -84,9 +83,9 @@ pub enum SiteChange {
 /// The state that a site is forced to.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub enum ForcedState {
-    /// It serves its lines
+    /// The site serves its lines
     Up,
-    /// It serves none
+    /// The site serves no lines
     Down,
 }
 
@@ -132,7 +131,7 @@ impl Run for SiteChange {
     }
 }
 
-/// `CT`, or `CT:10` if its priority is not the usual one.
+/// Formats a site's line as `CT`, or as `CT:10` if its priority is not the default.
 fn line_text(SiteLine { line, priority }: &SiteLine) -> String {
     match *priority {
         STANDARD_PRIORITY => line.to_string(),

@@ -11,7 +11,7 @@ pub(super) async fn show(session: &Session) -> Result<(), ClientError> {
     session.print(&reply, |list| survivor_text(&list.zones, session.width()))
 }
 
-/// A table, followed by errors and notes.
+/// Formats the survivor state as a table with a row for each zone, followed by errors and notes.
 fn survivor_text(zones: &[SurvivorView], width: Option<u16>) -> String {
     let rows = zones.iter().map(|zone| {
         [

@@ -42,7 +42,7 @@ impl Run for Verify {
     }
 }
 
-/// A row for each line, and then the reasons.
+/// Formats a verification as a table with a row for each line, followed by errors and the reasons for the verdicts.
 pub(super) fn text(zones: &[Verification], width: Option<u16>) -> String {
     // Providers are named only if a zone has several.
     let is_mirrored = zones.windows(2).any(|pair| pair[0].zone == pair[1].zone);
@@ -97,7 +97,7 @@ fn row(
     ]
 }
 
-/// Servers are named only if they disagree.
+/// Formats what the name servers answered. The servers are named only if they disagree.
 fn answered(answers: &[Answer]) -> String {
     let text =
         |it: &Answer| it.error.as_ref().map_or_else(|| list(&it.addresses), Message::to_string);

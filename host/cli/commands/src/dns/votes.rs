@@ -10,7 +10,7 @@ use crate::{ClientError, Run, Session};
 /// Which health checks to show.
 #[derive(Debug, Args)]
 pub struct Votes {
-    /// Only those with this text in their site, service or address
+    /// Show only checks whose site, service or address contains this text
     text: Option<String>,
 }
 

@@ -22,7 +22,7 @@ pub(super) use self::import::{ImportFlags, adopt_file};
 pub(super) use self::set::{SetFlags, set};
 use crate::{ClientError, Run, Session};
 
-/// What to do with a file of records.
+/// The subcommands of `portolan dns zone` that read or write a file of records.
 #[derive(Debug, Subcommand)]
 pub enum ZoneFileCommand {
     /// Add the records of a file to a zone: a zone file, a table of Alibaba or DNSPod, or an export
@@ -49,7 +49,8 @@ pub enum ZoneFileCommand {
         /// The file, or - for stdin: the output of `dns zone export --json`, or only its list
         #[arg(long, value_name = "FILE|-", required_unless_present = "mode")]
         file: Option<PathBuf>,
-        /// Only watch the zone and leave its records as they are, or take it over; `dns preview` shows what that changes
+        /// `watch` leaves the zone's records as they are, and `manage` takes them over; `dns preview` shows what would
+        /// change
         #[arg(long, value_name = "watch|manage", conflicts_with_all = ["file", "SetFlags"])]
         mode: Option<Mode>,
         #[command(flatten)]
@@ -79,7 +80,7 @@ fn by_key(records: Vec<RecordSpec>) -> Result<ZoneSets, ClientError> {
     from_specs(records).map_err(|it| ClientError::Failed(it.0.to_string()))
 }
 
-/// What the server would answer to these records. None if it is of a release that has no dry run.
+/// Has the server validate records without storing them. None if its release has no dry run.
 async fn dry_run(
     session: &Session,
     zone: &ZoneName,

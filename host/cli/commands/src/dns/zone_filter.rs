@@ -4,7 +4,7 @@ use clap::Args;
 use portolan_api_types::dns::{OneProvider, OneZone};
 use portolan_dns::{BindingName, ZoneName};
 
-/// A zone, or all of them.
+/// The arguments that limit a command to one zone or one provider.
 #[derive(Debug, Args)]
 pub struct ZoneFilter {
     /// The zone [default: all zones]

@@ -9,7 +9,7 @@ use super::providers::{bind, unbind};
 use crate::table::{or_empty, table, word};
 use crate::{ClientError, Run, Session, resource};
 
-/// What to do with a zone.
+/// The subcommands of `portolan dns zone`.
 #[derive(Debug, Subcommand)]
 pub enum ZoneCommand {
     /// Show all zones, and their state at each account
@@ -22,7 +22,7 @@ pub enum ZoneCommand {
     },
     #[command(flatten)]
     File(super::zone_file::ZoneFileCommand),
-    /// Ask an account which zones it has, served or not
+    /// List the zones that exist in a provider account, whether Portolan serves them or not
     Discover(super::adopt::DiscoverZones),
     /// Ask the provider which record sets a zone has, managed or not
     Scan(super::adopt::ScanZone),
@@ -39,7 +39,7 @@ pub enum ZoneCommand {
         #[arg(value_name = "PROVIDER", value_parser = BindingName::parse)]
         provider: BindingName,
     },
-    /// Take a zone from an account; its records stay there as they are
+    /// Remove a zone from an account; its records stay at the provider as they are
     Unbind {
         /// The zone
         #[arg(value_name = "ZONE", value_parser = ZoneName::parse)]
@@ -47,7 +47,7 @@ pub enum ZoneCommand {
         /// The account
         #[arg(value_name = "PROVIDER", value_parser = BindingName::parse)]
         provider: BindingName,
-        /// Take it even if no other account has all of its records
+        /// Unbind the zone even if no other account has all of its records
         #[arg(long)]
         force: bool,
     },

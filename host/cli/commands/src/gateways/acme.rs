@@ -53,7 +53,7 @@ pub struct Hook {
     #[arg(value_name = "NAME", requires = "value")]
     name: Option<String>,
     /// The record's value; with KEY_AUTH, the token [default: from CERTBOT_VALIDATION]
-    // One value in 64 begins with a hyphen.
+    // The value is base64url, so one in 64 begins with a hyphen.
     #[arg(value_name = "VALUE", allow_hyphen_values = true)]
     value: Option<String>,
     /// The key authorization, which lego passes with EXEC_MODE=RAW
@@ -111,7 +111,7 @@ impl Hook {
     }
 }
 
-/// A token for single zones may not list the providers.
+/// Adds a hint to use `--zone` to a 403, because a token that is limited to single zones may not list the providers.
 fn suggest_zone(mut error: GatewayError) -> GatewayError {
     if let GatewayError::Daemon(CallError::Refused { status: 403, message, .. }) = &mut error {
         message.push_str("; name the zone with --zone");

@@ -5,10 +5,10 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 const FIRST: Duration = Duration::from_millis(50);
-/// Each plan costs a call to the provider, whose quota the leader needs too.
+/// The longest pause between attempts. Each poll of the plan uses the provider's API quota, which the leader needs too.
 const LONGEST: Duration = Duration::from_secs(5);
 
-/// Pauses that double. They are random, so that writers that have collided do not collide again.
+/// Exponential backoff with jitter, so that writers that have collided do not collide again.
 pub(crate) struct Backoff(Duration);
 
 impl Backoff {

@@ -1,4 +1,4 @@
-//! The port to the daemon's API.
+//! The trait through which gateways call the daemon's API.
 
 use portolan_api_types::Precondition;
 use portolan_api_types::client::{CallError, Client};
@@ -22,7 +22,8 @@ pub trait Daemon: Send + Sync + 'static {
         zone: &ZoneName,
     ) -> impl Future<Output = Result<(Records, String), GatewayError>> + Send;
 
-    /// Replaces the desired records, even by none. Refused with 412 unless their `ETag` is still `tag`.
+    /// Replaces a zone's desired records, possibly with an empty list. Refused with 412 unless their `ETag` is still
+    /// `tag`.
     fn replace(
         &self,
         zone: &ZoneName,
@@ -38,7 +39,7 @@ pub trait Daemon: Send + Sync + 'static {
         patch: &SetPatch,
     ) -> impl Future<Output = Result<bool, GatewayError>> + Send;
 
-    /// Whether a value is desired.
+    /// Whether the desired record set `key` contains the value `content`.
     fn has_value(
         &self,
         zone: &ZoneName,
@@ -95,7 +96,7 @@ impl Daemon for Client {
         match self.call(record_sets::patch(&address(zone, key), patch)).await {
             Ok(_) => Ok(true),
             Err(error) if error.status() == Some(404) => Ok(false),
-            // An unmanaged set is in the way. That is the same failure as when the plan refuses the set.
+            // 409 means that an unmanaged set is in the way. Report it like a set that the plan refuses.
             Err(error) if error.status() == Some(409) => {
                 Err(GatewayError::NotWritten(error.to_string()))
             }
@@ -111,7 +112,7 @@ impl Daemon for Client {
     ) -> Result<bool, GatewayError> {
         let set = match self.call(record_sets::get(&address(zone, key))).await {
             Ok(reply) => reply.read()?,
-            // The daemon may be too old to know the request.
+            // A 404 may mean that the daemon is too old for this route, so read the whole zone instead.
             Err(error) if error.status() == Some(404) => {
                 return Ok(self.records(zone).await?.0.has(key, content));
             }

@@ -13,8 +13,8 @@ use crate::gateways::daemon::Daemon;
 use crate::gateways::error::GatewayError;
 use crate::gateways::records::Records;
 
-/// Retries after transient errors. They take 3 to 6 s: enough for an election, and a wrong `--server` is
-/// still reported soon.
+/// How often to retry after transient errors. The retries take 3 to 6 s: enough for an election, yet a wrong `--server`
+/// is reported soon.
 const RETRIES: usize = 7;
 
 /// Changes the desired records of a daemon.
@@ -39,8 +39,8 @@ impl<D: Daemon> Editor<D> {
         retrying(|| self.attempt(zone, &change)).await
     }
 
-    /// Patches these sets one by one, which no other writer can disturb. If the daemon cannot, it makes `change`, which
-    /// means the same.
+    /// Patches the record sets `keys` one by one, which cannot conflict with other writers. If the daemon cannot patch,
+    /// applies the equivalent `change` by compare-and-set.
     pub(crate) async fn patch(
         &self,
         zone: &ZoneName,
@@ -80,7 +80,7 @@ where
     let mut retries = 0;
     loop {
         match attempt().await {
-            // Another writer was faster.
+            // Another writer changed the zone first. Retry without a limit.
             Err(error) if error.is_refusal(StatusCode::PRECONDITION_FAILED) => {}
             Err(error) if error.is_transient() && retries < RETRIES => retries += 1,
             outcome => return outcome,

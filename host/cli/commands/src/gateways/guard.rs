@@ -1,4 +1,4 @@
-//! Which requests a gateway admits. Whoever is admitted acts with the gateway's token.
+//! Which requests a gateway admits. An admitted client acts with the gateway's token.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use subtle::ConstantTimeEq as _;
 use crate::gateways::error::GatewayError;
 use crate::gateways::log::log;
 
-/// Wrong passwords are not slowed down, so a password must be too long to guess.
+/// The minimum length of a password. Failed logins are not rate-limited, so a password must be too long to guess.
 const SHORTEST_PASSWORD: usize = 16;
 
 #[derive(Debug, Args)]
@@ -25,13 +25,13 @@ pub(crate) struct BasicAuth {
     basic_auth_file: Option<PathBuf>,
 }
 
-/// Whom a listener admits.
+/// Which clients a listener admits.
 pub(crate) enum Guard {
-    /// Everybody: for probes.
+    /// Admits every client. Used for the listener of health probes.
     Open,
-    /// Programs on this machine.
+    /// Admits programs on this machine, but not browsers.
     Loopback,
-    /// Programs that know `USER:PASSWORD`, of which this is the SHA-256.
+    /// Admits clients that send the right `USER:PASSWORD`. Holds the SHA-256 of that login.
     Password([u8; 32]),
 }
 
@@ -81,7 +81,8 @@ impl Guard {
         let (status, reason) = match self {
             Self::Open => return Ok(()),
             _ if is_browser => (StatusCode::FORBIDDEN, "requests from browsers are refused"),
-            // A page whose name was rebound to 127.0.0.1 reads without either header, but under its own name.
+            // Check `Host` against DNS rebinding: a rebound page can send a GET without `Origin` or `Sec-Fetch-Site`,
+            // but `Host` still has the page's own name.
             Self::Loopback if !host(headers).is_some_and(|host| is_loopback(&host)) => {
                 (StatusCode::FORBIDDEN, "the host must be localhost or a loopback address")
             }

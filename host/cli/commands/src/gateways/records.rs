@@ -1,4 +1,5 @@
-//! The desired records of a zone, as the API has them. What a gateway does not change goes back as it came.
+//! The desired records of a zone, in the API's format. Fields that a gateway does not change are written back
+//! unchanged.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +25,7 @@ pub(crate) struct EditedSet {
     values: Vec<EditedValue>,
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub(crate) attributes: Attributes,
-    /// `adopt`, and the fields of newer daemons.
+    /// All other fields, such as `adopt` and those of newer daemons, which are written back unchanged.
     #[serde(flatten)]
     other: Map<String, Value>,
 }
@@ -35,7 +36,7 @@ enum EditedValue {
     Plain(String),
     Detailed {
         content: String,
-        /// `weight` and `enabled`.
+        /// The value's other fields, such as `weight` and `enabled`, which are written back unchanged.
         #[serde(flatten)]
         other: Map<String, Value>,
     },
@@ -105,7 +106,8 @@ impl From<RecordsBody> for Records {
             for EditedValue::Plain(content) | EditedValue::Detailed { content, .. } in
                 &mut set.values
             {
-                // The daemon shows a host of one label with a dot. Clients compare canonical forms.
+                // The daemon returns a single-label host with a trailing dot. Canonicalize it, because clients compare
+                // canonical forms.
                 if content.ends_with('.')
                     && let Ok(canonical) = portolan_dns::canonical(&key.rtype, content)
                 {
@@ -124,7 +126,8 @@ impl From<Records> for RecordsBody {
             for EditedValue::Plain(content) | EditedValue::Detailed { content, .. } in
                 &mut set.values
             {
-                // The daemon takes a host without any dot, as in `0 localhost`, as relative to the zone.
+                // Add a trailing dot to a single-label host, as in `0 localhost`, or the daemon would read it as
+                // relative to the zone.
                 if !content.contains('.') {
                     *content = with_dots(key.rtype.as_str(), content);
                 }
@@ -158,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_go_back_with_their_meaning_and_with_unknown_fields() {
+    fn records_round_trip_with_absolute_hosts_and_unknown_fields() {
         let document = |host: &str| {
             json!({"records": [{
                 "name": "example.com", "type": "MX", "line": "CT", "set_id": "blue", "ttl": 5,

@@ -25,7 +25,8 @@ use crate::gateways::error::GatewayError;
 use crate::gateways::guard::Guard;
 use crate::gateways::log::log;
 
-/// Further connections wait. Two listeners stay below the usual limit of 1,024 open files.
+/// The most connections that a listener serves at a time; further ones wait. Two listeners stay below the usual limit
+/// of 1,024 open files.
 const MAX_CONNECTIONS: usize = 256;
 /// How long a client may take to send the head of a request, and again for the body.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,7 +38,7 @@ const GRACE: Duration = Duration::from_secs(15);
 /// The routes of a gateway. Every listener also answers `GET /healthz`.
 pub(crate) struct Protocol {
     pub(crate) routes: Router,
-    /// What every other request is told.
+    /// The error message for a request that matches no route.
     pub(crate) not_found: &'static str,
     /// The largest body of a request, in bytes.
     pub(crate) body_limit: usize,
@@ -67,12 +68,13 @@ fn router(protocol: Protocol, guard: Guard) -> Router {
     let routes = protocol.routes.fallback(not_found);
     routes
         .method_not_allowed_fallback(not_found)
-        // `admit` has applied the protocol's own limit.
+        // Disable axum's body limit: `admit` has already applied the protocol's own.
         .layer(DefaultBodyLimit::disable())
         .layer(from_fn_with_state((Arc::new(guard), protocol.body_limit), admit))
 }
 
-/// Like `axum::serve`, which limits neither the number of connections nor the time for the head of a request.
+/// Serves `router` until `stop`. Unlike `axum::serve`, it limits the number of connections and the time to send a
+/// request's headers.
 async fn serve(listener: TcpListener, router: Router, stop: impl Future<Output = ()>) {
     let (mut stop, mut connections) = (pin!(stop), JoinSet::new());
     loop {
@@ -97,8 +99,8 @@ async fn serve(listener: TcpListener, router: Router, stop: impl Future<Output =
 }
 
 async fn connection(stream: TcpStream, router: Router) {
-    // Requests are rare, and Go does not repeat a POST that meets a connection just as it is closed for
-    // idleness. A connection that breaks concerns only its client.
+    // Keep-alive is off: requests are rare, and Go's client does not retry a POST that races with the closing of an
+    // idle connection. Connection errors affect only that client, and are ignored.
     let _: hyper::Result<()> = http1::Builder::new()
         .keep_alive(false)
         .timer(TokioTimer::new())
@@ -199,7 +201,7 @@ mod tests {
         address
     }
 
-    /// Everything that comes back until the server closes the connection.
+    /// Sends a raw request, and returns all that the server sends before it closes the connection.
     async fn exchange(address: SocketAddr, request: &str) -> String {
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.write_all(request.as_bytes()).await.unwrap();

@@ -1,4 +1,5 @@
-//! A daemon in memory with the zone `example.com`, for faults at exact moments. `tests/gateways` has the real one.
+//! An in-memory fake of the daemon with the zone `example.com`, which injects faults at exact moments. `tests/gateways`
+//! uses the real daemon.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -13,18 +14,18 @@ use crate::gateways::daemon::Daemon;
 use crate::gateways::error::GatewayError;
 use crate::gateways::records::Records;
 
-/// What happens to a write.
+/// A fault to inject into a write to the fake daemon.
 #[derive(Clone)]
 pub(crate) enum Fault {
     /// Another writer adds this value first.
     Overtaken(&'static str),
-    /// It succeeds, and another writer removes all records right afterwards.
+    /// The write succeeds, and another writer removes all records right afterwards.
     Overwritten,
     Status(u16),
     AnswerLost,
 }
 
-/// Its clones are the same daemon.
+/// The fake daemon. Clones share its state.
 #[derive(Clone, Default)]
 pub(crate) struct Twin(Arc<Mutex<TwinState>>);
 
@@ -33,7 +34,7 @@ pub(crate) struct TwinState {
     records: Records,
     revision: u64,
     faults: VecDeque<Fault>,
-    /// The next plans. After the last one the provider fails.
+    /// The plans to return, in order. Once they run out, `plan` fails with 502.
     pub(crate) plans: VecDeque<Value>,
 }
 
@@ -128,7 +129,7 @@ impl Daemon for Twin {
         Ok(())
     }
 
-    /// Like a daemon that is too old for it.
+    /// Always returns false, like a daemon that is too old to patch a record set.
     async fn patch(&self, _: &ZoneName, _: &RecordKey, _: &SetPatch) -> Result<bool, GatewayError> {
         Ok(false)
     }

@@ -16,7 +16,7 @@ use crate::dns::plan_text::plans_text;
 use crate::terminal::for_display;
 use crate::{ClientError, Session, resource};
 
-/// Something that has a mode.
+/// Something that Portolan either watches or manages: a cluster, a zone, a site resource or a hook.
 enum Subject {
     Cluster(ClusterRef),
     Zone(ZoneName),
@@ -61,7 +61,7 @@ pub(super) async fn preview(session: &Session) -> Result<(), ClientError> {
     conclude(session, previews, &failures)
 }
 
-/// One subject that fails does not stop the others, and fails the command at its end.
+/// Ends a command that covered many subjects: fails with all collected failures, or prints the results with `--json`.
 fn conclude(
     session: &Session,
     results: Map<String, Value>,
@@ -143,7 +143,7 @@ impl Subject {
     }
 }
 
-/// `at` points to the document within its view.
+/// Sets the `mode` field of a resource. `at` is the JSON pointer to the resource's document within the API's answer.
 async fn set_field<R: Resource>(
     session: &Session,
     name: &str,

@@ -1,4 +1,4 @@
-//! A key as a line, for people or for programs.
+//! Formats a key and its value as one line of text or JSON.
 
 use portolan_api_types::kv::Item;
 use serde_json::json;
@@ -14,7 +14,7 @@ pub(super) fn line(item: &Item, as_json: bool) -> String {
     }
 }
 
-/// The same for an event of a watch, after its revision and its kind.
+/// Formats a watch event as one line: revision, `put` or `delete`, key and value.
 pub(super) fn change_line(item: &Item, as_json: bool) -> String {
     let value = item.value.as_ref().or(item.value_base64.as_ref());
     let kind = value.map_or("delete", |_| "put");
@@ -26,7 +26,7 @@ pub(super) fn change_line(item: &Item, as_json: bool) -> String {
     event.to_string()
 }
 
-/// Quotes a text that would not stay in its line and its column.
+/// Quotes and escapes text with control characters, such as newlines and tabs, which would break the layout.
 fn printable(text: &str) -> String {
     match text.contains(char::is_control) {
         true => format!("{text:?}"),

@@ -1,8 +1,8 @@
 //! `portolan kv lock`: a command that runs in one place at a time.
 //!
-//! The lock is a key with a lease. The command and all that it has started are killed before the lease can have ended,
-//! and when the key is taken away. That fails if this process is suspended, so the command gets the key's revision as
-//! a fencing token.
+//! The lock is a key with a lease. The command and its descendants are killed before the lease can expire, or when the
+//! key is deleted or overwritten. A suspended holder cannot do that, so the command gets the key's revision as a
+//! fencing token.
 
 mod claim;
 mod supervisor;
@@ -32,7 +32,7 @@ const AGAIN_AFTER: Duration = Duration::from_millis(250);
 pub struct Lock {
     /// The key that stands for the lock
     key: String,
-    /// How long the lock outlasts a holder that has died
+    /// How long the lock stays held after its holder has died
     #[arg(long, value_name = "TIME", default_value = "15s", value_parser = seconds)]
     ttl: u64,
     /// Exit with 4 if the lock is held, instead of waiting
@@ -78,7 +78,7 @@ impl Run for Lock {
 }
 
 impl Lock {
-    /// Returns when the command and all that it has started have ended.
+    /// Runs the command under the lock, and returns when it and all its descendants have ended.
     async fn execute(
         &self,
         revision: u64,
@@ -111,7 +111,8 @@ impl Lock {
     }
 }
 
-/// Renews a lease, and returns shortly before it can end. `sent` is when its last acknowledged request was sent.
+/// Keeps renewing a lease. Returns an error shortly before the lease could expire, or when a renewal is refused. `sent`
+/// is when the last acknowledged request was sent.
 async fn keep_alive(
     session: &Session,
     lease: LeaseId,

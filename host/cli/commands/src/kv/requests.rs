@@ -1,4 +1,4 @@
-//! What the commands for keys share.
+//! Requests that several `portolan kv` commands share.
 
 use portolan_api_types::Call;
 use portolan_api_types::kv::{self, Item, Page, Txn, TxnOutcome, TxnStep};
@@ -11,18 +11,18 @@ pub(super) fn steps(then: Vec<TxnStep>) -> Call<TxnOutcome> {
     kv::transact(&Txn { then, ..Txn::default() })
 }
 
-/// The id of a new lease, which is for this key.
+/// Creates a lease for `key`, and returns its id.
 pub(super) async fn grant(
     session: &Session,
     key: &str,
     ttl_s: u64,
 ) -> Result<LeaseId, ClientError> {
-    // The server refuses a time that is too long, and names its limit.
+    // Saturate an oversized TTL: the server refuses it and names its limit.
     let call = kv::grant(u32::try_from(ttl_s).unwrap_or(u32::MAX));
     Ok(session.fetch(call.about(key)).await?.id)
 }
 
-/// Parses the time of a lease.
+/// Parses the TTL of a lease into whole seconds.
 pub(super) fn seconds(text: &str) -> Result<u64, String> {
     let time = humantime::parse_duration(text).map_err(|error| error.to_string())?;
     match time.subsec_nanos() == 0 && !time.is_zero() {

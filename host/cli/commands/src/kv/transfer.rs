@@ -15,7 +15,7 @@ use super::requests::{self, Pages};
 use crate::table::count;
 use crate::{ClientError, Session, input};
 
-/// A transaction of an import ends when it has this many bytes.
+/// An import sends its current transaction once it has reached this many bytes.
 const BATCH_BYTES: usize = 1 << 20;
 
 /// A line of an export.
@@ -29,7 +29,7 @@ struct ExportLine {
 }
 
 impl ExportLine {
-    /// The value; none unless it has exactly one that can be read.
+    /// The decoded value. None unless the line has exactly one of `value` and a valid `value_base64`.
     fn bytes(&self) -> Option<Vec<u8>> {
         match (&self.value, &self.value_base64) {
             (Some(text), None) => Some(text.clone().into_bytes()),
@@ -39,7 +39,7 @@ impl ExportLine {
     }
 }
 
-/// A key with a lease would never end after an import, so it is left out.
+/// Prints the keys below `prefix`. Keys with a lease are skipped, because they would never expire after an import.
 pub(super) async fn export(session: &Session, prefix: &str) -> Result<(), ClientError> {
     let (mut pages, mut leased) = (Pages::new(session, prefix, false), 0);
     while let Some(items) = pages.next().await? {
@@ -61,7 +61,7 @@ pub(super) async fn export(session: &Session, prefix: &str) -> Result<(), Client
     Ok(())
 }
 
-/// Reads the whole file first, so that one with a malformed line changes nothing.
+/// Imports the keys of an export. Parses the whole file first, so that a malformed line changes nothing.
 pub(super) async fn import(session: &Session, file: &Path) -> Result<(), ClientError> {
     let keys = parse(file)?;
     let all = keys.len();

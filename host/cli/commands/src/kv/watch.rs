@@ -1,4 +1,4 @@
-//! The changes below a prefix, each once, over as many connections as it takes.
+//! Watches the keys below a prefix, reconnects as needed, and delivers each change once.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::{ClientError, Session};
 
 /// The pause before the next attempt to connect.
 const AGAIN_AFTER: Duration = Duration::from_millis(500);
-/// A server reports its progress far more often than this.
+/// A connection that is silent for this long counts as lost. A server reports its progress far more often.
 const SILENCE: Duration = Duration::from_secs(30);
 
 pub(super) struct Changes<'a> {
@@ -37,7 +37,7 @@ impl<'a> Changes<'a> {
         }
     }
 
-    /// The next change. It fails rather than leave one out.
+    /// Waits for the next change. Returns an error rather than skip a change.
     pub(super) async fn next(&mut self) -> Result<Item, ClientError> {
         loop {
             let Some(Message { id, event, data }) = self.received.pop_front() else {

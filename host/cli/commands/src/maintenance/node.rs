@@ -10,7 +10,7 @@ use portolan_shards::ClusterRef;
 use crate::maintenance::wait::{parse_timeout, until};
 use crate::session::{ClientError, Session};
 
-/// How long one request waits for a node. Each is an entry in the audit.
+/// How long one resume request waits for the node to catch up. Each request adds an audit entry.
 const WAIT_PER_REQUEST: Duration = Duration::from_secs(5);
 
 /// A node to take out of service.
@@ -45,10 +45,10 @@ pub struct ResumeNode {
     /// The node
     #[arg(value_name = "NODE_ID|HOST:PORT")]
     node: String,
-    /// How long it may take to catch up
+    /// How long to wait for the node to catch up
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_timeout)]
     timeout: Duration,
-    /// Resume it at once, even if it is down or behind
+    /// Resume the node at once, even if it is down or behind
     #[arg(long, conflicts_with = "timeout")]
     force: bool,
 }
@@ -57,7 +57,7 @@ impl ResumeNode {
     /// Runs the command, and prints the result.
     pub async fn run(self, session: &Session) -> Result<(), ClientError> {
         let Self { cluster, node, timeout, force } = self;
-        // The first request does not wait, so that a wrong address of the group is told at once.
+        // The first request does not wait, so that a wrong server address is reported at once.
         let at_once = ResumeNodeBody { timeout_ms: 0, force };
         let reply = match session.api.call(api::resume_node(&cluster, &node, &at_once)).await {
             Err(error) if error.status() == Some(503) && !force => {

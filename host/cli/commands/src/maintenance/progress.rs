@@ -1,4 +1,4 @@
-//! How far a roll has come: a line for each step, and what is left if it stops.
+//! The progress of a rolling restart: prints a line for each step, and reports what is left if the roll stops.
 
 use portolan_engine::NodeAddr;
 use portolan_shards::ClusterRef;
@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::session::{ClientError, Session};
 
-/// What is being done with a node.
+/// The step of a rolling restart that a node is in.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RollStage {
     Draining,
@@ -49,7 +49,7 @@ impl<'a> Progress<'a> {
         })
     }
 
-    /// The state that a stop leaves, and how to go on.
+    /// Describes the state in which an interrupted roll leaves the cluster, and how to continue.
     pub(crate) fn what_is_left(&self, cluster: &ClusterRef) -> String {
         let done = Vec::from_iter(self.done.iter().map(NodeAddr::to_string));
         let again = match done.is_empty() {

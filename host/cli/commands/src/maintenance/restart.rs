@@ -14,19 +14,21 @@ use tokio::time::timeout;
 
 use crate::session::{CONTEXT_VARIABLE, ClientError, SERVER_VARIABLE};
 
-/// The only variables of Portolan that a command inherits. Others have tokens and passwords, or name their files.
+/// The only `PORTOLAN_*` variables that the restart command inherits. The others may hold tokens and passwords, or name
+/// their files.
 const INHERITED: [&str; 3] = [SERVER_VARIABLE, CONTEXT_VARIABLE, CA_VARIABLE];
 /// How long a command has between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(5);
 
 /// A command with placeholders, and its process while it runs.
 pub(crate) struct RestartCommand<'a> {
-    /// Not empty.
+    /// The program and its arguments, with placeholders. Never empty.
     words: &'a [String],
     running: Option<Child>,
 }
 
-/// What a command is told of a node: `host` as `{host}` and as `PORTOLAN_NODE_HOST`.
+/// The node's values for the restart command, by name. For example, `host` is passed as `{host}` and as
+/// `PORTOLAN_NODE_HOST`.
 fn facts(node: &NodeView) -> [(&'static str, String); 5] {
     [
         ("addr", node.addr.to_string()),
@@ -58,7 +60,8 @@ fn expand(word: &str, node: &NodeView) -> Result<String, ClientError> {
     Ok(expanded)
 }
 
-/// Whether it is one word, and no option. Other people may have named the node, and `ssh` hands its words to a shell.
+/// Whether `value` is safe to substitute: one word that is not an option and has no shell syntax. Other people may have
+/// named the node, and `ssh` passes its arguments to a shell.
 fn is_plain(value: &str) -> bool {
     let is_harmless = |it: char| it.is_alphanumeric() || "-_.:[]".contains(it);
     !value.is_empty() && !value.starts_with('-') && value.chars().all(is_harmless)
@@ -74,7 +77,8 @@ impl<'a> RestartCommand<'a> {
         self.words.iter().map(|it| expand(it, node)).collect()
     }
 
-    /// Runs it for a node. After an error, or if the future is dropped, it may run on until [`Self::end`].
+    /// Runs the restart command for a node. After an error, or if the future is dropped, the process may keep running
+    /// until [`Self::end`].
     pub(crate) async fn run(
         &mut self,
         node: &NodeView,
@@ -83,7 +87,7 @@ impl<'a> RestartCommand<'a> {
         let words = self.words_for(node)?;
         let program = &words[0];
         let mut command = Command::new(program);
-        // Our stdout has the progress, perhaps as JSON.
+        // Send the command's stdout to stderr, because Portolan's stdout carries the progress, perhaps as JSON.
         command.args(&words[1..]).stdout(stderr());
         for (name, _) in env::vars_os() {
             let text = name.to_string_lossy();
@@ -103,13 +107,14 @@ impl<'a> RestartCommand<'a> {
         }))
     }
 
-    /// Ends it if it still runs. Its children are left alone: the new server may be one of them.
+    /// Terminates the restart command if it still runs. Its children are left alone: the restarted server may be one of
+    /// them.
     pub(crate) async fn end(self) {
         let Some(mut child) = self.running else {
             return;
         };
         let Some(id) = child.id() else { return };
-        // One that has become another user's, as under sudo, cannot be signalled.
+        // Ignore errors: a process that has switched to another user, as under sudo, cannot be signalled.
         let _: nix::Result<()> = kill(Pid::from_raw(id.cast_signed()), Signal::SIGTERM);
         if timeout(GRACE, child.wait()).await.is_err() {
             let _: std::io::Result<()> = child.kill().await;

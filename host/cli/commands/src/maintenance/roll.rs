@@ -29,20 +29,21 @@ pub struct Roll {
     /// Leave these nodes out, such as those that an earlier roll has restarted
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     skip: Vec<NodeAddr>,
-    /// The command restarts nothing, so do not wait for a new process
+    /// Do not wait for a new server process, for a command that restarts nothing
     #[arg(long)]
     no_restart: bool,
     /// Only check the cluster, and show the commands in their order
     #[arg(long)]
     dry_run: bool,
-    /// The command, which runs here, without a shell. {addr}, {host}, {port}, {id} and {site} stand for those of the
-    /// node, which are also in the variables PORTOLAN_NODE_ADDR, PORTOLAN_NODE_HOST and so on
+    /// The restart command, which runs on this machine without a shell. {addr}, {host}, {port}, {id} and {site} are
+    /// replaced by the node's values, which are also in the variables PORTOLAN_NODE_ADDR, PORTOLAN_NODE_HOST and so on
     #[arg(last = true, required = true)]
     command: Vec<String>,
 }
 
 impl Roll {
-    /// Runs the command, until it is done or `signal` names what has interrupted it.
+    /// Runs the rolling restart until it is done, or until `signal` completes with the name of the signal that
+    /// interrupts it.
     pub async fn run(
         self,
         session: &Session,
@@ -111,7 +112,7 @@ struct Roller<'a> {
 }
 
 impl Roller<'_> {
-    /// Refuses what is known to fail before any node is touched.
+    /// Plans the order and the commands of the restarts. Fails before touching any node if the roll cannot succeed.
     async fn plan(&self) -> Result<RollPlan, ClientError> {
         let (name, skip) = (&self.roll.cluster, &self.roll.skip);
         let cluster = self.observe().await?;
@@ -129,7 +130,8 @@ impl Roller<'_> {
         plan.collect()
     }
 
-    /// Each node is chosen when its turn comes, because a failover may have changed the roles.
+    /// Restarts all pending nodes. The next node is chosen anew each time, because a failover may have changed the
+    /// roles.
     async fn roll_all(&mut self) -> Result<(), ClientError> {
         loop {
             let cluster = self.await_health(None).await?;
@@ -146,7 +148,7 @@ impl Roller<'_> {
         self.progress.enter(&node.addr, RollStage::Draining)?;
         let drain = async || Ok(session.api.call(api::drain_node(name, &id, false)).await?);
         until(session, timeout, drain).await?;
-        // After a handover, all must follow the new master before the old one goes.
+        // After a handover, all replicas must follow the new master before the old master is restarted.
         let cluster = self.await_health(Some(&node.id)).await?;
         let old_process = self.process_to_replace(find(&cluster, node)?)?;
 
@@ -161,7 +163,7 @@ impl Roller<'_> {
         self.progress.enter(&node.addr, RollStage::Done)
     }
 
-    /// None if the command restarts nothing.
+    /// The id of the node's current process, which must change with the restart. None with `--no-restart`.
     fn process_to_replace<'n>(&self, node: &'n NodeView) -> Result<Option<&'n str>, ClientError> {
         match process(node) {
             _ if self.roll.no_restart => Ok(None),
@@ -190,7 +192,8 @@ impl Roller<'_> {
         .await
     }
 
-    /// A command may return while the old process still answers.
+    /// Waits until the node reports a new process, because the restart command may return while the old process still
+    /// answers.
     async fn await_restart(&self, node: &NodeView, old_process: &str) -> Result<(), ClientError> {
         until(self.session, self.roll.timeout, async || {
             let cluster = self.observe().await?;
@@ -207,7 +210,7 @@ impl Roller<'_> {
     }
 }
 
-/// A node as a later view has it.
+/// Finds `node` in a newer view of its cluster. Fails if the node was moved or deleted.
 fn find<'a>(cluster: &'a ClusterView, node: &NodeView) -> Result<&'a NodeView, ClientError> {
     let found = nodes(cluster).find(|it| it.id == node.id && it.addr == node.addr);
     found.ok_or_else(|| ClientError::Failed(format!("node {} was moved or deleted", node.addr)))

@@ -1,4 +1,4 @@
-//! Views for the tests.
+//! Sample nodes and clusters for the tests of rolling restarts.
 
 use portolan_shards::{ClusterView, NodeView};
 use serde_json::{from_value, json};

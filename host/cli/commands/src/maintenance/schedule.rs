@@ -14,7 +14,7 @@ pub(crate) fn pending<'a>(cluster: &'a ClusterView, done: &[NodeAddr]) -> Vec<&'
     pending
 }
 
-/// What tells one run of a node's server from the next, if it answers.
+/// The id of the node's server process, which changes with each restart. None if the node does not answer.
 pub(crate) fn process(node: &NodeView) -> Option<&str> {
     match node.status.as_ref()? {
         NodeStatus::Up(report) | NodeStatus::Behind(report) => report.process.as_deref(),
@@ -70,7 +70,7 @@ fn shard_fault(shard: &ShardView) -> Option<String> {
     Some(format!("is migrating the slots {slots}"))
 }
 
-/// Says which master of a healthy cluster could not hand over when its turn comes.
+/// Describes a master that could not hand over during the roll because it has no promotable replica, if there is one.
 pub(crate) fn lone_master(cluster: &ClusterView, skipped: &[NodeAddr]) -> Option<String> {
     let is_promotable =
         |it: &NodeView| it.role == Role::Slave && !it.drained && it.priority != Some(0);

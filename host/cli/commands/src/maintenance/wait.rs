@@ -9,7 +9,7 @@ use crate::session::{ClientError, Session};
 
 /// The pause between two attempts. Each may have the daemon probe all nodes of the cluster.
 const PAUSE: Duration = Duration::from_millis(250);
-/// A longer wait says what it is for.
+/// After waiting this long, print a note that says what the command is waiting for.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(5);
 const MAX_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
 
@@ -24,7 +24,7 @@ pub(crate) fn not_yet(reason: String) -> ClientError {
     ClientError::refused(503, reason)
 }
 
-/// Repeats an attempt while its error is transient. The last one begins before the timeout, and is not cut short.
+/// Repeats an attempt while its error is transient. The last attempt begins before the timeout, and is not cut short.
 pub(crate) async fn until<T>(
     session: &Session,
     timeout: Duration,

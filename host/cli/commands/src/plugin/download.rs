@@ -1,6 +1,6 @@
 //! Files from web servers: components, indexes, and the signatures beside them.
 //!
-//! Only the command line downloads. A daemon gets the bytes, so a client cannot have it ask a URL of the client's choice.
+//! Only the command line downloads. A daemon receives the bytes, so a client cannot make it fetch an arbitrary URL.
 
 use std::error::Error;
 use std::iter;
@@ -19,12 +19,13 @@ const CONNECT_WITHIN: Duration = Duration::from_secs(10);
 const MAX_SILENCE: Duration = Duration::from_secs(60);
 const MAX_TIME: Duration = Duration::from_secs(30 * 60);
 
-/// A URL that may be asked: with HTTPS, or with plain HTTP on this machine.
+/// A URL that is allowed for downloads: HTTPS, or plain HTTP to this machine.
 #[derive(Debug, Clone)]
 pub(super) struct WebFile(Url);
 
 impl WebFile {
-    /// None if the text is not meant as a URL. Errors do not quote it, because it may have a password.
+    /// Parses a URL. None if the text has no scheme, and so is no URL. Errors do not quote the text, because it may
+    /// contain a password.
     pub(super) fn parse(text: &str) -> Result<Option<Self>, ClientError> {
         let is_scheme = |it: &str| it.chars().all(|c| c.is_ascii_alphabetic());
         if !text.split_once("://").is_some_and(|it| is_scheme(it.0)) {
@@ -36,7 +37,7 @@ impl WebFile {
         Ok(Some(Self(url)))
     }
 
-    /// For messages: without the query, which may have a token.
+    /// The URL for messages, without the query, which may contain a token.
     pub(super) fn name(&self) -> String {
         format!("{}{}", self.0.origin().ascii_serialization(), self.0.path())
     }
@@ -58,14 +59,14 @@ impl WebFile {
 
     async fn signature(&self, client: &Client) -> Result<Option<String>, ClientError> {
         let response = self.get(client).await?;
-        // Object stores answer 403 for a file that is missing, and for a query that was signed for another one.
+        // Object stores answer 403 for a missing file, and for a query that was signed for a different file.
         let missing = [StatusCode::NOT_FOUND, StatusCode::GONE, StatusCode::FORBIDDEN];
         if missing.contains(&response.status()) {
             return Ok(None);
         }
         let body = self.body(response, MAX_SIGNATURE_BYTES).await?;
         let text = body.and_then(|body| portolan_types::text::decode(body, Kind::Key).ok());
-        // Some servers have a page for every path.
+        // Some servers answer every path with a page, so accept only text that looks like a minisign signature.
         Ok(text.filter(|text| text.starts_with("untrusted comment:")))
     }
 
@@ -91,7 +92,7 @@ impl WebFile {
         sent.map_err(|error| self.broken(error))
     }
 
-    /// None as soon as it is known to be too large.
+    /// Reads a response body. Returns None as soon as the body is known to exceed `max_bytes`.
     async fn body(
         &self,
         mut response: Response,

@@ -1,4 +1,4 @@
-//! The lines by which an operator judges a plugin. `show`, `install` and `search` share them.
+//! Formats the facts that an operator needs to assess a plugin, for `show`, `install` and `search`.
 
 use portolan_plugins::{BrokenUser, VersionDiff};
 use portolan_sandbox::{Asks, CredentialAsk, HostGrant, Provenance, Setting};
@@ -6,13 +6,13 @@ use serde_json::{Value, json};
 
 use crate::terminal::one_line;
 
-/// A head, and indented lines below it. Their texts are a stranger's, and cannot add lines of their own.
+/// Formats a heading with indented lines below it. The texts are untrusted, so each is reduced to a single line.
 pub(super) fn block(head: &str, lines: impl IntoIterator<Item = String>) -> String {
     let lines = lines.into_iter().map(|it| format!("\n  {}", one_line(&it)));
     one_line(head) + &String::from_iter(lines)
 }
 
-/// `hosts: a, b`, or `hosts: none`.
+/// Formats a labelled list, such as `hosts: a, b` or `hosts: none`.
 pub(super) fn listed(label: &str, items: impl IntoIterator<Item = impl ToString>) -> String {
     let items = Vec::from_iter(items.into_iter().map(|it| it.to_string()));
     match items.is_empty() {
@@ -30,7 +30,8 @@ pub(super) fn section(label: &str, items: impl IntoIterator<Item = String>) -> V
     }
 }
 
-/// What the author says of a plugin. Each line has a label, so that a description cannot pass for another fact.
+/// The author's description, links and licence of a plugin. Each line has a label, so that a description cannot pass
+/// for another fact.
 pub(super) fn about(description: &str, provenance: &Provenance) -> Vec<String> {
     let description = ("description", Some(description).filter(|it| !it.is_empty()));
     let fields = [description].into_iter().chain(provenance.fields());
@@ -47,7 +48,7 @@ pub(super) fn moved(old: &Provenance, new: &Provenance) -> Vec<String> {
     }))
 }
 
-/// What a plugin requests.
+/// The hosts, credentials and settings that a plugin requests, as lines of text.
 pub(super) fn asks(asks: &Asks) -> Vec<String> {
     let credential = |ask: &CredentialAsk| match ask.required || ask.token.is_some() {
         true => described(ask.to_string(), &ask.description),
@@ -79,7 +80,8 @@ fn described(name: String, description: &str) -> String {
     }
 }
 
-/// What another version changes.
+/// Describes what a new version of a plugin changes: added permissions, changed settings, and the users that it would
+/// break.
 pub(super) fn changes(diff: &VersionDiff) -> Vec<String> {
     let credentials = diff.credentials.iter().map(ToString::to_string);
     let named: [(&str, Vec<String>); 5] = [

@@ -24,13 +24,13 @@ pub struct Index {
     /// The secret key, from `portolan plugin keygen` or from minisign without a password
     #[arg(long, value_name = "KEYFILE")]
     key: PathBuf,
-    /// Have readers refuse the index after this time, such as 30d; write it again before then [default: never]
+    /// Make the index expire after this time, such as 30d; write it again before then [default: never]
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     expires_in: Option<Duration>,
 }
 
 impl Index {
-    /// Returns what was written.
+    /// Writes and signs the index, and returns a summary to print.
     pub(crate) fn run(self, as_json: bool) -> Result<String, ClientError> {
         let key = self.secret_key()?;
         let failed =
@@ -70,7 +70,7 @@ impl Index {
     }
 }
 
-/// In one step, because a web server may be reading the file.
+/// Replaces a file atomically, because a web server may be reading it.
 fn replace(file: &Path, content: &[u8]) -> io::Result<()> {
     let part = file.with_added_extension("part");
     fs::write(&part, content)?;

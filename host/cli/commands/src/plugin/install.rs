@@ -15,21 +15,22 @@ use super::{accepted_text, facts, version_text};
 use crate::session::with_spinner;
 use crate::{ClientError, Run, Session};
 
-/// How often a component is sent if no answer comes in time. The server goes on to compile it meanwhile.
+/// How many times to upload a component if the server times out (504). The server keeps compiling it meanwhile.
 const ATTEMPTS: usize = 5;
 
 /// A component to install.
 #[derive(Debug, Args)]
 pub struct Install {
-    /// The component (.wasm), with its signature if the .minisig is beside it; or its place in a registry
+    /// The component (.wasm) as a file, a URL or a registry reference; a .minisig file beside it is used as its
+    /// signature
     #[arg(value_name = "FILE|URL|oci://REFERENCE")]
     file: PathBuf,
     #[command(flatten)]
     pin: Pin,
-    /// Show what it requests, or what it changes as an upgrade, and install nothing
+    /// Show the permissions that the plugin requests, or what an upgrade would change, and install nothing
     #[arg(long)]
     dry_run: bool,
-    /// Install it even if it does not work for all who use the plugin
+    /// Install the version even if it would break some users of the plugin
     #[arg(long)]
     force: bool,
 }
@@ -40,7 +41,7 @@ impl Run for Install {
         let manifest = &plugin.manifest;
         let running = match running(session, &manifest.name).await {
             Ok(running) => running,
-            // Who may install need not be allowed to read.
+            // A role that may install plugins is not always allowed to list them, so go on without the comparison.
             Err(error) if !self.dry_run && is_only_unreadable(&error) => {
                 session.note(&format!("cannot tell what this changes: {error}"));
                 None
@@ -54,7 +55,7 @@ impl Run for Install {
         let changes = json!(upgrade.as_ref().map(|(_, changes)| changes));
         match &upgrade {
             _ if session.json() => {}
-            // Before the upload, so that it also explains a refusal.
+            // Print the changes before the upload, so that they also explain a refusal.
             Some((running, changes)) => session.line(&upgrade_text(running, &plugin, changes))?,
             None if self.dry_run => session.line(&first_text(&plugin))?,
             None => {}
@@ -96,7 +97,7 @@ fn is_only_unreadable(error: &CallError) -> bool {
     error.status() == Some(403) || error.is_of_later_release()
 }
 
-/// The version that an installation replaces: the trusted one, or else the one that runs or is about to.
+/// The version that an installation replaces: the accepted version, or else the version that runs or is loading.
 async fn running(session: &Session, name: &str) -> Result<Option<PluginView>, CallError> {
     let versions = session.fetch(plugins::list()).await?.plugins.into_iter();
     let versions = versions.filter(|it| it.status.name == name && it.status.asks.is_some());

@@ -16,7 +16,7 @@ const ASK_EVERY: Duration = Duration::from_millis(500);
 /// A plugin whose log to show.
 #[derive(Debug, Args)]
 pub struct Logs {
-    /// Its name
+    /// The plugin's name
     name: String,
     /// Keep printing new lines
     #[arg(long, short)]

@@ -1,6 +1,6 @@
 //! Plugins in OCI registries, in the CNCF's layout for Wasm artifacts: one layer, which is the component.
 //!
-//! Only the command line talks to registries. A daemon gets the bytes, as of any other plugin.
+//! Only the command line talks to registries. A daemon receives the bytes, as for any other plugin.
 
 mod login;
 
@@ -28,7 +28,7 @@ use crate::ClientError;
 
 const LAYER: &str = "application/wasm";
 const CONFIG: &str = "application/vnd.wasm.config.v0+json";
-/// The annotation of the manifest that has the signature file, in base64.
+/// The annotation of the OCI manifest that holds the signature file, in base64.
 const SIGNATURE: &str = "portolan.minisig";
 
 /// A plugin to push.
@@ -36,13 +36,13 @@ const SIGNATURE: &str = "portolan.minisig";
 pub struct Push {
     /// The component (.wasm); its signature goes with it if FILE.minisig is there
     file: PathBuf,
-    /// Where it goes; log in with `docker login`, or with OCI_LOGIN=USER:PASSWORD
+    /// The destination; log in with `docker login`, or with OCI_LOGIN=USER:PASSWORD
     #[arg(value_name = "oci://REGISTRY/NAME:TAG")]
     reference: String,
 }
 
 impl Push {
-    /// Returns the reference that names these very bytes.
+    /// Pushes the plugin, and returns the text to print, with a reference that is pinned by digest.
     pub(crate) async fn run(self, json: bool) -> Result<String, ClientError> {
         let registry = Registry::of(&self.reference).await?;
         let (client, image, login) = (&registry.client, &registry.image, registry.auth());
@@ -84,7 +84,7 @@ pub(super) async fn pull(reference: &str) -> Result<Package, ClientError> {
             "{reference} is no plugin: it has no layer {LAYER} of at most {most} MiB"
         )));
     };
-    // A slice takes no more than the manifest has announced.
+    // Download into a fixed-size slice, so that the registry cannot send more than the manifest announced.
     let mut component = vec![0; size];
     client.pull_blob(image, layer, Cursor::new(&mut component[..])).await.map_err(failed)?;
     let signature = manifest
@@ -104,7 +104,7 @@ impl Registry {
     async fn of(reference: &str) -> Result<Self, ClientError> {
         let image = image(reference)?;
         let login = Login::find(image.registry(), image.repository()).await?;
-        // An error means that there is one already.
+        // An error means that a crypto provider is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let client = Client::try_from(ClientConfig {
             protocol: match is_loopback(image.registry()) {
@@ -149,12 +149,12 @@ impl Registry {
 
 fn image(reference: &str) -> Result<Reference, ClientError> {
     let image = reference.strip_prefix("oci://").and_then(|rest| rest.parse().ok());
-    // It is not quoted, because somebody may have put a login into it.
+    // The error does not quote the reference, because it may contain a login.
     let form = "write the reference as oci://REGISTRY/NAME:TAG, with a name in lower case and without a login";
     image.ok_or_else(|| ClientError::Usage(form.to_owned()))
 }
 
-/// Only a registry on this machine is asked without TLS.
+/// Whether a registry is on this machine. Only such a registry is contacted without TLS.
 fn is_loopback(registry: &str) -> bool {
     let url = Url::parse(&format!("http://{registry}")).ok();
     url.as_ref().is_some_and(portolan_api_types::client::is_loopback)

@@ -12,7 +12,7 @@ use crate::ClientError;
 /// A plugin to pull.
 #[derive(Debug, Args)]
 pub struct Pull {
-    /// Where it is: on a web server, or in a registry with a tag or with @sha256:…
+    /// The plugin's location: on a web server, or in a registry with a tag or with @sha256:…
     #[arg(value_name = "URL|oci://REFERENCE")]
     reference: String,
     #[command(flatten)]
@@ -23,7 +23,7 @@ pub struct Pull {
 }
 
 impl Pull {
-    /// Returns the name of the file.
+    /// Downloads the plugin, and returns the text to print, which names the written file.
     pub(crate) async fn run(self, json: bool) -> Result<String, ClientError> {
         if !self.reference.contains("://") {
             let forms = "write the place as https://HOST/PATH, or as oci://REGISTRY/NAME:TAG";

@@ -17,7 +17,7 @@ use crate::plugin_index::{FILE_NAME, IndexEntry, Location, MAX_BYTES, PluginInde
 
 /// The variable that names an index of plugins.
 pub const INDEX_VARIABLE: &str = "PORTOLAN_PLUGIN_INDEX";
-/// The variable with the public keys that may have signed it.
+/// The environment variable with the public keys that are trusted to sign the plugin index.
 pub const INDEX_KEY_VARIABLE: &str = "PORTOLAN_PLUGIN_INDEX_KEY";
 
 /// What to search an index for.
@@ -25,10 +25,10 @@ pub const INDEX_KEY_VARIABLE: &str = "PORTOLAN_PLUGIN_INDEX_KEY";
 pub struct SearchIndex {
     /// Words that must all be in the name, kind, description, licence or hosts [default: all plugins]
     words: Vec<String>,
-    /// The index, or its folder; there is no default one
+    /// The plugin index, or its folder; there is no default
     #[arg(long, value_name = "URL|FILE", env = INDEX_VARIABLE, hide_env_values = true)]
     index: String,
-    /// The public key of its publisher; several, with commas, while the key is being replaced
+    /// The public key of the index's publisher; give several, separated by commas, during a key rotation
     #[arg(long, value_name = "PUBLIC", env = INDEX_KEY_VARIABLE, value_delimiter = ',', required = true)]
     key: Vec<PublicKey>,
     /// Refuse an index that was written longer ago than this, such as 7d
@@ -87,7 +87,8 @@ fn entry_text(entry: &IndexEntry, place: &Place) -> String {
 /// Where an index is.
 enum Place {
     Web(WebFile),
-    /// Absolute, so that a printed command works in any directory, and its path cannot pass for a flag or a URL.
+    /// A local file. The path is absolute, so that a printed command works in any directory and the path cannot pass
+    /// for a flag or a URL.
     File(PathBuf),
 }
 
@@ -152,7 +153,7 @@ fn unreadable(file: &Path) -> impl Fn(io::Error) -> ClientError {
     move |error| ClientError::Usage(format!("cannot read {}: {error}", file.display()))
 }
 
-/// A word that a shell takes as it is.
+/// Quotes `text` for a shell, if it has special characters.
 fn quoted(text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "%:./_-".contains(c);
     match text.chars().all(is_plain) {

@@ -17,7 +17,7 @@ use crate::{ClientError, Run, Session};
 /// A plugin to show.
 #[derive(Debug, Args)]
 pub struct Show {
-    /// Its name
+    /// The plugin's name
     name: String,
 }
 
@@ -36,14 +36,15 @@ impl Run for Show {
             return session.show_json(&reply.json()["plugins"]);
         }
         session.print(&reply, |mut versions| {
-            // What waits for a decision comes last, where it is seen.
+            // Put versions that wait to be accepted last, where the user sees them.
             versions.plugins.sort_by_key(|it| it.held.is_some());
             Vec::from_iter(versions.plugins.iter().map(plugin_text)).join("\n")
         })
     }
 }
 
-/// A plugin in one line, and below it what else there is to know. Of a version that waits, that is what it changes.
+/// Formats a plugin as a headline with its details below. For a version that waits to be accepted, the details are its
+/// changes.
 pub(super) fn plugin_text(plugin: &PluginView) -> String {
     let status = &plugin.status;
     let version = version_text(status.version.as_ref(), status.digest.as_ref());
@@ -92,7 +93,7 @@ fn limits_text(limits: &Limits) -> String {
     )
 }
 
-/// How its calls have gone on the member that answers.
+/// The call counts and failures of a plugin on the member that answered.
 fn calls(status: &PluginStatus) -> Vec<String> {
     let (calls, failures) = (status.calls, status.failures);
     let failed = status.last_failures.iter().map(|it| {

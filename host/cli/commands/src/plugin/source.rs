@@ -13,10 +13,10 @@ use crate::ClientError;
 /// The largest component that is downloaded: four times what a daemon takes by default.
 pub(super) const MAX_BYTES: usize = 256 << 20;
 
-/// The flag that says which component is meant.
+/// The `--digest` flag, which pins the exact component.
 #[derive(Debug, Default, Args)]
 pub(super) struct Pin {
-    /// The SHA-256 that the component must have; a URL needs it
+    /// The SHA-256 that the component must have; required for a URL
     #[arg(long, value_name = "sha256:HEX", value_parser = digest)]
     digest: Option<Digest>,
 }
@@ -26,7 +26,7 @@ fn digest(text: &str) -> Result<Digest, String> {
     digits.parse::<Digest>().map_err(String::from)
 }
 
-/// Reads a plugin, and checks it. Nothing parses a component that has another digest than the pinned one.
+/// Fetches and inspects a plugin. A component whose digest differs from the pinned one is refused before it is parsed.
 pub(super) async fn read(source: &Path, pin: &Pin) -> Result<(Package, Inspected), ClientError> {
     let (name, package) = fetch(source, pin).await?;
     let found = Digest::of(&package.component);
@@ -41,7 +41,7 @@ pub(super) async fn read(source: &Path, pin: &Pin) -> Result<(Package, Inspected
     Ok((package, plugin))
 }
 
-/// The name of the source for messages, and what is there.
+/// Fetches a package from a file, a URL or a registry. Also returns the source's name for messages.
 async fn fetch(source: &Path, pin: &Pin) -> Result<(String, Package), ClientError> {
     let name = source.to_string_lossy().into_owned();
     if name.starts_with("oci://") {
@@ -69,7 +69,7 @@ async fn fetch(source: &Path, pin: &Pin) -> Result<(String, Package), ClientErro
     Ok((file.name(), package))
 }
 
-/// Says which plugin is at a place. `field` is the name of the place in JSON.
+/// Formats which plugin is at `place`, a file or a reference. In JSON, `place` is stored under the key `field`.
 pub(super) fn told(as_json: bool, field: &str, place: &str, plugin: &Inspected) -> String {
     let (name, version) = (&plugin.manifest.name, &plugin.manifest.version);
     match as_json {

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::plugin_index::Location;
 
-/// Where a description is cut, so that one manifest cannot fill an index.
+/// The length at which a description is truncated, so that one manifest cannot fill an index.
 const DESCRIPTION_CHARS: usize = 500;
 
 /// One version of a plugin. Kinds, hosts and uses are plain text, so that an index can list those of a later release.
@@ -18,9 +18,9 @@ pub struct IndexEntry {
     /// The plugin's name.
     pub name: String,
     pub version: String,
-    /// Its kind, as the API spells it: `dns-provider`.
+    /// The plugin's kind as the API spells it, such as `dns-provider`.
     pub kind: String,
-    /// The world that it implements.
+    /// The WIT world that the plugin implements.
     pub world: String,
     /// The description in its manifest.
     pub description: String,
@@ -29,9 +29,9 @@ pub struct IndexEntry {
     pub provenance: Provenance,
     /// The digest of the component.
     pub digest: Digest,
-    /// Its size in bytes.
+    /// The component's size in bytes.
     pub size: usize,
-    /// Where it is.
+    /// The component's location, relative to the index.
     pub url: Location,
     /// The hosts that it requests.
     pub hosts: Vec<String>,
@@ -43,7 +43,7 @@ pub struct IndexEntry {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CredentialUses {
     pub name: String,
-    /// As in a manifest: `header`, `hmac`.
+    /// How the plugin uses the credential, as in its manifest: `header` or `hmac`, for example.
     pub uses: Vec<String>,
 }
 
@@ -80,7 +80,7 @@ impl IndexEntry {
 }
 
 impl fmt::Display for CredentialUses {
-    /// `secret (header, hmac)`
+    /// Formats the credential with its uses, such as `secret (header, hmac)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ({})", self.name, self.uses.join(", "))
     }

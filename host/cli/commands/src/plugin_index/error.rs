@@ -1,4 +1,4 @@
-//! Why an index is not written, or not believed.
+//! Why a plugin index cannot be written or is rejected.
 
 use std::path::PathBuf;
 
@@ -12,23 +12,23 @@ pub enum IndexError {
     /// None of the reader's keys has signed these bytes.
     #[error("{0}; {remedy}", remedy = remedy(.0))]
     Unsigned(SignatureError),
-    /// Its format is that of another release.
+    /// The index has a format version that this release cannot read.
     #[error("it has format {0}, and this program reads format 1; upgrade the program")]
     Format(u64),
-    /// It breaks a rule of the format.
+    /// The index breaks a rule of its format.
     #[error("{0}")]
     Invalid(String),
-    /// Its publisher no longer vouches for it.
+    /// The index is past the expiry time that its publisher set.
     #[error(
         "it expired at {0}; check this machine's clock, or ask its publisher to run `portolan plugin index` again"
     )]
     Expired(Timestamp),
-    /// It is older than the reader accepts.
+    /// The index is older than `--max-age` allows.
     #[error(
         "it was written at {0}, longer ago than --max-age allows; the server may have an old copy"
     )]
     TooOld(Timestamp),
-    /// A file or a folder cannot be listed in it.
+    /// A file or a folder cannot be added to the index.
     #[error("{}: {reason}", path.display())]
     File { path: PathBuf, reason: String },
 }

@@ -1,4 +1,4 @@
-//! The document, and what is checked before it is believed.
+//! The plugin index, and the checks that it must pass before it is trusted.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -16,31 +16,32 @@ pub const FILE_NAME: &str = "index.json";
 /// The largest index, in bytes.
 pub const MAX_BYTES: usize = 16 << 20;
 pub(crate) const MAX_ENTRIES: usize = 10_000;
-/// It changes only if an older reader would be misled. New fields do not change it: readers pass over them.
+/// The version of the index format. It changes only if an older reader would be misled. New fields do not change it,
+/// because readers ignore them.
 const FORMAT: u64 = 1;
 
 /// A list of plugins.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PluginIndex {
-    /// The version of the format. The name of the field tells an index from all else that its key signs.
+    /// The version of the format. The field's name distinguishes an index from other files signed with the same key.
     plugin_index: u64,
-    /// When it was written.
+    /// When the index was written.
     pub created: Timestamp,
-    /// From when on it is refused, so that a server cannot go on offering what was withdrawn.
+    /// When the index expires, so that a server cannot keep offering withdrawn plugins.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<Timestamp>,
-    /// By name, and the preferred version first.
+    /// The entries, sorted by name and then with the preferred version first.
     pub plugins: Vec<IndexEntry>,
 }
 
-/// What all formats have.
+/// The field that every version of the index format has.
 #[derive(Deserialize)]
 struct Header {
     plugin_index: u64,
 }
 
 impl PluginIndex {
-    /// An index of these entries. Of copies of one component, it lists the first.
+    /// Builds an index of these entries. If a component appears several times, only the first copy is listed.
     ///
     /// # Errors
     /// If there are too many, or two components claim to be the same version of a plugin.
@@ -72,8 +73,8 @@ impl PluginIndex {
         Ok(Self { plugin_index: FORMAT, created, expires, plugins })
     }
 
-    /// Reads an index, if one of these keys has signed it and it is current. Returns which key that is, too. Nothing is
-    /// parsed before the signature is verified.
+    /// Reads an index if one of `keys` has signed it and it has not expired. Also returns the id of the signing key.
+    /// Nothing is parsed before the signature is verified.
     pub fn open(
         file: Vec<u8>,
         signature: Option<String>,
@@ -93,7 +94,7 @@ impl PluginIndex {
         Ok((index, signer))
     }
 
-    /// Reads an index without asking who wrote it, or when. Readers use [`PluginIndex::open`].
+    /// Parses an index without checking its signature or its age. Readers use [`PluginIndex::open`].
     pub fn parse(file: Vec<u8>) -> Result<Self, IndexError> {
         fn invalid(error: impl std::error::Error) -> IndexError {
             IndexError::Invalid(format!("it is no index of plugins: {error}"))
@@ -108,7 +109,7 @@ impl PluginIndex {
         Self::new(read.plugins, read.created, read.expires)
     }
 
-    /// The content of its file.
+    /// Serializes the index to the content of its file.
     ///
     /// # Errors
     /// If that is too large for readers.

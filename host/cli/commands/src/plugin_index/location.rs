@@ -1,4 +1,4 @@
-//! Where a component is, seen from its index.
+//! The location of a component, relative to its index.
 
 use std::fmt;
 use std::path::Path;
@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 
 const MAX_BYTES: usize = 512;
 
-/// All but the separator and the unreserved characters of RFC 3986.
+/// The characters to percent-encode: all except `/` and the unreserved characters of RFC 3986.
 const ESCAPED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// A file in the folder of an index, or below it. As text, it is a relative URL: `acme/1.0.0%2Bcn.wasm`.
 ///
-/// It cannot name another server or a folder above, so a copy of the folder is a complete mirror.
+/// A location cannot name another server or a parent folder, so a copy of the index's folder is a complete mirror.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Location(String);

@@ -26,7 +26,7 @@ fn parse(document: &Value) -> Result<PluginIndex, String> {
 }
 
 #[test]
-fn an_index_counts_with_the_right_signature_and_while_it_is_current() {
+fn an_index_opens_only_with_a_valid_signature_and_while_it_is_current() {
     let key = || SecretKey::parse(&SecretKey::generate().unwrap()).unwrap();
     let (publisher, stranger) = (key(), key());
     let index = parse(&document(&[entry("a", "1")])).unwrap();
@@ -75,7 +75,7 @@ fn a_component_is_below_the_folder_of_its_index() {
 }
 
 #[test]
-fn what_breaks_the_format_is_refused_with_the_reason() {
+fn a_malformed_index_is_refused_with_the_reason() {
     let mut twin = entry("a", "2");
     twin["version"] = json!("1");
     let mut linked = entry("a", "1");

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
-/// The last second of the year 9999, after which RFC 3339 ends.
+/// The last second of the year 9999, the latest time that RFC 3339 can express.
 const LAST: u64 = 253_402_300_799;
 
 /// A time in whole seconds. As text, it is in UTC: `2027-01-31T12:00:00Z`.
@@ -14,12 +14,12 @@ const LAST: u64 = 253_402_300_799;
 pub struct Timestamp(u64);
 
 impl Timestamp {
-    /// By this machine's clock.
+    /// The current time by this machine's clock.
     pub fn now() -> Self {
         Self::of(SystemTime::now())
     }
 
-    /// So much later.
+    /// This time plus `duration`, capped at the end of the year 9999.
     #[must_use]
     pub fn after(self, duration: Duration) -> Self {
         Self(self.0.saturating_add(duration.as_secs()).min(LAST))

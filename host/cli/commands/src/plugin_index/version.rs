@@ -1,6 +1,6 @@
 //! The order of versions. A manifest may have any text as its version, so this extends semantic versioning.
 
-/// Numbers come before words, as in semantic versioning.
+/// A component of a version. Numbers sort before words, as in semantic versioning.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Part<'a> {
     Number(u64),

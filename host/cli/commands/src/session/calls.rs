@@ -13,7 +13,7 @@ use crate::session::terminal::{self, Inert, for_display, one_line};
 /// A command's connection to the server, and its output.
 #[derive(Debug)]
 pub struct Session {
-    /// The group.
+    /// The API client for the group.
     pub api: Client,
     /// Whether the operator allows secrets in clear beyond loopback.
     pub token_in_clear: bool,
@@ -56,7 +56,7 @@ impl Session {
         self.print(&self.api.call(call).await?, text)
     }
 
-    /// Sends a call, and prints that it is done.
+    /// Sends a call, and prints `sentence` on success, or the answer with `--json`.
     pub async fn change<A: DeserializeOwned>(
         &self,
         call: Call<A>,
@@ -65,8 +65,8 @@ impl Session {
         self.confirm(&self.api.call(call).await?, sentence)
     }
 
-    /// Prints an answer: as JSON if that was asked for, otherwise as the text that `text` makes of it. The texts in
-    /// the answer that `text` gets are safe for a terminal, and are not to be sent back.
+    /// Prints an answer: as JSON with `--json`, and otherwise formatted by `text`. The strings that `text` receives are
+    /// escaped for a terminal, so they must not be sent back to the server.
     pub fn print<A: DeserializeOwned>(
         &self,
         reply: &Reply<A>,
@@ -79,7 +79,7 @@ impl Session {
         }
     }
 
-    /// Prints that something was done; with `--json`, the answer.
+    /// Prints `sentence` to confirm a change, or the answer with `--json`.
     pub fn confirm<A: DeserializeOwned>(
         &self,
         reply: &Reply<A>,
@@ -117,19 +117,19 @@ impl Session {
         Ok(terminal::print(text)?)
     }
 
-    /// One of many lines, in a command that only reads: it ends when nobody reads them any more.
+    /// Prints a line of a stream. Fails if stdout is closed, so that a read-only command ends when its reader does.
     pub fn next_line(&self, text: &str) -> Result<(), ClientError> {
         Ok(terminal::print_next(text)?)
     }
 
-    /// One line on stderr. An error is ignored.
+    /// Prints a note on stderr, and ignores write errors.
     pub fn note(&self, text: &str) {
         terminal::print_error(&format!("portolan: {}", one_line(text)));
     }
 }
 
-/// The text that `text` makes of an answer, which it gets safe for a terminal. An answer with a word of a later release
-/// is shown as an outline instead, so that a command line stays usable during an upgrade.
+/// Formats an answer with `text`, which receives it escaped for a terminal. An answer with an enum value from a later
+/// release is shown as an outline instead, so that the command line stays usable during an upgrade.
 pub fn for_people<A>(
     reply: &Reply<A>,
     text: impl FnOnce(&Reply<A>) -> Result<String, ClientError>,
@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_word_of_a_later_release_is_shown_and_another_shape_is_an_error() {
+    fn an_unknown_enum_value_is_shown_and_a_wrong_type_is_an_error() {
         let show = |role: Value| {
             let reply =
                 Reply::<ChangedMember>::from(json!({"id": 2, "address": "m2:1", "role": role}));

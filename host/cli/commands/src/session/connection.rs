@@ -1,4 +1,4 @@
-//! The flags that every command takes, wherever they stand in the line, and their variables.
+//! The global flags, which may appear anywhere on the command line, and their environment variables.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -35,7 +35,8 @@ const IN_CLEAR: &str = "token-in-clear";
 const CA: &str = "ca";
 const JSON: &str = "json";
 
-/// Which group to ask, and whether to print JSON. Unlike a derived type, it keeps flags and variables apart.
+/// Which group to connect to, and whether to print JSON. The parser is written by hand, because clap's derive cannot
+/// keep flags and environment variables apart.
 #[derive(Debug, Default)]
 pub struct Connection {
     pub(crate) flags: ServerOptions,
@@ -43,10 +44,10 @@ pub struct Connection {
     json: bool,
 }
 
-/// What the flags say, or the variables.
+/// The connection options from one source: either the flags or the environment variables.
 #[derive(Debug, Default)]
 pub(crate) struct ServerOptions {
-    /// Separated by commas.
+    /// The addresses of the servers, separated by commas.
     pub(crate) servers: Option<String>,
     pub(crate) context: Option<String>,
     pub(crate) token_file: Option<PathBuf>,
@@ -60,7 +61,8 @@ impl Connection {
         self.json
     }
 
-    /// Prints the result of a command that asks no server, in one of its two forms. An empty text is no line.
+    /// Prints the result of a command that needs no server: `json` with `--json`, and otherwise `text` unless it is
+    /// empty.
     pub fn print(&self, text: &str, json: &Value) -> io::Result<()> {
         match self.json {
             true => print(format!("{json:#}")),
@@ -114,7 +116,7 @@ impl Connection {
         let named = self.named_context();
         let has_servers = !flags.servers.is_empty() || !variables.servers.is_empty();
         let context = match Contexts::read().and_then(|all| all.group(named)) {
-            // Whoever names the server does not depend on a file that may be damaged.
+            // With an explicit server and no named context, ignore a damaged contexts file.
             Err(_) if named.is_none() && has_servers => None,
             context => context?,
         };
@@ -135,7 +137,7 @@ impl Connection {
     }
 }
 
-/// As in the daemon, an empty option counts as not set.
+/// The option's value, if any. As in the daemon, an empty value counts as not set.
 fn given(option: &Option<String>) -> Option<&str> {
     option.as_deref().filter(|text| !text.is_empty())
 }
@@ -177,7 +179,8 @@ impl Args for Connection {
             let flag = Arg::new(name).long(name).env(variable).help(help);
             flag.global(true).help_heading(SERVER_HEADING)
         };
-        // Values are checked when they are used, so that a wrong variable does not stop a command without a server.
+        // Validate values only when they are used, so that an invalid environment variable does not break a command
+        // that needs no server.
         let option = |name, value_name: &'static str, variable, help| {
             let option = flag(name, variable, help).value_name(value_name);
             option.value_parser(value_parser!(OsString))

@@ -1,4 +1,4 @@
-//! Names for groups, in a file in the user's configuration directory.
+//! Contexts: named connection settings for groups, stored in a file in the user's configuration directory.
 
 mod browser;
 mod command;
@@ -20,22 +20,22 @@ use crate::session::error::ClientError;
 use crate::session::group::Group;
 use crate::session::input::unreadable;
 
-/// How the fingerprint of an authority begins; anything else is a file.
+/// The prefix of a CA fingerprint. Any other value of `ca` is a file path.
 const FINGERPRINT: &str = "sha256:";
 
-/// The content of the file.
+/// The content of `contexts.toml`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Contexts {
-    /// The one that counts unless another is named.
+    /// The name of the context that is used unless another is named.
     current: Option<String>,
     contexts: BTreeMap<String, Context>,
-    /// Where the file is. Paths in it may be relative to that.
+    /// The directory of `contexts.toml`, against which relative paths in the file are resolved.
     #[serde(skip)]
     directory: PathBuf,
 }
 
-/// A group. The token itself is never in the file.
+/// The connection settings for one group. They name the token's file, and never contain the token itself.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Context {
@@ -46,7 +46,7 @@ struct Context {
     token_in_clear: bool,
 }
 
-/// None for a user without a home.
+/// The path of `contexts.toml`. None if the user has no home or configuration directory.
 fn file() -> Option<PathBuf> {
     let named = env::var_os("XDG_CONFIG_HOME").map(PathBuf::from);
     let usual = env::home_dir().map(|home| home.join(".config"));
@@ -55,7 +55,7 @@ fn file() -> Option<PathBuf> {
 }
 
 impl Contexts {
-    /// Without a file, there are none.
+    /// Reads `contexts.toml`. A missing file means that there are no contexts.
     pub(crate) fn read() -> Result<Self, ClientError> {
         let Some(file) = file().filter(|file| file.exists()) else {
             return Ok(Self::default());
@@ -68,7 +68,7 @@ impl Contexts {
         Ok(contexts)
     }
 
-    /// The error has the number of the line and not its text, in which somebody may have put a token.
+    /// Parses `contexts.toml`. An error gives the line number but not the line's text, which may contain a token.
     fn parse(text: &str) -> Result<Self, String> {
         toml::from_str(text).map_err(|error: toml::de::Error| {
             let before = text.bytes().take(error.span().map_or(0, |span| span.start));
@@ -77,13 +77,13 @@ impl Contexts {
         })
     }
 
-    /// Changes the file in one step, while nobody else does.
+    /// Applies `change` to `contexts.toml` under a lock, and replaces the file atomically.
     fn change(
         change: impl FnOnce(&mut Self) -> Result<(), ClientError>,
     ) -> Result<(), ClientError> {
         let homeless = "there is no directory for contexts: set HOME or XDG_CONFIG_HOME";
         let file = file().ok_or_else(|| ClientError::Usage(homeless.to_owned()))?;
-        // A link, as into a repository of dotfiles, stays one.
+        // Write to the target of a symbolic link, such as one into a dotfiles repository, so that the link is kept.
         let file = fs::canonicalize(&file).unwrap_or(file);
         let failed = |error: io::Error| {
             ClientError::Failed(format!("cannot write {}: {error}", file.display()))
@@ -103,7 +103,7 @@ impl Contexts {
         Ok(())
     }
 
-    /// The group of the context with this name, or else of the current one, if there is one.
+    /// The connection settings of the named context, or else of the current context, if there is one.
     pub(crate) fn group(&self, name: Option<&str>) -> Result<Option<Group>, ClientError> {
         let Some(name) = name.or(self.current.as_deref()) else {
             return Ok(None);
@@ -128,7 +128,7 @@ impl Contexts {
         }))
     }
 
-    /// A path as it is written in the file.
+    /// Resolves a path from `contexts.toml`: expands `~`, and makes a relative path relative to the file's directory.
     fn path(&self, path: &Path) -> PathBuf {
         match (path.strip_prefix("~"), env::home_dir()) {
             (Ok(below), Some(home)) => home.join(below),
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_has_the_line_and_not_a_token_in_it() {
+    fn a_parse_error_has_the_line_number_but_not_the_token() {
         let error = Contexts::parse("[contexts.a]\n\ntoken = 'ptl_secret'").unwrap_err();
         assert!(error.starts_with("3: unknown field `token`"), "{error}");
         assert!(!error.contains("ptl_secret"), "{error}");

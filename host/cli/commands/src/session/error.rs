@@ -22,7 +22,7 @@ pub enum ClientError {
     /// The request was accepted, but its work failed.
     #[error("{0}")]
     Failed(String),
-    /// The state differs from the one that it was compared with.
+    /// `portolan diff` found differences between the files and the group's state.
     #[error("{0}")]
     Drift(String),
     /// The command that ran under a lock has failed.
@@ -34,7 +34,7 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// One of [`EXIT_CODES`], or that of a command under a lock.
+    /// The exit code for this error: one of [`EXIT_CODES`], or the status of a command that ran under a lock.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Usage(_) => 2,
@@ -47,7 +47,7 @@ impl ClientError {
         }
     }
 
-    /// A failure that the command has found itself, and that ends like the server's answer with this status.
+    /// An error that the command detected itself, but that is reported like a server's answer with this HTTP status.
     pub fn refused(status: u16, message: String) -> Self {
         let code = match status {
             404 => Some("not_found".to_owned()),
@@ -57,7 +57,7 @@ impl ClientError {
         CallError::Refused { status, code, message }.into()
     }
 
-    /// For programs: the form of the API's errors, with the exit code.
+    /// The error for `--json`: in the format of the API's errors, with the exit code added.
     pub fn to_json(&self) -> Value {
         let code = match self {
             Self::Usage(_) => "usage",

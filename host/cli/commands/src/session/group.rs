@@ -1,10 +1,10 @@
-//! Which group a command asks, of those that flags, variables and a context describe.
+//! Combines flags, environment variables and a context into the connection settings for one group.
 
 use portolan_api_types::client::{Client, DEFAULT_ADDRESS, Login, Server, TokenSource};
 
 use crate::session::error::ClientError;
 
-/// A group, as far as one source describes it.
+/// The connection settings for a group from one source: the flags, the variables or a context. Any part may be missing.
 #[derive(Debug, Default)]
 pub(crate) struct Group {
     pub(crate) servers: Vec<Server>,
@@ -26,8 +26,8 @@ impl Group {
         addresses.map(parse).collect()
     }
 
-    /// Takes each part from the first source that has it: the flags, a context that a flag names, the variables, any
-    /// other context. Also returns whether the context counts, which it only does for its own addresses.
+    /// Takes each setting from the first source that has it: the flags, a context named by a flag, the variables, any
+    /// other context. A context applies only to its own addresses, so the result also says whether it was used.
     pub(crate) fn choose(
         flags: Self,
         mut variables: Self,
@@ -47,14 +47,14 @@ impl Group {
         if !is_by_flag {
             return (flags.or(variables).or(context), true);
         }
-        // The variables describe another group, whose token is not for this one.
+        // The variables describe a different group, so do not send their token to this one.
         if !context.has_all(&variables.servers) {
             variables = Self::default();
         }
         (flags.or(context).or(variables), true)
     }
 
-    /// Reads the token and the authority.
+    /// Reads the token and the CA certificate, and builds an API client.
     pub(crate) fn client(&self) -> Result<Client, ClientError> {
         let login = Login::read(self.token.as_ref(), self.ca.as_deref())?;
         let servers = match self.servers.is_empty() {
@@ -88,7 +88,7 @@ impl Group {
 mod tests {
     use super::*;
 
-    /// Addresses, and after a space the name of a token.
+    /// Builds a `Group` from comma-separated addresses, optionally followed by a space and the name of a token file.
     fn group(text: &str) -> Group {
         let (servers, token) = text.split_once(' ').unwrap_or((text, ""));
         Group {
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_context_without_a_token_does_not_get_that_of_another_group() {
+    fn a_context_without_a_token_never_uses_another_groups_token() {
         let token = |variables| {
             let context = Some(group("a"));
             Group::choose(group(""), group(variables), context, true).0.token

@@ -1,4 +1,4 @@
-//! What a command is given in files, on stdin and in variables.
+//! Reads a command's input from files, stdin and environment variables.
 
 use std::fs::File;
 use std::io::{self, Read, stdin};
@@ -30,7 +30,7 @@ pub fn text(file: &Path, kind: Kind) -> Result<String, ClientError> {
     text.map_err(unreadable(file))
 }
 
-/// The same as JSON. Errors never quote the content, which may hold secrets.
+/// Parses a file, or stdin for `-`, as JSON. Errors never quote the content, which may hold secrets.
 pub fn json(file: &Path) -> Result<Value, ClientError> {
     serde_json::from_str(&text(file, Kind::Json)?).map_err(|error| {
         let name = file.display();
@@ -38,8 +38,8 @@ pub fn json(file: &Path) -> Result<Value, ClientError> {
     })
 }
 
-/// A password or a credential; `what` says which, and from where. White space may be part of one, so it stays, with
-/// a warning: the service will only say that the secret is wrong.
+/// Takes the result of reading a password or credential, which `what` names in messages. Surrounding white space may be
+/// part of the secret, so it is kept, with a warning: the service would only report a wrong secret.
 pub fn secret(what: &str, read: io::Result<SecretText>) -> Result<SecretString, ClientError> {
     let secret =
         read.map_err(|error| ClientError::Usage(format!("cannot read {what}: {error}")))?;

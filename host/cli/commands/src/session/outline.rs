@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whatever_is_there_is_shown() {
+    fn whatever_json_is_given_appears_in_the_outline() {
         let value = json!({
             "policy": "even-slots", "score": {"before": 0.5, "after": null},
             "shards": [{"index": 0, "slots": 8192}, "more"], "rejected": []

@@ -37,7 +37,7 @@ pub fn table<const N: usize>(
     table.trim_fmt()
 }
 
-/// A [`table`] of rows that have the header of each column beside its cell.
+/// Draws a [`table`] from rows in which each cell is paired with its column's header.
 pub fn labelled_table<const N: usize>(
     rows: impl IntoIterator<Item = [(&'static str, String); N]>,
     width: Option<u16>,
@@ -68,7 +68,7 @@ fn longest_word(table: &Table, column: usize) -> u16 {
 
 /// A time in UTC: `2026-11-21T20:15:34.123Z`.
 pub fn time(ms_since_1970: u64) -> String {
-    // The last moment of the year 9999, after which this notation ends.
+    // The last millisecond of the year 9999, the latest time that RFC 3339 can express.
     const LAST_MS: u64 = 253_402_300_799_999;
     let time = UNIX_EPOCH + Duration::from_millis(ms_since_1970.min(LAST_MS));
     humantime::format_rfc3339_millis(time).to_string()
@@ -98,7 +98,7 @@ pub fn or_empty(value: Option<impl ToString>) -> String {
     value.map(|value| value.to_string()).unwrap_or_default()
 }
 
-/// `1 node`, `2 nodes`.
+/// Formats a number with its noun: `1 node` or `2 nodes`.
 pub fn count(number: usize, noun: &str) -> String {
     match number {
         1 => format!("1 {noun}"),
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_table_has_the_columns_that_say_something() {
+    fn a_table_omits_empty_columns() {
         let row = |cells: [&str; 3]| cells.map(str::to_owned);
         let rows = [row(["1", "", "first"]), row(["20", "", ""])];
         assert_eq!(table(["ID", "ZONE", "TEXT"], rows, None), "ID  TEXT\n1   first\n20");
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn cells_are_short() {
+    fn values_times_and_counts_are_formatted_compactly() {
         for (value, text) in [
             (json!(null), ""),
             (json!("a b"), "a b"),

@@ -1,8 +1,8 @@
 //! The one place where the command line prints.
 //!
-//! Names, settings and messages come from other clients, from plugins and from servers. A terminal takes some
-//! characters in them as commands: to erase what it shows, to set its title, to fill the clipboard. So they are
-//! printed as JSON spells them, `\u001b`, which also leaves the meaning of printed JSON as it is.
+//! Names, settings and messages come from other clients, plugins and servers. They may contain control characters that
+//! make a terminal erase its screen, set its title or fill the clipboard. So these are printed as JSON escapes such as
+//! `\u001b`, which also keeps printed JSON equivalent.
 
 use std::fmt::{self, Write as _};
 use std::io::{self, IsTerminal as _, Write as _, stderr, stdout};
@@ -66,12 +66,12 @@ pub fn confirm(warning: &str) -> Result<(), ClientError> {
     )))
 }
 
-/// Text that cannot steer a terminal. Its only escape codes are our own colours.
+/// Text that is safe to print to a terminal. Its only escape codes are Portolan's own colours.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Inert(String);
 
 impl From<&str> for Inert {
-    /// Keeps line feeds and tabs, of which the layout is made.
+    /// Escapes control characters, except the line feeds and tabs that form the layout.
     fn from(text: &str) -> Self {
         Self(escape(text, &['\n', '\t']))
     }
@@ -107,12 +107,13 @@ impl fmt::Display for Inert {
     }
 }
 
-/// Inert text without line feeds and tabs, so that it cannot pass for a line or a column of ours.
+/// Escapes all control characters, including line feeds and tabs, so that the text cannot fake a line or a column of
+/// output.
 pub fn one_line(text: &str) -> String {
     escape(text, &[])
 }
 
-/// A document with [`one_line`] applied to all of its texts. A layout that is made of it measures what is printed.
+/// Applies [`one_line`] to every string in a JSON document. Escaping before the layout keeps column widths correct.
 pub fn for_display(value: &Value) -> Value {
     match value {
         Value::String(text) => one_line(text).into(),
@@ -140,8 +141,8 @@ fn escape(text: &str, kept: &[char]) -> String {
     escaped
 }
 
-/// The control characters (C0, DEL and C1), Unicode's separators of lines, and its characters that reorder text
-/// (the property `Bidi_Control`).
+/// Whether a character can affect a terminal: a control character (C0, DEL or C1), a Unicode line separator, or a
+/// character that reorders text (the property `Bidi_Control`).
 fn steers(character: char) -> bool {
     character.is_control()
         || matches!(
@@ -157,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_layout_is_left_of_the_control_characters() {
+    fn control_characters_are_escaped_except_newline_and_tab() {
         let text = "a\u{1b}[2J\r\u{9b}\u{202e}\t上海\n";
         let escaped = r"a\u001b[2J\u000d\u009b\u202e";
         assert_eq!(Inert::from(text).0, format!("{escaped}\t上海\n"));

@@ -11,9 +11,9 @@ use crate::sites::layout::{Layout, joined};
 /// Which forecast to make.
 #[derive(Debug, Args)]
 pub struct Check {
-    /// The site [default: each in turn, in short]
+    /// The site [default: a summary for each site]
     site: Option<String>,
-    /// Do not try the providers now; go by their last trials
+    /// Do not test the DNS providers now; use the results of their last tests
     #[arg(long)]
     no_providers: bool,
     /// Show long lists in full
@@ -24,7 +24,7 @@ pub struct Check {
 impl Check {
     pub(crate) async fn run(self, session: &Session) -> Result<(), ClientError> {
         let (layout, asks_providers) = (Layout::new(session, self.all), !self.no_providers);
-        // As JSON, so that a kind of risk from a later release counts too.
+        // Keep the forecasts as raw JSON, so that kinds of risk from a later release also count.
         let forecasts = match &self.site {
             Some(site) => {
                 let reply = session.api.call(sites::check(site, asks_providers)).await?;

@@ -14,10 +14,10 @@ use crate::sites::plan::{NewPlan, PlanCommand};
 use crate::sites::resource::ResourceCommand;
 use crate::sites::window::WindowCommand;
 
-/// What to do with whole sites.
+/// The subcommands of `portolan site`.
 #[derive(Debug, Subcommand)]
 pub enum SiteCommand {
-    /// Show all sites, their addresses and their health, and whether each can be lost
+    /// Show all sites, their addresses and their health, and whether each could be lost safely
     List,
     /// Show the lines, nodes, members and settings of a site
     Show {
@@ -41,10 +41,10 @@ pub enum SiteCommand {
     },
     /// Plan to give an evacuated site its lines and masters back
     Return(NewPlan),
-    /// Show, start, pause and take back evacuations and returns
+    /// Show, start, pause and roll back evacuations and returns
     #[command(subcommand)]
     Plan(PlanCommand),
-    /// Have a plugin move something with its site, such as PostgreSQL under Patroni
+    /// Manage site resources, which a plugin moves with their site, such as PostgreSQL under Patroni
     #[command(subcommand)]
     Resource(ResourceCommand),
     /// Add HTTP calls and approvals to plans, calls after a loss, and checks to forecasts

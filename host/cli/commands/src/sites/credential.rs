@@ -15,7 +15,7 @@ use crate::session::table::labelled_table;
 use crate::session::{ClientError, Session, input};
 use crate::sites::edit::{require, set};
 
-/// What to do with the credentials of hooks.
+/// The subcommands of `portolan site credential`.
 #[derive(Debug, Subcommand)]
 pub enum CredentialCommand {
     /// Show all credentials, without their values
@@ -42,10 +42,10 @@ pub enum CredentialCommand {
 /// The fields of a credential.
 #[derive(Debug, Args)]
 pub struct CredentialChanges {
-    /// The only server that gets it, or `checks` for a credential of health checks
+    /// The only server that the credential is sent to, or `checks` for a credential of health checks
     #[arg(long, value_name = "https://HOST[:PORT]|checks")]
     origin: Option<String>,
-    /// The header that carries it; for checks also a query parameter, as in ?token [default: Authorization]
+    /// The header that carries the credential; for checks also a query parameter, as in ?token [default: Authorization]
     #[arg(long, value_name = "NAME")]
     header: Option<String>,
     /// The file with the whole value of the header, such as `Bearer TOKEN`; with -, stdin

@@ -8,8 +8,8 @@ use serde_json::Value;
 use crate::resource::{Fields, find};
 use crate::session::{ClientError, Session, input};
 
-/// Replaces a document with the content of a file, or else with what `change` makes of its view, which is empty for a
-/// new one. That fails if somebody else changes the document in between.
+/// Replaces a document with the content of `file`, or else with the result of `change`, which gets the current fields
+/// (none for a new document). With `change`, the write fails if somebody else changes the document in between.
 pub(crate) async fn set<R: Resource<PutOptions = NoOptions>>(
     session: &Session,
     name: &str,
@@ -35,7 +35,8 @@ pub(crate) fn take(document: &mut Fields, field: &str) -> Fields {
     }
 }
 
-/// Names all flags that a document still needs. Each comes with whether it is there.
+/// Fails with a usage error that names every required flag that is missing. Each entry of `flags` has a flag and
+/// whether its field is set.
 pub(crate) fn require<const N: usize>(
     noun: &str,
     flags: [(&str, bool); N],

@@ -1,4 +1,4 @@
-//! How the values of flags are read.
+//! Parsers for the flag values of `portolan site`.
 
 use std::fmt::Display;
 
@@ -6,13 +6,13 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-/// A variant of an enum, as the API spells it.
+/// Parses an enum variant as the API spells it.
 pub(crate) fn word<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     serde_json::from_value(text.into())
         .map_err(|error| error.to_string().replacen("variant", "word", 1))
 }
 
-/// A time such as `90s`.
+/// Parses a duration such as `90s` into milliseconds.
 pub(crate) fn milliseconds(text: &str) -> Result<u64, &'static str> {
     let duration = humantime::parse_duration(text).ok();
     let ms = duration.and_then(|it| it.as_millis().try_into().ok());

@@ -14,11 +14,12 @@ use crate::sites::layout::span;
 use crate::sites::plan_text::{conclusion, task, took_ms};
 
 const POLL: Duration = Duration::from_millis(200);
-/// A step that ends sooner gets only one line.
+/// How long a step must run before it is announced. A shorter step gets only the line for its end.
 const ANNOUNCE_AFTER: Duration = Duration::from_secs(1);
-/// After this, a member that hangs is left for another one.
+/// How long to wait for a member's answer before trying another member.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
-/// How long the group may be away: an election, or a member that restarts, does not end the wait.
+/// How long the group may be unreachable before the command gives up. Long enough for an election or a member's
+/// restart.
 const AWAY_AT_MOST: Duration = Duration::from_secs(120);
 
 /// Follows a plan until it stops, and fails unless it is done. With `--json`, only its last state is printed.
@@ -92,7 +93,7 @@ async fn read_again(session: &Session, id: u64) -> Result<Reply<PlanView>, CallE
 struct Progress {
     /// The first step whose end was not printed.
     next: usize,
-    /// When that step was first seen to run.
+    /// When the step at index `next` was first seen running.
     running_since: Option<Instant>,
     last_line: String,
 }
@@ -128,7 +129,7 @@ fn status(step: &Step) -> String {
         (StepState::Running, _, Some((until, began))) => {
             format!("waiting {}{note}", span(until.saturating_sub(began)))
         }
-        // The reason follows the steps.
+        // The reason for the failure is printed after the list of steps.
         (StepState::Failed, ..) => "FAILED".to_owned(),
         (state, ..) => format!("{state}{note}"),
     }

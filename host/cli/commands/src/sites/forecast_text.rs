@@ -1,4 +1,4 @@
-//! Forecasts, for people.
+//! Formats forecasts as text.
 
 use std::cmp::Reverse;
 
@@ -78,7 +78,7 @@ pub(crate) fn losses(forecasts: &[Forecast], layout: Layout) -> String {
     )
 }
 
-/// Whether a site with so many risks can be lost.
+/// The `CAN BE LOST` cell for a site with this many risks.
 pub(crate) fn verdict(risks: usize) -> String {
     match risks {
         0 => "yes".to_owned(),
@@ -111,7 +111,8 @@ pub(crate) fn effects(forecast: &Forecast, layout: Layout) -> String {
     ])
 }
 
-/// The risks that are more than a lack of evidence. Those of the kind `unknown` come last.
+/// The risks that are known failures, not just unproven dependencies. Relies on the risks of the kind `unknown` being
+/// last in the list.
 fn failed(forecast: &Forecast) -> &[Risk] {
     let unproven = forecast.unproven().filter(|_| forecast.scenario.change == SiteChange::Loss);
     &forecast.risks[..forecast.risks.len().saturating_sub(unproven.count())]
@@ -162,7 +163,7 @@ fn old_answer_ms(forecast: &Forecast) -> Option<u64> {
     forecast.lines.iter().map(LineMove::old_answer_ms).max()
 }
 
-/// The slowest come first, so that a shortened table has them.
+/// Formats the lines that would move. The slowest come first, so that a truncated table still shows them.
 fn lines(forecast: &Forecast, layout: Layout) -> String {
     let Some(longest_ms) = old_answer_ms(forecast) else {
         return "Lines: none moves".to_owned();
@@ -198,7 +199,7 @@ fn lines(forecast: &Forecast, layout: Layout) -> String {
     layout.section(&heading, rows)
 }
 
-/// Those that lag most come first.
+/// Formats the shards whose master would move, with the largest lag first.
 fn shards(forecast: &Forecast, layout: Layout) -> String {
     let mut moves = Vec::from_iter(&forecast.masters);
     moves.sort_by_key(|it| Reverse(it.lag));
@@ -318,7 +319,7 @@ Would not recover:
     }
 
     #[test]
-    fn what_is_unproven_is_not_called_safe_and_the_end_says_what_nobody_knows() {
+    fn unproven_recovery_is_not_called_safe_and_unknowns_are_listed() {
         let mut forecast = forecast();
         let dependencies = json!([
             {"kind": "spare", "subject": "bj", "state": "unproven", "message": "nothing checks it", "checked_by": []},

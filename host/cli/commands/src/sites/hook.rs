@@ -15,7 +15,7 @@ use crate::session::{ClientError, Session};
 use crate::sites::edit::{require, set, take};
 use crate::sites::flags::{milliseconds, optional, word};
 
-/// What to do with hooks.
+/// The subcommands of `portolan site hook`.
 #[derive(Debug, Subcommand)]
 pub enum HookCommand {
     /// Show all hooks
@@ -27,7 +27,7 @@ pub enum HookCommand {
     },
     /// Create or change a hook for the plans that are made from now on; what is not given stays the same
     Set {
-        /// The hook; those at the same place run in the order of their names
+        /// The hook; hooks at the same point of a plan run in the order of their names
         name: String,
         #[command(flatten)]
         changes: Box<HookChanges>,
@@ -47,19 +47,20 @@ pub enum HookCommand {
 /// The fields of a hook.
 #[derive(Debug, Args)]
 pub struct HookChanges {
-    /// Run it before this phase: traffic, data, leadership or verify
+    /// Run the hook before this phase: traffic, data, leadership or verify
     #[arg(long, value_name = "PHASE", value_parser = word::<Phase>, conflicts_with = "after")]
     before: Option<Phase>,
-    /// Run it after this phase
+    /// Run the hook after this phase
     #[arg(long, value_name = "PHASE", value_parser = word::<Phase>)]
     after: Option<Phase>,
-    /// The plans that have it; or loss, once after a site has died; or check, for each forecast [default: both]
+    /// When the hook runs: in plans that evacuate, return or both; once after the loss of a site; or for each forecast
+    /// (check) [default: both]
     #[arg(long, value_name = "evacuate|return|both|loss|check", value_parser = optional("both", word::<Occasion>))]
     on: Option<Value>,
-    /// The site whose plans have it [default: all]
+    /// The site whose plans include the hook [default: all]
     #[arg(long, value_name = "SITE|all", value_parser = optional("all", str::parse::<String>))]
     site: Option<Value>,
-    /// Wait for a person to confirm this, instead of calling a URL
+    /// Wait for a person to approve this text, instead of calling a URL
     #[arg(long, value_name = "TEXT", conflicts_with = "CallChanges")]
     approval: Option<String>,
     /// The deadline of each attempt, or of the approval [default: 30s for a call, 24h for an approval]
@@ -73,13 +74,13 @@ pub struct HookChanges {
 /// The fields of a hook's request.
 #[derive(Debug, Args)]
 pub struct CallChanges {
-    /// The URL to call; readers of plans see it, so put secrets into a credential
+    /// The URL to call; everybody who can read plans sees it, so put secrets into a credential
     #[arg(long)]
     url: Option<String>,
     /// POST, PUT, PATCH, DELETE or GET [default: POST]
     #[arg(long)]
     method: Option<String>,
-    /// What to send [default: a description of the plan and the step]
+    /// The request body [default: a description of the plan and the step]
     #[arg(long, value_name = "JSON|default", value_parser = optional("default", str::parse::<String>))]
     body: Option<Value>,
     /// The credential to send
@@ -123,7 +124,8 @@ impl CallChanges {
 }
 
 impl HookChanges {
-    /// A call takes the place of an approval, and the reverse. The deadline of the one does not fit the other.
+    /// Applies the flags to a hook. Setting a call removes an approval, and the reverse. That also resets the timeout,
+    /// because the two need very different ones.
     fn apply(self, call_changes: Fields, mut hook: Fields) -> Result<Fields, ClientError> {
         let mut replaced = self.approval.as_ref().and_then(|_| hook.remove("call"));
         if !call_changes.is_empty() {

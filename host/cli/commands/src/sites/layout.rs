@@ -32,7 +32,7 @@ impl Layout {
         self.section_of(ROWS, heading, rows)
     }
 
-    /// The same with another limit of rows.
+    /// A heading with an indented table of at most `limit` rows, unless `--all` is set. Empty without rows.
     pub(crate) fn section_of<const N: usize>(
         self,
         limit: usize,
@@ -49,7 +49,7 @@ impl Layout {
         format!("{heading}\n  {}{more}", table.replace('\n', "\n  "))
     }
 
-    /// `api, shop, www and 997 more`
+    /// Lists the first few names and counts the rest, such as `api, shop, www and 997 more`.
     pub(crate) fn names(self, names: &[String], total: usize) -> String {
         let shown = &names[..names.len().min(self.at_most(NAMES))];
         match total.saturating_sub(shown.len()) {
@@ -73,7 +73,7 @@ pub(crate) fn joined(items: impl IntoIterator<Item = impl ToString>) -> String {
     Vec::from_iter(items.into_iter().map(|it| it.to_string())).join(", ")
 }
 
-/// `40ms`, `66.2s`, `5m 6s`. It rounds up, because most of these times are bounds.
+/// Formats a duration as `40ms`, `66.2s` or `5m 6s`. Rounds up, because most of these times are upper bounds.
 pub(crate) fn span(ms: u64) -> String {
     match ms {
         0..1_000 => format!("{ms}ms"),

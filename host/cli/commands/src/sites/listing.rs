@@ -17,8 +17,8 @@ use crate::sites::forecast_text::{risks, verdict};
 use crate::sites::layout::{Layout, joined, paragraphs};
 use crate::sites::resource::instance_row;
 
-/// A site, with the fields that steering has of it. Those are null for a site that only clusters name, and for a role that
-/// may not read them.
+/// A site with its DNS steering fields. `dns` is null for a site that only clusters name, and for a role that may not
+/// read DNS sites.
 #[derive(Deserialize)]
 struct Listed {
     #[serde(flatten)]
@@ -58,7 +58,7 @@ pub(crate) async fn show(session: &Session, name: &str) -> Result<(), ClientErro
     session.print(&Reply::from(site), |it| details(&it, Layout::new(session, true)))
 }
 
-/// Gives each site the field `dns`, if steering knows it.
+/// Adds the field `dns` to each site that DNS steering knows.
 async fn add_dns(session: &Session, sites: Vec<&mut Value>) -> Result<(), ClientError> {
     let steered = match session.api.call(SiteResource::list()).await {
         Err(error) if error.status() == Some(403) => return Ok(()),
@@ -75,7 +75,7 @@ async fn add_dns(session: &Session, sites: Vec<&mut Value>) -> Result<(), Client
 
 fn row(Listed { site, dns }: &Listed) -> [(&'static str, String); 11] {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    // Steering takes such a site for up, and leaves the rest to the checks of its services.
+    // DNS steering treats a site without a check or a member as up, and relies on the checks of its services.
     let has_no_check = dns["check"].is_null() && dns["member"].is_null();
     let is_unchecked = dns["state"] == "up" && dns["unchecked"].as_bool().unwrap_or(has_no_check);
     let addresses = dns["known_addresses"].as_array().into_iter().flatten();

@@ -11,7 +11,7 @@ use crate::sites::follow::follow;
 use crate::sites::layout::Layout;
 use crate::sites::plan_text::{conclusion, introduction, table, title, whole};
 
-/// What an evacuation and a return have in common.
+/// The flags that `site evacuate` and `site return` share.
 #[derive(Debug, Args)]
 pub struct NewPlan {
     /// The site
@@ -19,7 +19,7 @@ pub struct NewPlan {
     /// What moves first [default: traffic-first; for a return, the reverse of its evacuation]
     #[arg(long, value_name = "traffic-first|data-first", value_parser = word::<Order>)]
     order: Option<Order>,
-    /// Go on in spite of risks, and leave what cannot move; no write is given up
+    /// Go on in spite of risks, and leave behind what cannot move; acknowledged writes are never discarded
     #[arg(long)]
     force: bool,
     /// How long each of Portolan's own steps may take [default: 5m]
@@ -28,7 +28,7 @@ pub struct NewPlan {
     /// Carry the plan out at once, and follow its steps
     #[arg(long)]
     apply: bool,
-    /// Return as soon as the plan runs
+    /// Exit as soon as the plan has started
     #[arg(long, requires = "apply")]
     no_wait: bool,
     /// Show long lists in full
@@ -63,7 +63,7 @@ impl NewPlan {
     }
 }
 
-/// What to do with plans.
+/// The subcommands of `portolan site plan`.
 #[derive(Debug, Subcommand)]
 pub enum PlanCommand {
     /// Show the last 100 plans, newest first
@@ -72,7 +72,7 @@ pub enum PlanCommand {
     Show {
         /// The plan
         id: u64,
-        /// Follow its steps until it stops; exit with 1 unless it is done
+        /// Follow the plan's steps until it stops; exit with 1 unless it is done
         #[arg(long)]
         follow: bool,
         /// Show long lists in full
@@ -86,13 +86,13 @@ pub enum PlanCommand {
     Pause(Selected),
     /// Continue a paused plan, or try its failed step again
     Resume(Followed),
-    /// Continue a failed plan after its failed step
+    /// Skip a plan's failed step, and continue with the next
     Skip(Followed),
     /// Give the approval that a plan waits for
     Approve(Followed),
     /// Deny the approval that a plan waits for, which fails its step
     Reject(Selected),
-    /// Take a plan back, with a new plan in the other direction
+    /// Roll a plan back, with a new plan in the other direction
     Rollback(Followed),
 }
 
@@ -101,12 +101,12 @@ pub enum PlanCommand {
 pub struct Selected {
     /// The plan
     id: u64,
-    /// Refuse unless the plan stands at the step with this number
+    /// Refuse unless the plan is at the step with this number
     #[arg(long, value_name = "N")]
     step: Option<usize>,
 }
 
-/// The same, for an action after which a plan runs.
+/// The plan that an action is for, and `--no-wait`, for actions after which the plan runs.
 #[derive(Debug, Args)]
 pub struct Followed {
     #[command(flatten)]
@@ -135,7 +135,7 @@ impl PlanCommand {
             Self::Rollback(it) => (PlanAction::Rollback, it),
         };
         let reply = send(session, sites::act(plan.id, action, plan.step)).await?;
-        // A plan that has changed nothing is taken back without another one.
+        // Rolling back a plan that has changed nothing creates no new plan, so there is nothing to follow.
         let is_dropped = action == PlanAction::Rollback && reply.json()["id"] == plan.id;
         match no_wait || is_dropped {
             true => session.print(&reply, |view| conclusion(&view)),
@@ -157,7 +157,7 @@ async fn show(
     }
 }
 
-/// Sends a change once. A repeated approval could count for the next step.
+/// Sends a plan action without retrying, because a repeated approval could count for the next step.
 async fn send(session: &Session, call: Call<PlanView>) -> Result<Reply<PlanView>, CallError> {
     session.api.call(call).await.inspect_err(|error| {
         if error.is_transient() && !session.json() {

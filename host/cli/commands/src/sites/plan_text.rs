@@ -1,4 +1,4 @@
-//! Plans, for people.
+//! Formats site plans as text.
 
 use portolan_site_model::{
     Direction, Order, Phase, Plan, PlanState, PlanView, SiteChange, Step, StepKind,
@@ -9,7 +9,7 @@ use crate::session::table::{labelled_table, or_empty, time};
 use crate::sites::forecast_text::effects;
 use crate::sites::layout::{Layout, paragraphs, span};
 
-/// No handover takes longer, unless something has gone wrong.
+/// The longest write stall that a normal handover causes. A longer stall means that something went wrong.
 const LONG_STALL_MS: u64 = 5_000;
 
 pub(crate) fn table(plans: &[Plan], width: Option<u16>) -> String {
@@ -27,7 +27,7 @@ pub(crate) fn table(plans: &[Plan], width: Option<u16>) -> String {
     labelled_table(rows, width)
 }
 
-/// `evacuation of sh to bj`
+/// Describes what a plan is for, such as `evacuation of sh to bj`.
 fn purpose(plan: &Plan) -> String {
     let scenario = &plan.scenario;
     let to = scenario.to.as_ref().filter(|_| plan.direction() == Direction::Evacuate);
@@ -47,7 +47,7 @@ pub(crate) fn introduction(view: &PlanView, layout: Layout) -> String {
     paragraphs([title(&view.plan), or_empty(forecast)])
 }
 
-/// All that is known of a plan.
+/// Formats a plan in full: its forecast, steps, timeline and conclusion.
 pub(crate) fn whole(view: &PlanView, layout: Layout) -> String {
     let (plan, in_full) = (&view.plan, Layout { shows_all: true, ..layout });
     let has_begun = plan.state != PlanState::Proposed;
@@ -96,7 +96,7 @@ pub(crate) fn took_ms(step: &Step) -> Option<u64> {
     Some(step.ended_ms?.saturating_sub(step.started_ms?))
 }
 
-/// Where a plan stands, its report, and the commands that go on from there.
+/// Formats a plan's current state, its report, and the commands that can follow.
 pub(crate) fn conclusion(view: &PlanView) -> String {
     let (plan, commands) = (&view.plan, next_commands(view));
     let mut lines = vec![format!("Plan {} {}", plan.id, standing(plan))];
@@ -107,7 +107,7 @@ pub(crate) fn conclusion(view: &PlanView) -> String {
     paragraphs([lines.join("\n"), Vec::from_iter(commands).join("\n")])
 }
 
-/// The rest of a sentence that begins with the plan.
+/// Describes a plan's state as the rest of a sentence that begins with "Plan N".
 fn standing(plan: &Plan) -> String {
     let current = plan.current();
     let at = or_empty(current.map(|(index, step)| format!(" at step {index} ({})", task(step))));
@@ -168,7 +168,8 @@ fn report(plan: &Plan) -> Vec<String> {
     lines
 }
 
-/// Each with its purpose, and without `portolan site`.
+/// The commands that can follow in a plan's current state, each with its purpose and without the prefix
+/// `portolan site`.
 fn next_commands(PlanView { plan, forecast }: &PlanView) -> Vec<(&'static str, String)> {
     let (id, site, direction) = (plan.id, &plan.scenario.site, plan.direction());
     if let Some(other) = plan.undone_by {
@@ -208,7 +209,7 @@ fn can_be_skipped(step: &Step) -> bool {
     !matches!(step.kind, StepKind::Check | StepKind::MoveLines | StepKind::MoveMasters)
 }
 
-/// The command that makes such a plan.
+/// The arguments of `portolan site` that would create this plan again.
 fn planning(plan: &Plan) -> String {
     let (scenario, direction) = (&plan.scenario, plan.direction());
     let mut words = format!("{direction} {}", scenario.site);

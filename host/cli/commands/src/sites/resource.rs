@@ -27,7 +27,7 @@ use crate::sites::layout::{Layout, joined, paragraphs};
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// What to do with site resources.
+/// The subcommands of `portolan site resource`.
 #[derive(Debug, Subcommand)]
 pub enum ResourceCommand {
     /// Show all resources, and where each is active
@@ -66,7 +66,7 @@ pub enum ResourceCommand {
     Move {
         /// The resource
         name: String,
-        /// The instance, or its site
+        /// The instance to make active, or its site
         #[arg(long, value_name = "INSTANCE|SITE")]
         to: String,
         /// Go on although data may be lost, and although the former instance may still be active
@@ -92,7 +92,8 @@ pub struct ResourceChanges {
     /// A host that the plugin may reach; the flags replace the whole list (`grant` adds to it)
     #[arg(long = "host", value_name = "[https://]HOST[:PORT]|JSON", value_parser = host)]
     hosts: Vec<Value>,
-    /// After the loss of the active instance: follow its own manager, ask a person, or move it [default: follow]
+    /// What to do after the loss of the active instance: follow the resource's own manager, ask a person, or move the
+    /// resource [default: follow]
     #[arg(long, value_name = "follow|ask|automatic", value_parser = word::<LossRule>)]
     on_loss: Option<LossRule>,
     /// Only watch the resource and never move it, or manage it [default: manage]
@@ -101,10 +102,10 @@ pub struct ResourceChanges {
     /// The resources that a plan moves before this one
     #[arg(long, value_name = "NAME,...|none", value_delimiter = ',')]
     after: Vec<String>,
-    /// The site of an instance, in place of what the plugin says; may be given several times
+    /// The site of an instance, instead of the one that the plugin reports; may be given several times
     #[arg(long = "site", value_name = "INSTANCE=SITE|none", value_parser = key_value::label)]
     sites: Vec<(String, String)>,
-    /// The address that records hold for an instance; may be given several times
+    /// The address to publish in DNS records for an instance; may be given several times
     #[arg(long = "address", value_name = "INSTANCE=ADDRESS|none", value_parser = address)]
     addresses: Vec<(String, String)>,
 }
@@ -118,7 +119,8 @@ fn address(text: &str) -> Result<(String, String), String> {
 }
 
 impl ResourceChanges {
-    /// What belongs to a former plugin goes.
+    /// Applies the flags to a stored resource. If the plugin changes, the old plugin's settings, credentials and hosts
+    /// are dropped.
     fn apply(self, mut changes: Fields, mut stored: Fields) -> Result<Fields, ClientError> {
         if self.plugin.as_ref().is_some_and(|it| stored.get("plugin") != Some(&json!(it))) {
             stored

@@ -15,10 +15,10 @@ use crate::sites::edit::{require, set, take};
 use crate::sites::flags::{milliseconds, optional, word};
 use crate::sites::layout::span;
 
-/// What to do with windows.
+/// The subcommands of `portolan site window`.
 #[derive(Debug, Subcommand)]
 pub enum WindowCommand {
-    /// Show all windows, and when each opens next
+    /// Show all maintenance windows, and when each opens next
     List,
     /// Show a window
     Show {
@@ -45,22 +45,23 @@ pub enum WindowCommand {
 /// The fields of a window.
 #[derive(Debug, Args)]
 pub struct WindowChanges {
-    /// The site that it takes out of service
+    /// The site that the window takes out of service
     #[arg(long)]
     site: Option<String>,
-    /// Move everything, only the lines, or everything and back again
+    /// `evacuate` moves everything, `drain` only the lines, and `drill` moves everything away and back
     #[arg(long, value_name = "evacuate|drain|drill", value_parser = word::<WindowAction>)]
     action: Option<WindowAction>,
-    /// When it opens once, such as '2031-03-09 02:00'
+    /// The time of a one-off window, such as '2031-03-09 02:00'
     #[arg(long, value_name = "TIME", conflicts_with = "cron")]
     at: Option<String>,
-    /// When it opens again and again, such as '0 2 * * SUN'
+    /// The cron schedule of a recurring window, such as '0 2 * * SUN'
     #[arg(long, value_name = "SCHEDULE")]
     cron: Option<String>,
-    /// The time zone of either, such as Asia/Shanghai or UTC
+    /// The time zone of --at or --cron, such as Asia/Shanghai or UTC
     #[arg(long, value_name = "NAME")]
     time_zone: Option<String>,
-    /// How long after its opening the site returns; without it, a drill returns at once, and the others wait for you
+    /// How long after the window opens the site returns; if omitted, a drill returns at once, and other actions wait
+    /// for you to return the site
     #[arg(long, value_name = "DURATION|none", value_parser = optional("none", milliseconds))]
     duration: Option<Value>,
     /// The site that takes over [default: the next by priority]

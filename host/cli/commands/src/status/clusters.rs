@@ -5,7 +5,7 @@ use portolan_shards::{ClusterView, NodeStatus, NodeView};
 use super::section::section;
 use crate::table::{count, or_empty, table, word};
 
-/// All clusters by name, if there are any.
+/// The clusters section of `portolan status`, with a row for each cluster. Empty if there are none.
 pub(super) fn text<'a>(
     clusters: impl Iterator<Item = (&'a String, &'a ClusterView)>,
     width: Option<u16>,

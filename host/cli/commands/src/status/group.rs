@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_stand_below_one_another() {
+    fn the_group_section_has_a_row_for_each_member() {
         let member = |id: u64, role: &str, heard_ms: Option<u64>, state: &str| {
             json!({"id": id, "address": format!("m{id}:1"), "role": role, "heard_ms": heard_ms,
                    "ready": false, "state": state})

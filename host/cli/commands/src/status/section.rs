@@ -1,4 +1,4 @@
-//! The form of the screen's sections.
+//! The layout of the sections of `portolan status`.
 
 /// A headline, and a table below it where there is one.
 pub(super) fn section(headline: String, table: &str) -> String {
@@ -8,7 +8,7 @@ pub(super) fn section(headline: String, table: &str) -> String {
     }
 }
 
-/// `2 up, 1 down`, in the order of their first mention.
+/// Counts each state, such as `2 up, 1 down`, in order of first appearance.
 pub(super) fn count_by_state(states: impl Iterator<Item = String>) -> String {
     let mut counts: Vec<(String, usize)> = Vec::new();
     for state in states {

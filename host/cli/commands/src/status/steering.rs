@@ -1,4 +1,4 @@
-//! Sites, zones and events.
+//! The sections of `portolan status` for sites, zones and events.
 
 use portolan_lines::SiteState;
 use portolan_steering::{SiteView, SteeringEvent, ZoneState, ZoneStatus};
@@ -91,7 +91,7 @@ mod tests {
 
     use super::*;
 
-    /// The items of a list, with these fields where they have none.
+    /// Deserializes the items of `list`, taking their missing fields from `usual`.
     fn with<T: serde::de::DeserializeOwned>(list: Value, usual: Value) -> Vec<T> {
         let items = list.as_array().unwrap().iter().map(|item| {
             let mut fields = usual.as_object().unwrap().clone();
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_site_that_is_not_simply_up_has_a_row() {
+    fn only_sites_that_are_not_up_have_a_row() {
         let given = json!([
             {"code": "sh", "state": "up", "reason": "", "unchecked": false},
             {"code": "old", "state": "up", "reason": ""},
@@ -119,7 +119,7 @@ gz    draining                            an operator drains it";
     }
 
     #[test]
-    fn a_zone_says_why_it_is_not_as_wanted() {
+    fn a_zone_that_is_out_of_sync_shows_the_reason() {
         let key = json!({"name": "www.a.example", "type": "A", "line": "CT", "set_id": ""});
         let trouble = json!({"key": key, "kind": "refused", "reason": "not ours"});
         let given = json!([

@@ -1,4 +1,4 @@
-//! The leader's workers, if any of them fails.
+//! The section of `portolan status` for the leader's failing workers.
 
 use portolan_troubles::WorkerStatus;
 

@@ -8,18 +8,18 @@ use portolan_api_types::timeline::{
 use crate::table::{table, word};
 use crate::{ClientError, Run, Session};
 
-/// Whose availability to show.
+/// The flags of `portolan availability`.
 #[derive(Debug, Args)]
 pub struct Availability {
-    /// A part of the name
+    /// Show only subjects whose name contains this text
     find: Option<String>,
-    /// Only those of one kind
+    /// Show only subjects of this kind
     #[arg(long, value_name = "service|site|line|shard", value_parser = kind)]
     kind: Option<SubjectKind>,
-    /// How many to show, the worst first, up to 1,000 [default: 100]
+    /// How many subjects to show, the worst first, up to 1,000 [default: 100]
     #[arg(long, value_name = "N")]
     limit: Option<usize>,
-    /// How many to skip
+    /// How many subjects to skip
     #[arg(long, value_name = "N")]
     offset: Option<usize>,
 }

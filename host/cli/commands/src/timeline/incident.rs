@@ -6,24 +6,24 @@ use portolan_api_types::timeline::{self, Incident, IncidentPage, IncidentQuery, 
 use crate::table::{table, time, word};
 use crate::{ClientError, Run, Session};
 
-/// What to do with incidents.
+/// The subcommands of `portolan incident`.
 #[derive(Debug, Subcommand)]
 pub enum IncidentCommand {
     /// Show the last incidents with their causes, the newest first
     List {
-        /// Only those that have not ended
+        /// Only incidents that have not ended
         #[arg(long)]
         open: bool,
-        /// Only those with a lower number
+        /// Only incidents with a number below this one
         #[arg(long, value_name = "NUMBER")]
         before: Option<u64>,
-        /// How many to show, up to 1,000 [default: 100]
+        /// How many incidents to show, up to 1,000 [default: 100]
         #[arg(long, value_name = "N")]
         limit: Option<usize>,
     },
-    /// Show when an incident began, whom it hit, what was done, and when it ended
+    /// Show when an incident began, what it affected, what was done, and when it ended
     Show {
-        /// Its number
+        /// The incident's number
         number: u64,
         /// Print Markdown, for a post-mortem
         #[arg(long)]
@@ -123,7 +123,8 @@ fn as_markdown(incident: &Incident) -> String {
     lines.join("\n")
 }
 
-/// Texts quote what servers have answered, which must not become a link, an image, a mention or a cell.
+/// Escapes text for Markdown. It may quote a server's answer, which must not turn into a link, an image, a mention or a
+/// table cell.
 fn escaped(text: &str) -> String {
     let mut escaped = String::new();
     for character in text.chars() {
@@ -142,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_post_mortem_has_the_times_and_keeps_foreign_text_as_text() {
+    fn a_post_mortem_has_the_times_and_escapes_untrusted_text() {
         let said = "it said | <img src=x>\n[a](http://b)";
         let incident = json!({
             "number": 7, "kind": "site-down", "subject": "sh", "cause": "the site sh is down", "began_ms": 1_000,

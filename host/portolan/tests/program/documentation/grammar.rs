@@ -7,7 +7,7 @@ use portolan::cli::{parse, tree};
 
 /// Words that end in s and are no plurals.
 const SINGULAR: [&str; 5] = ["dns", "external-dns", "set-tls", "status", "tls"];
-/// Other words for `list`, `show`, `set` and `delete`.
+/// Verbs that commands must not use, because they are synonyms of `list`, `show`, `set` and `delete`.
 const SYNONYMS: &str = "ls get describe view put update edit change remove rm del revoke destroy";
 
 /// The commands that help shows, each with its words.
@@ -70,7 +70,7 @@ fn broken(path: &str, command: &Command) -> Vec<&'static str> {
     broken.map(|(_, rule)| rule).collect()
 }
 
-/// Whether a line has a command that help does not show.
+/// Whether a command line uses a hidden command or an alias.
 pub(crate) fn is_old_spelling(mut command: &Command, words: &[String]) -> bool {
     for word in words {
         match command.find_subcommand(word) {
@@ -94,7 +94,7 @@ fn every_command_follows_the_grammar() {
 }
 
 #[test]
-fn what_breaks_the_grammar_is_noticed() {
+fn commands_that_break_the_grammar_are_detected() {
     let zone = || Arg::new("zone").value_name("ZONE").required(true);
     let name = || Arg::new("name").required(true);
     for (command, rule) in [

@@ -47,7 +47,7 @@ fn prose(text: &str) -> String {
 fn commands() -> String {
     let program = tree();
     let serve = program.find_subcommand("serve").unwrap().get_arguments();
-    // Several commands have them, and they are listed once.
+    // Several commands share the daemon's flags, so they are listed only once.
     let shared = Vec::from_iter(serve.filter(|it| !it.is_hide_set()).map(item));
     let mut page = format!(
         "# Commands\n\n{GENERATED}\n\nEvery command takes `--help`. {}\n\n\
@@ -63,7 +63,7 @@ fn commands() -> String {
     page
 }
 
-/// A command and all below it. `above` has the words before its name.
+/// The Markdown section for a command and its subcommands. `above` is the path of the command's parents.
 fn section(command: &Command, above: &str, shared: &[String]) -> String {
     if command.is_hide_set() {
         return String::new();

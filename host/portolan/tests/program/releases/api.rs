@@ -1,5 +1,5 @@
-//! An OpenAPI document as facts: routes, parameters, and the fields of requests and of successful answers, with their
-//! types and words. Bounds and patterns are not among them.
+//! Reduces an OpenAPI document to comparable facts: routes, parameters, and the fields of requests and successful
+//! answers, with their types and enum values. Bounds and patterns are ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ const ROUTES: &str = "routes.txt";
 struct Facts {
     /// What a client may rely on.
     offered: BTreeSet<String>,
-    /// What a client must send: a route or an object, and a part of it.
+    /// What a client must send, as pairs of a route or an object and its required parameter or field.
     demanded: BTreeSet<(String, String)>,
 }
 
@@ -23,9 +23,9 @@ struct Facts {
 struct Usage<'a> {
     document: &'a Value,
     is_request: bool,
-    /// Whether it is one of several forms, so that what it requires does not always hold.
+    /// Whether the schema is one of several alternatives, so that its required fields are not always required.
     is_choice: bool,
-    /// The references that lead here.
+    /// The chain of `$ref`s that was followed to reach the schema.
     within: &'a [&'a str],
 }
 
@@ -37,7 +37,7 @@ fn items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-/// Without the names of its parameters, which no client sends.
+/// Normalizes a route to `METHOD PATH`, without the names of path parameters, which no client sends.
 fn route(method: &str, path: &str) -> String {
     let segments = path.split('/').map(|it| if it.starts_with('{') { "{}" } else { it });
     format!("{} {}", method.to_uppercase(), Vec::from_iter(segments).join("/"))
@@ -101,7 +101,7 @@ impl Facts {
             self.schema(at, part, usage);
         }
         let types = items(&schema["type"]).chain([&schema["type"]]).filter_map(Value::as_str);
-        // An answer that is never null any more breaks nobody.
+        // Ignore `null` in answers: a field that stops being nullable breaks no client.
         let types = types.filter(|it| usage.is_request || *it != "null");
         self.offered.extend(types.map(|it| format!("{at} as {it}")));
         let words = items(&schema["enum"]).chain(schema.get("const"));
@@ -126,14 +126,15 @@ impl Facts {
         }
     }
 
-    /// What is gone from an earlier document, and what is newly demanded of its clients.
+    /// The breaking changes since `old`: facts that are gone, and new requirements for its clients.
     fn broken(&self, old: &Self) -> Vec<String> {
         let demanded = self.demanded.difference(&old.demanded);
         let demanded = demanded.filter(|(at, _)| old.offered.contains(at));
         let demanded = demanded.map(|(at, part)| format!("{at} needs {part}"));
         old.offered
             .difference(&self.offered)
-            // Still sent, but described as any object: generators cannot tell its two forms apart.
+            // These fields are still sent, but `running_state` is described as any object, because client generators
+            // cannot tell its two forms apart.
             .filter(|it| !it.ends_with(".running_state.Ok") && !it.ends_with(".running_state.Err"))
             .cloned()
             .chain(demanded)
@@ -162,7 +163,7 @@ fn the_routes_and_fields_of_every_release_are_there() {
 }
 
 #[test]
-fn a_route_a_field_or_a_word_that_goes_is_noticed() {
+fn a_removed_route_field_or_enum_value_is_detected() {
     let document: Value = serde_json::from_str(&description()).unwrap();
     let today = Facts::of(&document);
     for (pointer, value, expected) in [

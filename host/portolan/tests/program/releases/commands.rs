@@ -1,4 +1,4 @@
-//! The command line as a list of facts, one in a line. `<1>` is a command's first argument without a name.
+//! Reduces the command line to comparable facts, one per line. `<1>` stands for a command's first positional argument.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ pub(crate) fn of_today() -> BTreeSet<String> {
     facts("portolan", &tree())
 }
 
-/// What a command and those below it take, hidden spellings included.
+/// The facts about the arguments of a command and its subcommands, including hidden ones.
 fn facts(path: &str, command: &Command) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
     for (place, argument) in (1..).zip(command.get_positionals()) {
@@ -67,7 +67,7 @@ fn of_argument(name: &str, argument: &Arg) -> Vec<String> {
     ends.iter().map(|end| format!("{name}{end}")).collect()
 }
 
-/// What is gone, and what an old command newly requires.
+/// The breaking changes: facts that are gone, and arguments that an existing command newly requires.
 fn broken(old: &BTreeSet<String>, new: &BTreeSet<String>) -> Vec<String> {
     let is_of_root = |fact: &str| {
         let flag = fact.split_once(" --").map_or("", |(_, flag)| flag);

@@ -1,4 +1,5 @@
-//! The example file of a release has all of its options; those without a default are in comments.
+//! Checks that the options of every release are still read. A release's example file lists them all, with those that
+//! have no default commented out.
 
 use std::fs;
 
@@ -29,7 +30,7 @@ fn from_file(text: &str) -> Result<Loaded, ConfigError> {
     load(Some(file.path()), [], vec![])
 }
 
-/// Why an option or its value was not read. That it needs a second option is no such reason.
+/// Why an option or its value was not read, if it was not. An error about a missing second option does not count.
 fn unread(loaded: Result<Loaded, ConfigError>) -> Option<String> {
     match loaded {
         Ok(loaded) => loaded.warnings.into_iter().find(|it| it.contains("sets no option")),

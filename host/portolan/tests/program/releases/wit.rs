@@ -1,5 +1,6 @@
-//! The packages in `wit/` only gain items. An item is a line: its folder, the blocks around it, and its text without
-//! comments. A type is one item with all its fields, because a component that lacks one does not link.
+//! Checks that the packages in `wit/` only gain items. Each item is compared as one line: its folder, its enclosing
+//! blocks, and its text without comments. A type is one item with all its fields, because a component that lacks a
+//! field does not link.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,4 +1,4 @@
-//! One SMTP session. A recipient that the server refuses does not keep the letter from the others.
+//! One SMTP session. If the server refuses one recipient, the others still get the e-mail.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use crate::answer::Rejection::{self, Permanent, Transient};
 
-/// How long the end of a session may take. The letter has been taken by then.
+/// How long to wait for the session to close. By then the server has accepted the e-mail.
 const FAREWELL: Duration = Duration::from_millis(500);
 
 /// When TLS begins.
@@ -25,7 +25,7 @@ pub(super) enum Encryption {
     IfOffered,
 }
 
-/// A letter, and how it is handed over.
+/// An e-mail, with the TLS settings and the login for sending it.
 pub(super) struct Session {
     pub(super) tls: TlsParameters,
     pub(super) encryption: Encryption,
@@ -46,7 +46,7 @@ impl From<Error> for Rejection {
 }
 
 impl Session {
-    /// Adds the recipients that have got the letter to `served`. The error names all others.
+    /// Sends the e-mail, and adds the recipients that got it to `served`. The error names all other recipients.
     pub(super) async fn run(
         &self,
         server: SocketAddr,
@@ -117,7 +117,8 @@ impl Session {
     }
 }
 
-/// Relays refuse a greeting with an address, a bare label or a local name. The sender's domain stands in for those.
+/// The host name for `EHLO`. Relays refuse an IP address, a single label or a local name, so the sender's domain
+/// replaces those.
 fn greeting(host: &str, domain: &str) -> String {
     let is_plain = host.bytes().all(|it| it.is_ascii_alphanumeric() || b".-".contains(&it));
     let is_public = host.rsplit_once('.').is_some_and(|(_, top)| {

@@ -40,7 +40,7 @@ fn round(
 }
 
 #[test]
-fn an_alarm_is_told_once_and_resolved_once() {
+fn an_alarm_is_sent_once_and_resolved_once() {
     let mut alarms = Alarms::default();
     let down = [condition("sh", 5)];
     assert_eq!(round(&mut alarms, &down, &OPTIONS, 10), ["firing sh"]);
@@ -51,7 +51,7 @@ fn an_alarm_is_told_once_and_resolved_once() {
 }
 
 #[test]
-fn a_new_leader_goes_on_from_the_store() {
+fn a_new_leader_continues_from_the_stored_alarms() {
     let mut alarms = Alarms::default();
     let down = [condition("sh", 5)];
     round(&mut alarms, &down, &OPTIONS, 10);
@@ -62,7 +62,7 @@ fn a_new_leader_goes_on_from_the_store() {
 }
 
 #[test]
-fn a_short_condition_is_not_told() {
+fn a_condition_shorter_than_the_hold_time_sends_no_alarm() {
     let options = AlarmOptions { hold_ms: 100, ..OPTIONS };
     let mut alarms = Alarms::default();
     let down = [condition("sh", 1_000)];
@@ -73,7 +73,7 @@ fn a_short_condition_is_not_told() {
 }
 
 #[test]
-fn an_alarm_that_lasts_is_told_again() {
+fn a_lasting_alarm_is_repeated_at_the_reminder_interval() {
     let options = AlarmOptions { repeat_ms: 100, ..OPTIONS };
     let mut alarms = Alarms::default();
     let down = [condition("sh", 0)];
@@ -88,7 +88,7 @@ fn an_alarm_that_lasts_is_told_again() {
 }
 
 #[test]
-fn what_does_not_arrive_is_told_later() {
+fn an_undelivered_alarm_is_retried_with_backoff() {
     let mut alarms = Alarms::default();
     let down = [condition("sh", 0)];
     let due = alarms.step(&down, &OPTIONS, 0);
@@ -102,7 +102,7 @@ fn what_does_not_arrive_is_told_later() {
 }
 
 #[test]
-fn what_may_have_arrived_is_resolved() {
+fn an_alarm_that_may_have_arrived_gets_a_resolved_event() {
     let mut alarms = Alarms::default();
     let due = alarms.step(&[condition("sh", 0)], &OPTIONS, 0);
     alarms.record(&due[0], Delivery::Unknown, 0);
@@ -110,7 +110,7 @@ fn what_may_have_arrived_is_resolved() {
 }
 
 #[test]
-fn a_condition_that_returns_before_its_end_was_told_is_the_same_alarm() {
+fn a_condition_that_returns_before_its_resolved_event_is_the_same_alarm() {
     let mut alarms = Alarms::default();
     round(&mut alarms, &[condition("sh", 0)], &OPTIONS, 0);
     let due = alarms.step(&[], &OPTIONS, 10);
@@ -183,7 +183,7 @@ fn heard(rounds: &[Round]) -> BTreeMap<String, Vec<MessageState>> {
                 heard.entry(subject).or_default().push(message.state);
             }
         }
-        // Each round may be the last one of this leader.
+        // Reload the alarms from JSON after each round, as a new leader would.
         let stored = serde_json::to_string(&alarms).unwrap();
         alarms = serde_json::from_str(&stored).unwrap();
     }
@@ -198,9 +198,9 @@ fn heard(rounds: &[Round]) -> BTreeMap<String, Vec<MessageState>> {
 }
 
 proptest! {
-    /// A loss that the sender notices delays messages, but neither repeats nor drops any.
+    /// A lost message that the sender notices is delayed, but neither repeated nor dropped.
     #[test]
-    fn every_alarm_that_is_heard_is_resolved_exactly_once(
+    fn every_delivered_alarm_is_resolved_exactly_once(
         rounds in rounds(vec![Fate::Arrives, Fate::Arrives, Fate::IsLost])
     ) {
         for (subject, heard) in heard(&rounds) {
@@ -216,9 +216,9 @@ proptest! {
         }
     }
 
-    /// A message that may have arrived can arrive twice, but the last one is always right.
+    /// A message with an unknown outcome can arrive twice, but the last message to arrive always has the right state.
     #[test]
-    fn the_last_word_is_true_whatever_gets_lost(
+    fn the_last_message_is_resolved_whatever_gets_lost(
         rounds in rounds(vec![
             Fate::Arrives, Fate::IsLost, Fate::ArrivesUnseen, Fate::IsLostUnseen,
         ])

@@ -79,7 +79,7 @@ async fn a_generic_webhook_gets_json() {
 }
 
 #[tokio::test]
-async fn each_service_is_told_in_its_form() {
+async fn each_service_gets_the_body_in_its_own_format() {
     let text = "firing: sh";
     let cases = [
         ("slack", "ok", json!({"text": text})),
@@ -140,7 +140,7 @@ fn python_hmac(key: &str, text: &str) -> String {
 }
 
 #[tokio::test]
-async fn trouble_that_passes_is_tried_again() {
+async fn a_transient_error_is_retried() {
     let busy = Answer::Page(429, "retry-after: 0\r\n".into(), String::new());
     let stub = Stub::new([busy, Answer::Drop, Answer::ok("ok")]).await;
     send(&stub, json!({"format": "slack"})).await.unwrap();
@@ -156,7 +156,7 @@ async fn trouble_that_passes_is_tried_again() {
 }
 
 #[tokio::test]
-async fn trouble_that_lasts_is_not() {
+async fn a_permanent_error_is_not_retried() {
     let echo = format!("no such hook: /{TOKEN}?key={TOKEN}");
     let answers = [
         (
@@ -191,7 +191,7 @@ async fn trouble_that_lasts_is_not() {
 }
 
 #[tokio::test]
-async fn what_may_have_arrived_is_said() {
+async fn a_5xx_or_a_timeout_makes_the_delivery_unknown() {
     for (answer, sentence) in [
         (Answer::status(502), "in 3 tries: it answers 502"),
         (Answer::Hang, "no answer within 1500 ms"),
@@ -219,7 +219,7 @@ async fn a_service_that_asks_for_a_long_pause_gets_it() {
 }
 
 #[tokio::test]
-async fn a_server_that_is_not_there_surely_heard_nothing() {
+async fn a_refused_connection_counts_as_not_delivered() {
     let stub = Stub::new([Answer::status(204)]).await;
     let webhook = webhook(&stub, json!({}));
     drop(stub);
@@ -229,7 +229,7 @@ async fn a_server_that_is_not_there_surely_heard_nothing() {
 }
 
 #[tokio::test]
-async fn a_name_that_leads_home_is_not_asked() {
+async fn a_host_that_resolves_to_loopback_is_not_contacted() {
     let stub = Stub::new([Answer::status(204)]).await;
     let url = format!("https://localhost:{}/{TOKEN}", stub.address.port());
     let webhook = Webhook::parse("ops", json!({"url": url}), None).unwrap();

@@ -23,7 +23,7 @@ fn open_at(second: u64) -> Vec<Condition> {
 }
 
 #[test]
-fn every_alarm_of_a_storm_is_told_within_the_limits_of_the_service() {
+fn every_alarm_of_a_storm_is_sent_within_the_rate_limit() {
     let limits: [(&str, &[(usize, u64)]); 3] =
         [("dingtalk", &[(20, 60)]), ("feishu", &[(5, 1), (100, 60)]), ("slack", &[(1, 1)])];
     for (format, limits) in limits {

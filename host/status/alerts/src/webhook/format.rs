@@ -16,7 +16,7 @@ use crate::error::WebhookError;
 use crate::mail::{Mail, Server};
 use crate::template::Template;
 
-/// How often a heartbeat is called. Milliseconds.
+/// The default interval between two heartbeat calls, in milliseconds.
 const USUAL_INTERVAL: u64 = 60_000;
 const INTERVALS: RangeInclusive<u64> = 5_000..=86_400_000;
 
@@ -24,8 +24,8 @@ const INTERVALS: RangeInclusive<u64> = 5_000..=86_400_000;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum WebhookFormat {
-    /// Any service that accepts JSON with `state` (`firing` or `resolved`), `kind`, `subject`, `summary`,
-    /// `since`, `since_ms`, `text`, `group`, `incident`, `details` and `link`. A status of 2xx is success.
+    /// Any service that accepts JSON with `state` (`firing` or `resolved`), `kind`, `subject`, `summary`, `headline`,
+    /// `severity`, `since`, `since_ms`, `text`, `group`, `incident`, `details` and `link`. A status of 2xx is success.
     #[default]
     Generic,
     /// Slack's incoming webhooks, and compatible ones.
@@ -41,7 +41,7 @@ pub enum WebhookFormat {
 }
 
 impl Webhook {
-    /// How often it is called, if it is a heartbeat.
+    /// The interval between calls, if the webhook is a heartbeat.
     pub fn heartbeat(&self) -> Option<Duration> {
         let interval = Duration::from_millis(self.interval_ms.unwrap_or(USUAL_INTERVAL));
         (self.format == WebhookFormat::Heartbeat).then_some(interval)

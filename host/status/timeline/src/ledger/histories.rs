@@ -19,17 +19,18 @@ pub(super) fn last_changes(state: &State) -> BTreeMap<Subject, (u64, Condition)>
 }
 
 impl Ledger {
-    /// The last condition that was recorded for a subject. It may lie ahead.
+    /// The last condition that was recorded for a subject. It may begin in the future.
     pub fn condition(&self, subject: &Subject) -> Option<Condition> {
         self.conditions.get(subject).map(|it| it.1)
     }
 
-    /// The same, with the time from which it holds.
+    /// The last condition that was recorded for a subject, with the time from which it holds.
     pub fn last_change(&self, subject: &Subject) -> Option<(u64, Condition)> {
         self.conditions.get(subject).copied()
     }
 
-    /// A subject has a condition from this time on, which may be past or ahead. Its first is never past.
+    /// Records that a subject has `condition` from `at_ms` on, which may be in the past or the future. A subject's
+    /// first condition is never backdated.
     pub fn set(&mut self, subject: &Subject, at_ms: u64, condition: Condition) {
         let at_ms = self.recorded(at_ms);
         let at_ms = match self.conditions.get(subject) {
@@ -43,14 +44,15 @@ impl Ledger {
         self.conditions.insert(subject.clone(), last);
     }
 
-    /// A subject has a condition now, unless that is recorded already for a time ahead.
+    /// Records that a subject has `condition` now, unless that is already its last recorded condition, even one that
+    /// begins in the future.
     pub fn keep(&mut self, subject: &Subject, condition: Condition) {
         if self.condition(subject) != Some(condition) {
             self.set(subject, self.now_ms, condition);
         }
     }
 
-    /// Says what people call a subject.
+    /// Sets the display name of a subject.
     pub fn label(&mut self, subject: &Subject, label: String) {
         let stored = load::<History>(&self.state, &keys::availability(subject));
         if stored.and_then(|it| it.label).as_ref() != Some(&label) {
@@ -80,7 +82,7 @@ impl Ledger {
         }
     }
 
-    /// No leader has observed from this time until now.
+    /// Records that no leader has observed anything from `from_ms` until now.
     pub fn add_gap(&mut self, from_ms: u64) {
         let mut gaps: Gaps = load(&self.state, keys::GAPS).unwrap_or_default();
         gaps.add(from_ms.min(self.now_ms), self.now_ms);

@@ -1,8 +1,8 @@
-//! Failures, and the incidents that they make.
+//! Groups failures into incidents.
 //!
-//! A failure joins an open incident at its place if the whole site is down, if the two began together, or if that incident
-//! is only waiting to end and is about the same sort of thing.
-//! A shard that takes no writes also joins one that has its cluster.
+//! A failure joins an open incident at the same site or host if the whole site is down, if both began at about the same
+//! time, or if the incident is only waiting to end and has the same kind of timeline entry. A shard that takes no
+//! writes also joins an incident that includes its cluster.
 
 use std::collections::BTreeMap;
 
@@ -16,18 +16,18 @@ use crate::incident::{Incident, StepKind, span};
 
 /// How many troubles an incident lists as still wrong.
 const STILL_WRONG: usize = 10;
-/// A cause flaps if so many incidents with it have ended within this time.
+/// A cause counts as flapping if this many incidents with it have ended within this many milliseconds.
 const FLAPS: (usize, u64) = (2, 600_000);
 
 /// A failure that begins or joins an incident.
 #[derive(Debug, Clone)]
 pub struct Fault {
-    /// It began when what has failed was last seen well.
+    /// The failure. Its start time is when the failed thing was last seen healthy.
     pub trouble: Trouble,
     pub detected_ms: u64,
-    /// The site, in lower case, or else the host.
+    /// Where the failure is: the site, in lower case, or else the host.
     pub place: String,
-    /// The cluster and the index of the shard, if it is in one.
+    /// The cluster and the index of the shard, if the failure is in a shard.
     pub shard: Option<(String, usize)>,
 }
 
@@ -37,7 +37,7 @@ pub struct LineMove {
     pub line: String,
     pub from: Vec<String>,
     pub to: Vec<String>,
-    /// For how many services.
+    /// The number of services for which the line has moved.
     pub services: usize,
 }
 
@@ -78,7 +78,7 @@ impl Ledger {
         self.cases.values()
     }
 
-    /// Records a failure, unless it is open. Returns its incident.
+    /// Records a failure, unless it is already open. Returns the number of its incident.
     pub fn begin(&mut self, fault: Fault) -> u64 {
         let fault = self.dated(fault);
         let Fault { trouble, detected_ms, .. } = &fault;
@@ -102,7 +102,7 @@ impl Ledger {
                 case.parts.insert(format!("inactive {}", trouble.subject));
             }
         });
-        // Sites and clusters have journals that tell of their failures.
+        // Only a member's failure gets an entry here, because sites and clusters report theirs in their own journals.
         if trouble.kind == TroubleKind::MemberSilent {
             let what = (EntryKind::Member, trouble.kind.name());
             let entry = Entry::new(since_ms, what, &trouble.subject, trouble.message.clone());
@@ -185,14 +185,14 @@ impl Ledger {
         self.change(number, |case| case.act(at_ms, kind, text, now_ms));
     }
 
-    /// The open incident that has a shard, or else its cluster.
+    /// The open incident that includes this shard, or else one that includes its cluster.
     pub fn incident_of(&self, cluster: &str, shard: Option<u64>) -> Option<u64> {
         let with = |part: &str| self.cases.values().rev().find(|it| it.parts.contains(part));
         let case = shard.and_then(|index| with(&format!("{cluster} shard {index}")));
         case.or_else(|| with(cluster)).map(|it| it.incident.number)
     }
 
-    /// An incident for a failover or a loss that no failure was seen for.
+    /// Finds or opens an incident for a failover or a loss that had no observed failure. Returns its number.
     pub fn open_incident(&mut self, fault: &Fault) -> u64 {
         let number = self.case_for(&self.dated(fault.clone()));
         self.change(number, |case| case.parts.extend(fault.shard.iter().map(|it| it.0.clone())));
@@ -204,7 +204,7 @@ impl Ledger {
         self.change(number, |case| case.move_line(moved, now_ms));
     }
 
-    /// These services give a dead answer in an incident.
+    /// Records that the DNS answers of these services point to a dead server during an incident.
     pub fn hit(&mut self, number: u64, services: &[String]) {
         if self
             .cases
@@ -215,7 +215,8 @@ impl Ledger {
         }
     }
 
-    /// Like [`begin`](Self::begin). `brief` says the failure in few words, for the headline of an incident that it causes.
+    /// Like [`begin`](Self::begin). `brief` describes the failure in a few words, for the headline of an incident that
+    /// it causes.
     pub fn begin_as(&mut self, fault: Fault, brief: Option<Message>) {
         let (kind, subject) = (fault.trouble.kind, fault.trouble.subject.clone());
         let number = self.begin(fault);
@@ -226,14 +227,14 @@ impl Ledger {
         }
     }
 
-    /// A cluster or a resource has failed over in an incident, without a handover.
+    /// Records that a cluster or a resource has failed over without a handover during an incident.
     pub fn fail_over(&mut self, number: u64, name: &str, at_ms: u64) {
         let (now_ms, at_ms) = (self.now_ms, self.recorded(at_ms));
         self.change(number, |case| case.fail_over(name, at_ms, now_ms));
     }
 
-    /// The providers have the new records of services that have moved in an incident. `answered_ms` is none if their name
-    /// servers were not asked, and the incident then has no such time.
+    /// Records that the providers have the new records of the services that moved in an incident. `answered_ms` is none
+    /// if their name servers were not asked, and the incident then gets no such time.
     pub fn note_answered(&mut self, number: u64, answered_ms: Option<u64>, expired_ms: u64) {
         let (answered_ms, expired_ms) =
             (answered_ms.map(|it| self.recorded(it)), self.recorded(expired_ms));
@@ -245,9 +246,9 @@ impl Ledger {
         });
     }
 
-    /// Ends a step: announces the incidents that are due, and closes those that are over. `effect_of` says what users feel of an
-    /// incident with these failures. A place is in doubt while more there may be about to fail, and is returning until it
-    /// gets its lines back.
+    /// Ends a step: announces the incidents that are due, and closes those that are over. `effect_of` gives an
+    /// incident's impact on users. `is_in_doubt` says whether more may be about to fail at a site or host, and
+    /// `is_returning` whether it still waits to get its lines back.
     pub fn settle(
         &mut self,
         effect_of: impl Fn(&Case, &[&OpenTrouble]) -> Effect,
@@ -266,7 +267,7 @@ impl Ledger {
             let mut effect = effect_of(case, &faults);
             let mut wrong =
                 if faults.is_empty() { Vec::new() } else { std::mem::take(&mut effect.wrong) };
-            // Its members last, which matter least to clients.
+            // List failed members last, because they matter least to clients.
             let (members, others): (Vec<_>, Vec<_>) =
                 faults.into_iter().partition(|it| it.kind == TroubleKind::MemberSilent);
             let left_out = (members.len() + others.len()).saturating_sub(STILL_WRONG);
@@ -280,7 +281,7 @@ impl Ledger {
             case.incident.still_wrong = wrong;
             case.feel(effect, now_ms);
             if case.incident.still_wrong.is_empty() && is_returning(&case.place) {
-                // Its lines move right after this has ended, and that is a part of it.
+                // Keep the incident open until the site has its lines back, because that move belongs to it.
                 case.changed_ms = now_ms;
             }
             if case.is_over(now_ms) {

@@ -1,4 +1,5 @@
-//! Deletes what is too old or too much. That happens only beside other writes, so an idle group has none.
+//! Deletes timeline records that are too old or too many. This happens only along with other writes, so an idle group
+//! writes nothing.
 
 use std::collections::BTreeMap;
 
@@ -9,21 +10,22 @@ use crate::entry::{Entry, EntryKind};
 use crate::keys::{self, SPACE};
 use crate::{DAY_MS, KEPT_DAYS};
 
-/// How many entries are kept of what operators do, and how many of all else.
+/// How many entries are kept in each of two quotas: operators' changes, and all other entries.
 const MAX_ENTRIES: [usize; 2] = [10_000, 20_000];
 /// How many incidents that have ended are kept.
 const MAX_INCIDENTS: usize = 1_000;
-/// Entries are counted by their sources after so many new ones, because each has to be decoded for that.
+/// The entries are counted by source only after this many new ones, because counting has to decode each entry.
 const COUNTED_AFTER: u64 = 1_000;
 
-/// The index in [`MAX_ENTRIES`]. Each change of a record also makes an entry when it is sent.
+/// The index of an entry's quota in [`MAX_ENTRIES`]. Records sent to a provider count with operators' changes, because
+/// each change of a record causes such an entry.
 fn share_of(entry: &Entry) -> usize {
     usize::from(entry.kind != EntryKind::Change && entry.event != Entry::RECORDS_SENT)
 }
 
 impl Ledger {
     pub(super) fn prune(&mut self, has_incidents: bool) {
-        // Only observed time counts, so a clock that jumps ahead ages nothing.
+        // Count only observed time, so that a clock that jumps ahead does not expire entries.
         let oldest_ms = match self.is_clock_settled {
             true => load::<Gaps>(&self.state, keys::GAPS)
                 .unwrap_or_default()
@@ -42,7 +44,8 @@ impl Ledger {
         }
     }
 
-    /// Within a share, the source with the most entries loses its oldest. So a noisy client, zone or cluster displaces only itself.
+    /// Enforces each quota by deleting the oldest entries of the source that has the most. So a noisy client, zone or
+    /// cluster displaces only its own entries.
     fn thin_out_entries(&mut self) {
         if self.state.list(SPACE, keys::ENTRIES).count() <= MAX_ENTRIES[0] {
             return;

@@ -1,7 +1,8 @@
 //! Recorded time, which never runs backwards.
 //!
-//! While the clock is behind the last record, recorded time passes only when something happens. So outages have their true
-//! lengths, and the clock catches up in between. Records that the clock has wrongly put into the future are moved back.
+//! While the clock is behind the last record, recorded time advances only when something happens. So outages keep their
+//! true lengths, and the clock catches up in between. Records that a wrong clock has put into the future are moved
+//! back.
 
 use bytes::Bytes;
 use portolan_consensus::State;
@@ -15,17 +16,20 @@ use crate::case::Case;
 use crate::entry::Entry;
 use crate::keys::{self, SPACE};
 
-/// The clocks of two leaders may differ by this much, and a step may take this long.
+/// The tolerated lead of recorded time over the clock: the clocks of two leaders may differ by this much, and a step
+/// may take this long.
 const SLACK_MS: u64 = 10_000;
-/// Recorded time passes for this long after each record, so that the waits of alerts end.
+/// While the clock is behind, recorded time keeps advancing for this long after each record, so that the delays of
+/// alerts can expire.
 const AFTERMATH_MS: u64 = 120_000;
-/// Other domains report their events within this time, and most answers expire within it.
+/// How close to the clock a reported time must be to count as read from that clock. Other subsystems report their
+/// events within this time, and most DNS answers expire within it.
 const NEAR_MS: u64 = 3_600_000;
-/// No TTL puts the end of an outage further ahead.
+/// How far in the future a reported time may be. No TTL puts the end of an outage further ahead.
 const HORIZON_MS: u64 = 7 * DAY_MS;
 
 impl Ledger {
-    /// Begins a step. `state` has all writes that were taken.
+    /// Begins a step at the time `clock_ms`. `state` must include all writes that were taken from the ledger.
     pub fn advance(&mut self, state: State, clock_ms: u64) {
         if self.lead_ms() > SLACK_MS
             && (self.now_ms < self.head.written_ms + AFTERMATH_MS
@@ -36,7 +40,7 @@ impl Ledger {
         (self.state, self.clock_ms, self.now_ms) = (state, clock_ms, self.now_ms.max(clock_ms));
     }
 
-    /// The time of this step as other domains have it.
+    /// The clock's time for this step, as other subsystems see it. Recorded time may be ahead of it.
     pub fn clock_ms(&self) -> u64 {
         self.clock_ms
     }
@@ -45,7 +49,7 @@ impl Ledger {
         self.now_ms - self.clock_ms
     }
 
-    /// The recorded time for a time that another domain reports.
+    /// Converts a time that another subsystem reports to recorded time.
     pub(super) fn recorded(&self, at_ms: u64) -> u64 {
         match self.lead_ms() {
             _ if at_ms > self.now_ms + HORIZON_MS => self.now_ms,
@@ -55,8 +59,9 @@ impl Ledger {
         }
     }
 
-    /// Moves the records of the future back, if the clock was wrong when they were made: it has returned into the gap that it
-    /// had jumped over, or it is settled and still a day behind. Returns true then. The ledger must be stored and loaded again.
+    /// Moves future records back if the clock was wrong when they were made: either the clock has returned into the gap
+    /// that it jumped over, or it is settled and still more than a day behind. Returns whether it did so, in which case
+    /// the ledger must be stored and loaded again.
     pub fn rewind(&mut self) -> bool {
         if self.lead_ms() <= SLACK_MS {
             return false;
@@ -110,7 +115,7 @@ impl Ledger {
     }
 }
 
-/// Moves each time in a stored document. Returns whether any has changed.
+/// Applies `moved` to each `*_ms` field in a stored document. Returns whether any has changed.
 fn move_times(document: &mut Value, moved: &impl Fn(u64) -> u64) -> bool {
     let mut is_changed = false;
     for item in document.as_array_mut().into_iter().flatten() {

@@ -9,7 +9,7 @@ use super::Ledger;
 use crate::entry::{Entry, EntryKind, bounded};
 use crate::keys;
 
-/// So many troubles of one kind that begin or end in one step get an entry each.
+/// At most this many troubles of one kind that begin or end in one step get an entry each. The rest are only counted.
 const TOLD_ALONE: usize = 20;
 
 /// A trouble that is open.
@@ -17,10 +17,10 @@ const TOLD_ALONE: usize = 20;
 pub struct OpenTrouble {
     pub kind: TroubleKind,
     pub subject: String,
-    /// What it said at first.
+    /// The trouble's message when it began.
     pub message: Message,
     pub since_ms: u64,
-    /// Its incident, if it is a [`Fault`](crate::Fault).
+    /// The number of the trouble's incident, if the trouble is a [`Fault`](crate::Fault).
     pub incident: Option<u64>,
 }
 
@@ -46,7 +46,7 @@ impl Ledger {
         self.open.values().filter(|it| it.incident.is_some())
     }
 
-    /// These are all troubles now that are no faults.
+    /// Sets the current troubles that belong to no incident, and adds entries for those that have begun or ended.
     pub fn set_troubles<'a>(&mut self, troubles: impl Iterator<Item = &'a Trouble>) {
         let (mut present, mut entries) = (BTreeSet::new(), BTreeMap::<_, Vec<Entry>>::new());
         for trouble in troubles {
@@ -92,7 +92,7 @@ impl Ledger {
         }
     }
 
-    /// Returns when it began.
+    /// Records a trouble as open, and returns when it began.
     pub(super) fn insert(&mut self, trouble: &Trouble, incident: Option<u64>) -> u64 {
         let (kind, subject) = (trouble.kind, trouble.subject.clone());
         let (message, since_ms) = (
@@ -111,7 +111,8 @@ impl Ledger {
         Some(open)
     }
 
-    /// Removes the faults of incidents that have ended. A leader has died between the two writes.
+    /// Removes the open faults of incidents that have ended. They are left over if a leader died between the two
+    /// writes.
     pub(super) fn drop_orphans(&mut self) {
         let is_open = |number| self.cases.get(&number).is_some_and(|it| it.is_open());
         let orphans = self.faults().filter(|it| !it.incident.is_some_and(is_open));

@@ -18,15 +18,15 @@ use crate::demo::layout::{DOMAIN, IspLine, LOCATIONS, Location, Port, Ports};
 use crate::demo::web;
 
 const PAUSE: Duration = Duration::from_millis(50);
-/// After this, the next name server is asked.
+/// How long to wait for a name server before asking the next one.
 const DNS_TIMEOUT: Duration = Duration::from_secs(1);
-/// The page is the name of a site. Bytes.
+/// The size limit of a page, in bytes. The page contains only the name of a site.
 const MAX_PAGE: usize = 64;
 
 pub(super) async fn run(line: IspLine, ports: Ports, clients: Arc<Clients>) {
     let servers = LOCATIONS.map(|it| ports.at(it, Port::Dns));
     let mut resolver = Resolver { line, servers, cached: None };
-    // The demo begins when the name exists.
+    // Start counting requests only once the shop's name resolves.
     while resolver.resolve().await.is_none() {
         sleep(PAUSE).await;
     }
@@ -42,7 +42,7 @@ pub(super) async fn run(line: IspLine, ports: Ports, clients: Arc<Clients>) {
     }
 }
 
-/// Returns the site that the page names.
+/// Requests the shop's page, and returns the site that served it.
 async fn visit(resolver: &mut Resolver, ports: Ports) -> anyhow::Result<Location> {
     let ip = resolver.resolve().await.context("the name does not resolve")?;
     let request = Request::get("/").header(header::HOST, DOMAIN).body(Body::empty())?;
@@ -53,9 +53,9 @@ async fn visit(resolver: &mut Resolver, ports: Ports) -> anyhow::Result<Location
 
 struct Resolver {
     line: IspLine,
-    /// The one that answered last comes first.
+    /// The name servers, with the one that answered last in front.
     servers: [SocketAddr; 3],
-    /// The last answer, and when it expires. A failed request does not end it sooner.
+    /// The last DNS answer and its expiry. A failed HTTP request does not evict it early.
     cached: Option<(Ipv4Addr, Instant)>,
 }
 

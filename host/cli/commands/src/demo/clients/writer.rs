@@ -1,4 +1,5 @@
-//! A client of the Sentinel port: it writes to the master, and reads back all that was ever acknowledged.
+//! The demo's database client: it finds the master through the Sentinel port, writes to it, and checks that no
+//! acknowledged write is lost.
 //!
 //! Write number n sets bit n of one key, so that a day's writes can be compared in one read.
 
@@ -19,7 +20,7 @@ const KEY: &str = "orders";
 const PAUSE: Duration = Duration::from_millis(20);
 /// A write is repeated until it is acknowledged. After this long, writes are shown as failing.
 const RETRY_QUIETLY: Duration = Duration::from_secs(1);
-/// Writes between two comparisons on one connection. Each new connection begins with one.
+/// The number of writes between two checks for lost writes. Each new connection also begins with a check.
 const AUDIT_EVERY: usize = 25;
 
 pub(super) async fn run(ports: Ports, clients: Arc<Clients>) {
@@ -45,7 +46,7 @@ struct Writer {
 }
 
 impl Writer {
-    /// Writes to the master that this member names, until that fails.
+    /// Asks the member at `sentinel` for the master, and writes to that master until an error occurs.
     async fn write_through(&mut self, sentinel: Location) -> anyhow::Result<()> {
         let (host, port): (String, u16) = cmd("SENTINEL")
             .arg("GET-MASTER-ADDR-BY-NAME")
@@ -59,7 +60,7 @@ impl Writer {
         loop {
             for turn in 0..AUDIT_EVERY {
                 self.write(&mut master).await?;
-                // After a write, which only a master takes.
+                // Check for lost writes only after a successful write, which proves that this server is a master.
                 if turn == 0 {
                     self.audit(&mut master).await?;
                 }

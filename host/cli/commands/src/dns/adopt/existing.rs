@@ -1,4 +1,4 @@
-//! `portolan dns zone discover` and `scan`: what accounts have.
+//! `portolan dns zone discover` and `scan`, which list the zones and records that exist at a provider.
 
 use clap::{Args, ValueEnum};
 use portolan_api_types::adoption::{
@@ -13,19 +13,19 @@ use crate::{ClientError, Run, Session};
 /// Which part of a list to show.
 #[derive(Debug, Args)]
 pub(super) struct PageFlags {
-    /// Only what has this text in it
+    /// Show only entries that contain this text
     #[arg(long, value_name = "TEXT")]
     pub(super) find: Option<String>,
-    /// Skip so many
+    /// Skip this many entries
     #[arg(long, value_name = "COUNT")]
     pub(super) offset: Option<usize>,
-    /// Show so many at most: 1 to 1000, and 100 by default
+    /// Show at most this many entries: 1 to 1000, and 100 by default
     #[arg(long, value_name = "COUNT")]
     pub(super) limit: Option<usize>,
 }
 
 impl PageFlags {
-    /// How to get the next page, if there is one.
+    /// A hint with the `--offset` of the next page; empty on the last page.
     pub(super) fn next(&self, shown: usize, total: usize) -> String {
         match self.offset.unwrap_or(0).saturating_add(shown) {
             next if next < total => {
@@ -42,7 +42,7 @@ pub struct DiscoverZones {
     /// The account
     #[arg(value_name = "PROVIDER", value_parser = BindingName::parse)]
     provider: BindingName,
-    /// Ask the provider again, although it was asked within the last ten minutes
+    /// Query the provider again instead of using a result cached within the last ten minutes
     #[arg(long)]
     refresh: bool,
     #[command(flatten)]
@@ -87,16 +87,16 @@ pub struct ScanZone {
     /// The account, if several have the zone
     #[arg(long, value_parser = BindingName::parse)]
     provider: Option<BindingName>,
-    /// Only this type
+    /// Show only record sets of this type
     #[arg(long = "type", value_name = "TYPE", value_parser = RecordType::parse)]
     rtype: Option<RecordType>,
-    /// Only this line
+    /// Show only record sets on this line
     #[arg(long)]
     line: Option<String>,
-    /// Only those in this state
+    /// Show only record sets in this state
     #[arg(long)]
     state: Option<StateFlag>,
-    /// Ask the provider again, although it was asked within the last ten minutes
+    /// Query the provider again instead of using a result cached within the last ten minutes
     #[arg(long)]
     refresh: bool,
     #[command(flatten)]

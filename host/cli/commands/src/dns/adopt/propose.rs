@@ -1,4 +1,4 @@
-//! `portolan dns propose`: services in place of fixed records.
+//! `portolan dns propose`, which proposes services to replace fixed records.
 
 use clap::Args;
 use portolan_api_types::adoption::{self, ProposalFilter, Proposals, ServiceConversion};
@@ -18,7 +18,7 @@ pub struct Propose {
     /// The zone
     #[arg(value_name = "ZONE", value_parser = ZoneName::parse)]
     zone: ZoneName,
-    /// The name to turn into a service; without it, those with different addresses per line are listed
+    /// The name to turn into a service; if omitted, lists the names that have different addresses per line
     #[arg(value_name = "NAME", conflicts_with = "PageFlags")]
     name: Option<String>,
     /// Create the sites and the service, in place of the name's records
@@ -27,13 +27,13 @@ pub struct Propose {
     /// Accept even if records would change at the provider
     #[arg(long, requires = "accept")]
     allow_changes: bool,
-    /// The service's name, in place of that of its records
+    /// The service's name, instead of the one derived from the record name
     #[arg(long, requires = "name", value_parser = ServiceName::parse)]
     service: Option<ServiceName>,
-    /// The service's TTL, in place of that of its records
+    /// The service's TTL, instead of the TTL of the existing records
     #[arg(long, value_name = "SECONDS", requires = "name")]
     ttl: Option<u32>,
-    /// Another code for a new site; can be repeated
+    /// Replace the proposed code of a new site with your own; can be repeated
     #[arg(long = "site", value_name = "PROPOSED=CODE", requires = "name", value_parser = renaming)]
     sites: Vec<(SiteCode, SiteCode)>,
     #[command(flatten)]

@@ -11,7 +11,7 @@ use crate::table::{labelled_table, or_empty, time, word};
 pub(super) fn entries(list: &ChangeList, width: Option<u16>) -> String {
     let rows = list.entries.iter().map(|entry| {
         let changes = match entry.changes.as_slice() {
-            // A whole service is too long for a row.
+            // Show a single change in full only for a record set: the change of a service is too long for a row.
             [only] if entry.counts.total == 1 && only.key.is_some() => change(only),
             all if entry.counts.total == all.len() => {
                 let subjects = Vec::from_iter(all.iter().map(subject)).join(", ");
@@ -76,7 +76,7 @@ pub(super) fn outcome(outcome: &RevertOutcome) -> String {
     }
 }
 
-/// `2 added, 1 deleted`
+/// Formats the counts of changes, such as `2 added, 1 deleted`.
 pub(super) fn counts(counts: ChangeCounts) -> String {
     let all = [
         (counts.created, "added"),

@@ -10,10 +10,11 @@ use sha2::{Digest as _, Sha256};
 use crate::resource::Fields;
 use crate::{ClientError, Session};
 
-/// How many characters of the subject are in the name of a credential.
+/// How many characters of the site's or service's name go into the name of a credential.
 const SUBJECT: usize = 40;
 
-/// Stores the secrets of the check among the `changes` of a site or a service, and has the check name them instead.
+/// Stores the secrets of the health check in `changes` as sealed credentials, and makes the check refer to them by
+/// name.
 pub(crate) async fn seal_secrets(
     session: &Session,
     subject: &str,
@@ -22,7 +23,8 @@ pub(crate) async fn seal_secrets(
     let Some(given) = changes.get_mut("check") else { return Ok(()) };
     let mut check = given.clone();
     let secrets = take_secrets(&mut check);
-    // The same command finds its credentials again, and one with another check leaves the running check as it is.
+    // Name each credential by a hash of the check. Repeating the command then reuses it, and a different check cannot
+    // overwrite the running check's credential.
     let identity = Sha256::new_with_prefix(format!("{subject} {check}"));
     let subject = String::from_iter(
         subject.chars().filter(|it| it.is_ascii_alphanumeric() || "-.".contains(*it)).take(SUBJECT),
@@ -33,7 +35,8 @@ pub(crate) async fn seal_secrets(
             json!({"name": name, "origin": Credential::CHECKS, "header": header, "value": value});
         match session.api.call(CredentialResource::put(&name, &credential, NoOptions {})).await {
             Ok(_) => session.note(&format!("`{header}` is sealed as the site credential {name}")),
-            // Roles for one zone, and groups of an earlier release, can store a query but no credential.
+            // A role limited to one zone, or a group of an earlier release, cannot store credentials. Secrets in the
+            // query string are then stored in clear, with a warning.
             Err(error) if secrets.iter().all(|it| it.0.starts_with('?')) => {
                 session.note(&format!(
                     "warning: the query is stored in clear, because it cannot be sealed: {error}"

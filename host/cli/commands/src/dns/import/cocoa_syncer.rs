@@ -9,19 +9,20 @@ use serde_json::json;
 
 use crate::ClientError;
 
-/// Asks a node for all that it knows.
+/// Asks a CocoaSyncer node for the description of its whole deployment.
 pub(super) async fn cluster_info(
     from: Url,
     secret: &SecretString,
 ) -> Result<ClusterInfo, ClientError> {
-    // Another daemon: it gets no token of ours.
+    // CocoaSyncer is a different daemon, so do not send it a Portolan token.
     let client = Client::new(&[from], &Login::default())?;
     // Not a `NodeCall`, whose JSON masks the secret.
     let body = json!({"cocoaSecret": secret.expose_secret(), "cocoaBasic": {}});
     let call = Call::new(Method::POST, "/v1/getClusterInfo").with(&body);
     let answer: NodeAnswer = client.call(call).await?.read()?;
     let info = answer.cocoa_basic;
-    // A group of one answers that it waits, too, whatever it steers by itself.
+    // A single-node deployment also answers `WAITING`, even if it has services, so check whether the answer has
+    // content.
     let has_deployment = info.other_cocoa_syncer.iter().flatten().next().is_some()
         || info.cocoa_managed_service.iter().flatten().next().is_some();
     match answer.status_code {

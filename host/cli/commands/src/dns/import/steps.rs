@@ -1,4 +1,4 @@
-//! What an import creates, changes and leaves as it is. Pure.
+//! Computes what an import creates, changes and leaves unchanged, without I/O.
 
 use console::{Color, Style};
 use portolan_api_types::Precondition;
@@ -17,7 +17,7 @@ pub(super) struct ImportStep {
     /// The fields that change, each with its old and its new value. No secret is among them.
     changes: Vec<(String, Value, Value)>,
     is_new: bool,
-    /// Holds while the resource is as the import has read it.
+    /// The precondition that the resource has not changed since the import read it.
     pub(super) precondition: Option<Precondition>,
 }
 
@@ -32,9 +32,9 @@ impl ImportStep {
         let before = existing.unwrap_or_default();
         let mut fields = resource.fields.clone();
         match resource.kind {
-            // An account may serve other zones too.
+            // Keep the account's existing zones: it may serve zones outside this import.
             ResourceKind::Provider => keep_zones(&before, &mut fields),
-            // CocoaSyncer knows no priorities.
+            // Keep the existing line priorities, because CocoaSyncer has none.
             ResourceKind::Site => keep_priorities(&before, &mut fields),
             ResourceKind::Service => {}
         }
@@ -65,7 +65,7 @@ impl ImportStep {
                "changes": changes})
     }
 
-    /// What the operator still has to do.
+    /// A note for the operator if the imported site still needs an address.
     pub(super) fn note(&self) -> Option<String> {
         let addresses = self.document["addresses"].as_object();
         let has_address = addresses.is_some_and(|families| !families.is_empty());
@@ -113,7 +113,7 @@ fn keep_priorities(before: &Fields, fields: &mut Fields) {
     }
 }
 
-/// `"CT"`, or `{"line": "CT", "priority": 10}`.
+/// The code of a line that is written as `"CT"` or as `{"line": "CT", "priority": 10}`.
 fn line_code(line: &Value) -> &str {
     line.as_str().or(line["line"].as_str()).unwrap_or_default()
 }
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_new_is_made_with_its_secrets_which_are_not_shown() {
+    fn a_new_account_is_created_with_secrets_that_are_not_shown() {
         let step = ImportStep::new(account(), None, None);
         assert!(step.is_new && step.changes());
         let expected = json!({"plugin": "alidns", "zones": ["a.example"],
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_keeps_its_zones_its_secrets_and_its_settings() {
+    fn an_existing_account_keeps_its_zones_secrets_and_settings() {
         let existing = object(json!({
             "name": "ali", "plugin": "alidns", "zones": ["b.example"],
             "settings": {"endpoint": "x"}, "credentials": {"key": "set"}

@@ -25,13 +25,13 @@ use crate::{ClientError, Run, Session, input, resource};
 pub struct ImportLines {
     /// The name of the line source; its networks are replaced
     name: String,
-    /// Its files, or - for stdin; the format is recognised, also within gzip
+    /// The files to import, or - for stdin; the format is detected, also within gzip
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// The file that the leader downloads, now and on a schedule
+    /// The URL that the leader downloads, now and on a schedule
     #[arg(long)]
     url: Option<String>,
-    /// A file with that URL, for one that has a licence key
+    /// A file that contains the URL, for a URL with a licence key in it
     #[arg(long, value_name = "FILE")]
     url_file: Option<PathBuf>,
     /// The time between two downloads [default: 1d]
@@ -40,16 +40,16 @@ pub struct ImportLines {
     /// Let the host of the URL have a private address
     #[arg(long, conflicts_with = "files")]
     allow_private: bool,
-    /// The line of a list that has only networks
+    /// The line for all networks of a plain list, which names no lines itself
     #[arg(long, value_name = "CODE", value_parser = line_code)]
     line: Option<LineCode>,
-    /// Put all public addresses that the list does not have on that line
+    /// Invert the list: put all public addresses that are not in it on the line of --line
     #[arg(long, requires = "line")]
     invert: bool,
-    /// Where sources overlap, the lowest wins [default: the source's own, or by format]
+    /// The priority; where sources overlap, the lowest number wins [default: unchanged, or chosen by format]
     #[arg(long, value_name = "NUMBER")]
     priority: Option<u32>,
-    /// Import files that have far fewer networks than the source has now
+    /// Import the files even if they have far fewer networks than the source has now
     #[arg(long, conflicts_with_all = ["url", "url_file"])]
     force: bool,
     /// Only read the files, and count the networks of each line
@@ -95,7 +95,8 @@ impl ImportLines {
         packed.map_err(|error| ClientError::Usage(format!("the source {}: {error}", self.name)))
     }
 
-    /// The priority and the interval stay as they are unless they are given.
+    /// Sets the source's URL and waits for the first download. The priority and the interval stay the same unless they
+    /// are given.
     async fn subscribe(&self, session: &Session, url: &str) -> Result<(), ClientError> {
         let (old, precondition) =
             resource::find(session, LineSourceResource::get(&self.name)).await?;
@@ -120,7 +121,7 @@ impl ImportLines {
     }
 }
 
-/// One byte more than the limit is enough for the reader to refuse it.
+/// Reads a file up to one byte past the size limit, which is enough for the parser to refuse it.
 fn content(file: &Path) -> Result<Vec<u8>, ClientError> {
     let mut bytes = Vec::new();
     let read = input::open(file)?.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes);

@@ -1,11 +1,11 @@
-//! Line sources and lookups, for people.
+//! Formats line sources and lookups as text.
 
 use portolan_api_types::line_sources::{LineLookup, LineSourceList, LineSourceView};
 
 use crate::dns::joined;
 use crate::table::{count, or_empty, table, time};
 
-/// A source with more lines shows their number.
+/// The most lines to list by name. For a source with more, only their number is shown.
 const NAMED_LINES: usize = 5;
 
 pub(super) fn sources_table(list: &LineSourceList, width: Option<u16>) -> String {
@@ -33,7 +33,7 @@ pub(super) fn sources_table(list: &LineSourceList, width: Option<u16>) -> String
     table(header, rows, width)
 }
 
-/// What a source has after an import.
+/// A sentence with the number of networks that a source has, and their lines.
 pub(super) fn summary(source: &LineSourceView) -> String {
     let (name, status) = (&source.name, &source.status);
     let Some(data) = status.data.as_ref().filter(|it| it.ipv4 + it.ipv6 > 0) else {

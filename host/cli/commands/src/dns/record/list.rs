@@ -17,25 +17,25 @@ pub struct RecordList {
     /// The zone
     #[arg(value_parser = ZoneName::parse)]
     zone: ZoneName,
-    /// Only those whose name, or one of whose values, contains this
+    /// Only record sets whose name or a value contains this text
     #[arg(long, visible_alias = "search", value_name = "TEXT")]
     find: Option<String>,
-    /// Only those of this type
+    /// Only record sets of this type
     #[arg(long = "type", value_name = "TYPE", value_parser = RecordType::parse)]
     rtype: Option<RecordType>,
-    /// Only those on this line
+    /// Only record sets on this line
     #[arg(long, value_parser = LineCode::meant_by)]
     line: Option<LineCode>,
-    /// Only those with a paused value
+    /// Only record sets with a paused value
     #[arg(long)]
     paused: bool,
-    /// Only those that are fixed, or those that a service steers
+    /// Only fixed record sets, or only those that a service steers
     #[arg(long, value_parser = ["fixed", "service"])]
     source: Option<String>,
-    /// At most this many
+    /// Show at most this many record sets
     #[arg(long, value_name = "COUNT")]
     limit: Option<NonZeroUsize>,
-    /// Go on where a list with --limit has ended
+    /// Continue from the cursor that an earlier list with --limit printed
     #[arg(long, value_name = "CURSOR")]
     after: Option<String>,
 }
@@ -46,12 +46,12 @@ pub struct RecordShow {
     /// The zone
     #[arg(value_parser = ZoneName::parse)]
     zone: ZoneName,
-    /// The name: www, www.example.com, or @ for the zone's own
+    /// The name: www, www.example.com, or @ for the zone apex
     name: String,
-    /// Only those of this type
+    /// Only record sets of this type
     #[arg(value_name = "TYPE", value_parser = RecordType::parse)]
     rtype: Option<RecordType>,
-    /// Only those on this line
+    /// Only record sets on this line
     #[arg(long, value_parser = LineCode::meant_by)]
     line: Option<LineCode>,
 }
@@ -102,7 +102,7 @@ impl Run for RecordShow {
     }
 }
 
-/// Reads page after page, and makes one answer of them.
+/// Fetches pages of record sets, up to `most` sets, and merges them into one reply.
 async fn pages(
     session: &Session,
     zone: &ZoneName,

@@ -1,4 +1,4 @@
-//! Record sets for people.
+//! Formats record sets as text.
 
 use portolan_api_types::dns::ValueSpec;
 use portolan_api_types::record_sets::RecordSetView;
@@ -6,7 +6,7 @@ use portolan_types::Message;
 
 use crate::table::{labelled_table, or_empty};
 
-/// A row for each value, so that each line of the output stands for itself. Troubles follow.
+/// Formats record sets with one self-contained row for each value, followed by their troubles.
 pub(super) fn table(sets: &[RecordSetView], has_tags: bool, width: Option<u16>) -> String {
     let values = sets.iter().flat_map(|set| set.values.iter().map(move |value| (set, value)));
     let rows = values.map(|(set, ValueSpec(value))| {
@@ -32,7 +32,7 @@ pub(super) fn table(sets: &[RecordSetView], has_tags: bool, width: Option<u16>) 
     lines.join("\n")
 }
 
-/// A set after a change, and what its clients get if it serves nothing.
+/// Formats a record set after a change. If it serves no value, a note says what its clients get instead.
 pub(super) fn changed(set: &RecordSetView, width: Option<u16>) -> String {
     let (name, rtype, line) = (name(set), &set.rtype, &set.line);
     let mut lines = vec![match set.values.is_empty() {

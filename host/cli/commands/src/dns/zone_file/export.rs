@@ -13,7 +13,7 @@ use crate::{ClientError, Session};
 /// How to export a zone.
 #[derive(Debug, Args)]
 pub struct ExportFlags {
-    /// The format; an import reads each of them
+    /// The output format; `dns zone import` reads all of them
     #[arg(long, value_enum, default_value = "zone")]
     format: Format,
     /// The zone's name servers, the primary first, if they are not among the desired records: DNS servers
@@ -57,12 +57,13 @@ async fn own_servers(
     provider: &BindingName,
     zone: &ZoneName,
 ) -> Result<Vec<DomainName>, ClientError> {
-    // Without the provider, the file says how to add the servers.
+    // If the provider account cannot be read, return no name servers. The exported file then says how to add them.
     let binding = binding(session, Some(provider)).await?;
     Ok(binding.map_or_else(Vec::new, |it| name_servers(zone, &it.plugin, it.settings.get("ns"))))
 }
 
-/// None without a provider, and for a role that is limited to the zone and may not read that.
+/// Fetches a zone's provider account. None if the zone has no provider, or if the caller's role may not read the
+/// account.
 pub(super) async fn binding(
     session: &Session,
     provider: Option<&BindingName>,

@@ -23,13 +23,13 @@ use crate::table::count;
 use crate::terminal::confirm;
 use crate::{ClientError, Session, input};
 
-/// Which file, and what of it.
+/// The flags of `portolan dns zone import`: the file, and which of its records to import.
 #[derive(Debug, Default, Args)]
 pub struct ImportFlags {
-    /// A zone file, CSV, xlsx, xls or JSON, told by its content; - for stdin
+    /// A zone file, CSV, xlsx, xls or JSON, detected by content; - for stdin
     #[arg(value_name = "FILE|-")]
     file: PathBuf,
-    /// The line of the records that name none, for providers that export one file per line
+    /// The line for records that have no line in the file, for providers that export one file per line
     #[arg(long, value_name = "LINE", value_parser = line)]
     line: Option<LineCode>,
     /// Only check the file, and show what would be changed
@@ -48,7 +48,8 @@ pub struct ImportFlags {
     /// Import the zone's own NS records, too, which most providers manage themselves
     #[arg(long)]
     with_ns: bool,
-    /// Skip records that cannot be imported, and import the rest; the sets that they may belong to lose nothing
+    /// Skip records that cannot be imported, and import the rest; no value is deleted from a set that a skipped record
+    /// may belong to
     #[arg(long)]
     skip: bool,
 }
@@ -59,7 +60,7 @@ fn line(text: &str) -> Result<LineCode, String> {
     Ok(line)
 }
 
-/// Imports the records of a file at these names, or at all, so that they take over those at the provider.
+/// Imports a file's records at `names` (all if empty), adopting the matching records at the provider.
 pub(in crate::dns) async fn adopt_file(
     session: &Session,
     zone: &ZoneName,
@@ -130,7 +131,7 @@ impl ImportFlags {
         }
         let changes = count(report.diff.changes.len(), "record set");
         session.line(&format!("{changes} changed; see `portolan dns preview {zone}`"))?;
-        // The import has succeeded, also if the server is too old to propose anything.
+        // Ignore errors: the import has succeeded even if the server is too old to make proposals.
         match session.fetch(adoption::proposals(zone, &Default::default())).await {
             Ok(proposals) if !proposals.is_empty() => session.line(&proposals.to_string()),
             _ => Ok(()),

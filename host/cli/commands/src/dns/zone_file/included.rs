@@ -13,7 +13,7 @@ const MOST: (usize, usize) = (1_000, 64 << 20);
 /// Reads files whose paths are absolute, or relative to the folder of the zone file.
 pub(super) struct IncludedFiles<'a> {
     folder: &'a Path,
-    /// What counts against [`MOST`].
+    /// The number of files and bytes read so far, which count against [`MOST`].
     read: Cell<(usize, usize)>,
 }
 
@@ -23,7 +23,7 @@ impl<'a> IncludedFiles<'a> {
         Self { folder, read: Cell::default() }
     }
 
-    /// The text stays in memory until the command ends.
+    /// Reads an included file. Its text is leaked, and stays in memory until the command ends.
     pub(super) fn read(&self, file: &str) -> Result<&'static str, String> {
         let ((files, bytes), path) = (self.read.get(), self.folder.join(file));
         if files >= MOST.0 || bytes >= MOST.1 {

@@ -28,7 +28,7 @@ pub struct SetFlags {
 }
 
 impl SetFlags {
-    /// Whether any of them is given.
+    /// Whether any of these flags is given.
     pub(in crate::dns) fn is_any(&self) -> bool {
         self.allow_empty || self.dry_run || self.yes
     }
@@ -48,7 +48,7 @@ pub(in crate::dns) async fn set(
         if flags.dry_run {
             return show_dry_run(session, zone, &diff);
         }
-        // An empty list has come this far only with --allow-empty.
+        // Do not ask about an empty list: it only passes the dry run with --allow-empty.
         if let Some(warning) = diff.warning(zone).filter(|_| !flags.yes && !new.is_empty()) {
             confirm(&warning)?;
         }
@@ -75,7 +75,7 @@ fn show_dry_run(session: &Session, zone: &ZoneName, diff: &ZoneDiff) -> Result<(
     }
 }
 
-/// A list is only the records, without the object around them.
+/// Wraps a bare JSON array of records in the object that the API expects.
 fn as_document(body: Value) -> Value {
     match body {
         Value::Array(records) => json!({ "records": records }),
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_alone_is_the_records() {
+    fn a_bare_array_is_wrapped_as_the_records_field() {
         assert_eq!(as_document(json!([])), json!({"records": []}));
         let whole = json!({"zone": "a.example", "records": []});
         assert_eq!(as_document(whole.clone()), whole);

@@ -1,4 +1,4 @@
-//! The TXT value that answers a challenge. Its checks keep clients from writing any other record.
+//! The TXT value that answers an ACME challenge. Validating it keeps clients from writing any other record.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -14,7 +14,7 @@ const PREFIX: &str = "_acme-challenge.";
 #[derive(Debug)]
 pub(super) struct Challenge {
     pub(super) name: DomainName,
-    /// In canonical form, with quotation marks.
+    /// The TXT value in canonical form, with quotation marks.
     pub(super) content: String,
 }
 
@@ -37,7 +37,7 @@ impl Challenge {
         Ok(Self { name, content })
     }
 
-    /// A wildcard has its challenge at the same name as its parent.
+    /// The challenge for a domain. A wildcard domain uses the same record name as its parent.
     pub(super) fn for_domain(domain: &str, value: &str) -> Result<Self, GatewayError> {
         let domain = domain.strip_prefix("*.").unwrap_or(domain);
         Self::new(&format!("{PREFIX}{domain}"), value)
@@ -47,7 +47,7 @@ impl Challenge {
         Self::for_domain(domain, &URL_SAFE_NO_PAD.encode(Sha256::digest(key_auth)))
     }
 
-    /// The record set on a line.
+    /// The key of the challenge's TXT record set on `line`.
     pub(super) fn key(&self, line: &LineCode) -> RecordKey {
         RecordKey {
             name: self.name.clone(),

@@ -60,14 +60,15 @@ async fn cleanup<D: Daemon>(
     Ok(logged(&format!("challenge removed from {}", challenge.name), &challenge))
 }
 
-/// Logs what was done, and returns it as the body of the answer. acme.sh looks for the quoted value in that.
+/// Logs what was done, and returns it as the response body. The body includes the quoted TXT value, because acme.sh
+/// looks for it.
 fn logged(done: &str, challenge: &Challenge) -> String {
     log(done);
     format!("{done}: {}\n", challenge.content)
 }
 
 fn challenge(headers: &HeaderMap, body: &[u8]) -> Result<Challenge, GatewayError> {
-    // A form on a web page cannot send this type.
+    // Require JSON to block cross-site requests: an HTML form cannot send this content type.
     let media_type = content_type(headers).split(';').next().unwrap_or_default();
     if !media_type.trim().eq_ignore_ascii_case("application/json") {
         return Err(GatewayError::Rejected(

@@ -20,7 +20,7 @@ use crate::gateways::records::{parse_ttl, zone_of};
 
 #[derive(Debug, Args)]
 pub(super) struct SolverOptions {
-    /// A line that gets the value; can be repeated
+    /// An ISP line to publish the challenge on; can be repeated
     #[arg(long = "line", value_name = "LINE", value_parser = LineCode::parse, default_value = "default")]
     lines: Vec<LineCode>,
     /// The TTL of a new TXT set
@@ -29,7 +29,7 @@ pub(super) struct SolverOptions {
     /// How long to wait for the provider to have the value
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "2m")]
     timeout: Duration,
-    /// How long to wait after that, for the value to reach all of the zone's name servers
+    /// How long to wait once the provider has the value, so that it reaches all of the zone's name servers
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "0s")]
     delay: Duration,
 }
@@ -40,12 +40,12 @@ pub(super) struct Solver<D> {
     options: SolverOptions,
 }
 
-/// How far a value has come.
+/// The state of a challenge's TXT value on its way to the provider.
 enum Progress {
     Pending,
     Arrived,
     Refused(String),
-    /// It is no longer desired.
+    /// Another writer has removed the value from the desired records.
     Removed,
 }
 
@@ -54,7 +54,8 @@ impl<D: Daemon> Solver<D> {
         Self { editor: Editor::new(daemon), zones, options }
     }
 
-    /// Returns when the provider has the value. A value that does not get there is removed again.
+    /// Adds the challenge's TXT value, and returns when the provider has it. If the value does not arrive, it is
+    /// removed again.
     pub(super) async fn present(&self, challenge: &Challenge) -> Result<(), GatewayError> {
         let zone = zone_of(&challenge.name, &self.zones)?;
         let keys = self.keys(challenge);
@@ -70,7 +71,7 @@ impl<D: Daemon> Solver<D> {
         });
         let arrived = match within(self.options.timeout, add).await {
             Ok(()) => self.wait_for_provider(zone, challenge).await,
-            // The lines before the one that has failed have the value.
+            // With several lines, the earlier ones may already have the value, so go on to the cleanup.
             Err(error) if keys.len() > 1 => Err(error),
             Err(error) => return Err(error),
         };
@@ -84,7 +85,8 @@ impl<D: Daemon> Solver<D> {
         Ok(())
     }
 
-    /// Returns when the value is no longer desired. The leader then removes it from the provider.
+    /// Removes the challenge's TXT value from the desired records. Does not wait for the leader to remove it from the
+    /// provider.
     pub(super) async fn cleanup(&self, challenge: &Challenge) -> Result<(), GatewayError> {
         let zone = zone_of(&challenge.name, &self.zones)?;
         let keys = self.keys(challenge);
@@ -117,7 +119,8 @@ impl<D: Daemon> Solver<D> {
                 match self.progress(zone, challenge).await {
                     Ok(Progress::Arrived) => return Ok(()),
                     Ok(Progress::Pending) => (was_refused, last_error) = (false, None),
-                    // A plan that is made while the leader creates the set can take it for an unmanaged one.
+                    // Tolerate one refusal: a plan made while the leader creates the set can mistake the set for an
+                    // unmanaged one.
                     Ok(Progress::Refused(_)) if !was_refused => was_refused = true,
                     Ok(Progress::Refused(reason)) => return Err(GatewayError::NotWritten(reason)),
                     Ok(Progress::Removed) => {
@@ -145,7 +148,8 @@ impl<D: Daemon> Solver<D> {
         let plans = self.editor.daemon.plan(zone).await?.zones;
         let mut progress = Progress::Arrived;
         for key in self.keys(challenge) {
-            // Read after the plan: a set that is as desired has the value only if the value was still desired.
+            // Check this after reading the plan: a set that the plan shows in sync contains the value only if the value
+            // was still desired.
             if !self.editor.daemon.has_value(zone, &key, &challenge.content).await? {
                 return Ok(Progress::Removed);
             }
@@ -153,7 +157,7 @@ impl<D: Daemon> Solver<D> {
             if let Some(refusal) = refused.find(|it| it.key == key) {
                 return Ok(Progress::Refused(format!("{key}: {}", refusal.reason)));
             }
-            // The authority may ask the servers of any of the zone's providers.
+            // Every provider of the zone must have the value, because the certificate authority may query any of them.
             let has_it = |plan: &PlanView| {
                 let action = plan.actions.iter().find(|it| it.key == key);
                 action.is_some_and(|action| is_at_provider(action, &challenge.content))

@@ -81,7 +81,7 @@ async fn challenges_share_a_set_and_can_be_repeated() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_value_that_does_not_arrive_is_taken_back_with_the_reason() {
+async fn a_value_that_does_not_arrive_is_removed_and_the_reason_reported() {
     for (plans, reason) in [(vec![refusal(); 2], "unmanaged"), (vec![], "status 502")] {
         let twin = Twin::with(&[OTHER]);
         let error = present(&twin, &plans).await.unwrap_err();
@@ -99,7 +99,7 @@ async fn a_zone_in_sync_without_the_value_is_no_success() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_delay_follows_the_arrival() {
+async fn present_waits_for_the_delay_after_the_value_arrives() {
     let twin = Twin::default();
     twin.state().plans.push_back(in_sync());
     let start = tokio::time::Instant::now();

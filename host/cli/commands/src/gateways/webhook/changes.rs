@@ -1,7 +1,7 @@
 //! The changes that external-dns asks for, and what they do to the desired records. Everything here is pure.
 //!
-//! The changes at a name and those of its ownership records are made together or not at all. An ownership record
-//! alone would hand an operator's record to external-dns, and a record without one would never be deleted.
+//! A name's records and its ownership records are changed together or not at all. An ownership record alone would hand
+//! an operator's record to external-dns, and a record without an ownership record would never be deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,14 +28,14 @@ pub(super) struct Changes {
     delete: Vec<Endpoint>,
 }
 
-/// The endpoints about one name.
+/// The old and new endpoints for one name, including its ownership records.
 #[derive(Default)]
 pub(super) struct Endpoints {
     before: Vec<Endpoint>,
     after: Vec<Endpoint>,
 }
 
-/// The changes about one name.
+/// The validated changes to one name's record sets, including its ownership records.
 pub(super) struct NameChange {
     pub(super) name: DomainName,
     pub(super) zone: ZoneName,
@@ -52,11 +52,11 @@ struct SetChange {
 
 #[derive(Default)]
 struct SetState {
-    /// Empty for a set that does not exist.
+    /// The set's values. Empty if the set does not exist.
     contents: BTreeSet<String>,
-    /// None stands for any TTL.
+    /// The set's TTL. None matches any TTL.
     ttl: Option<Ttl>,
-    /// None leaves the proxy to the provider.
+    /// The attribute `proxied`. None leaves it to the provider.
     proxied: Option<AttributeValue>,
 }
 
@@ -135,7 +135,7 @@ impl NameChange {
         Ok(())
     }
 
-    /// Moves ownership records that are on their lines, where earlier versions put them, to their place.
+    /// Moves ownership records from their ISP lines, where earlier versions stored them, to the line `default`.
     fn move_ownership_off_lines(&self, records: &mut Records) {
         for (key, change) in self.sets.iter().filter(|(_, change)| change.is_ownership) {
             let Some(on_line) = ownership::claimed(key) else {
@@ -191,8 +191,9 @@ impl SetChange {
         {
             return Err(format!("{other} is desired already"));
         }
-        // external-dns derives ownership records from their endpoints: it updates those that are missing, and
-        // creates those that have outlived their endpoint. After a change of owner it expects the new one.
+        // Be lenient with ownership records, because external-dns derives them from their endpoints instead of reading
+        // them. It may update a missing record, create one that outlived its endpoint, or expect the new owner after a
+        // change of owner.
         let is_repair = self.is_ownership
             && current.is_none_or(|set| self.after.matches(current) || self.before.is_claim(set));
         if is_repair || self.before.matches(current) {
@@ -203,7 +204,7 @@ impl SetChange {
 }
 
 impl SetState {
-    /// Whether the set is this ownership record, whoever its owner is.
+    /// Whether `set` holds this ownership record, ignoring which owner it names.
     fn is_claim(&self, set: &EditedSet) -> bool {
         let known = &self.contents;
         let is_known = |content| known.iter().any(|it| ownership::is_same_claim(it, content));

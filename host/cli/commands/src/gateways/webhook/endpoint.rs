@@ -15,7 +15,7 @@ use crate::gateways::records::EditedSet;
 const LINE_PROPERTY: &str = "webhook/line";
 /// The property for the attribute `proxied`, as Portolan sends it.
 const PROXIED_PROPERTY: &str = "cloudflare/proxied";
-/// The attribute that it sets.
+/// The record attribute that the property `cloudflare/proxied` sets.
 pub(super) const PROXIED: &str = "proxied";
 /// The label of an ownership record, with the name that it claims.
 const OWNED_RECORD: &str = "ownedRecord";
@@ -29,12 +29,13 @@ pub(super) struct Endpoint {
     record_type: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     set_identifier: String,
-    /// Seconds; 0 leaves the TTL to the provider.
+    /// The TTL in seconds; 0 leaves it to the provider.
     #[serde(rename = "recordTTL")]
     pub(super) record_ttl: i64,
     #[serde(deserialize_with = "nullable")]
     labels: BTreeMap<String, String>,
-    /// Only those that are stored are sent, because external-dns updates an endpoint as long as they differ.
+    /// The provider-specific properties. Only those that Portolan stores are returned, because external-dns keeps
+    /// updating an endpoint while they differ.
     #[serde(deserialize_with = "nullable", skip_serializing_if = "Vec::is_empty")]
     provider_specific: Vec<Property>,
 }
@@ -52,7 +53,7 @@ fn properties(proxied: Option<impl ToString>) -> Vec<Property> {
     )
 }
 
-/// Go writes an empty list or map as `null`.
+/// Deserializes `null` as the default value, because Go writes an empty list or map as `null`.
 pub(super) fn nullable<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,
@@ -76,8 +77,9 @@ impl Endpoint {
         }
     }
 
-    /// Spells the endpoint as it will read back, so that external-dns finds no difference in its next run. An invalid
-    /// one stays, and is refused when it is written: if it were dropped, external-dns would delete its records.
+    /// Normalizes the endpoint to the form in which it will be read back, so that external-dns finds no difference in
+    /// its next run. An invalid endpoint is kept, and refused when it is written: dropping it would make external-dns
+    /// delete its records.
     pub(super) fn adjust(&mut self) {
         self.set_identifier = set_identifier(self.line());
         self.provider_specific = properties(self.proxied_text());
@@ -109,12 +111,12 @@ impl Endpoint {
         self.targets.iter().map(|it| Ok(canonical(rtype, it)?)).collect()
     }
 
-    /// Whether it is a TXT record in which external-dns claims another endpoint.
+    /// Whether the endpoint is an ownership record: a TXT record in which external-dns claims another endpoint.
     pub(super) fn is_ownership(&self) -> bool {
         self.labels.contains_key(OWNED_RECORD)
     }
 
-    /// The name that it is about: its own, or the one that it claims.
+    /// The endpoint's name or, for an ownership record, the name that it claims.
     pub(super) fn subject(&self) -> String {
         let name = self.labels.get(OWNED_RECORD).unwrap_or(&self.dns_name);
         DomainName::parse(name).map_or_else(|_| name.clone(), String::from)
@@ -126,7 +128,8 @@ impl Endpoint {
         parsed.transpose().map_err(|_| format!("{PROXIED_PROPERTY} is true or false"))
     }
 
-    /// Older versions of external-dns pass the whole name of the annotation. Ownership records inherit all properties.
+    /// The value of the `proxied` property, also under the full annotation name that older versions of external-dns
+    /// pass. None for records that do not point to servers, because ownership records inherit all properties.
     fn proxied_text(&self) -> Option<String> {
         let property = self
             .provider_specific
@@ -151,8 +154,8 @@ fn set_identifier(line: &str) -> String {
     }
 }
 
-/// A content as a target. A text that was split only because of its length is one string again, because
-/// external-dns removes only the outer quotation marks of an ownership record.
+/// Converts a record's content to an external-dns target. A TXT value that was split only because of its length is
+/// joined again, because external-dns removes only the outer quotation marks of an ownership record.
 fn target(rtype: &RecordType, content: &str) -> String {
     if rtype.is("TXT")
         && let Ok(strings) = strings(content)

@@ -1,18 +1,19 @@
 //! Ownership records: the TXT records in which external-dns claims its endpoints. Everything here is pure.
 //!
-//! external-dns puts such a record on the line of its endpoint. But some providers have no TXT records on lines, and
-//! others only beside one on `default`. So it is stored on `default`, below a label that names its line:
+//! external-dns puts an ownership record on the line of its endpoint. But some providers allow no TXT records on lines,
+//! and others only if `default` has one too. So the record is stored on `default`, below a label that names its line:
 //! `_line-ct._owner_a.www`.
 
 use portolan_dns::{DomainName, LineCode, RecordKey};
 use portolan_rdata::strings;
 
 const PREFIX: &str = "_line-";
-/// The lines whose label is their code in lower case. That of any other is its code in hexadecimal digits.
+/// The lines whose label is their code in lower case. Any other line's label is its code in hexadecimal.
 const READABLE: [&str; 5] = ["CT", "CU", "CMCC", "CNEdu", "OverSea"];
 const HERITAGE: &str = "heritage=external-dns";
 const OWNER: &str = "external-dns/owner=";
-/// With `--txt-encrypt-enabled`, a record is in base 64 and begins with a nonce of this many characters.
+/// The length of the nonce at the start of an ownership record that `--txt-encrypt-enabled` has encrypted, in base64
+/// characters.
 const NONCE: usize = 16;
 
 /// Where the ownership record with this key is stored. It stays on its line if the name would be invalid.
@@ -28,7 +29,7 @@ pub(super) fn stored(key: &RecordKey) -> RecordKey {
     }
 }
 
-/// The key by which external-dns knows a set, if [`stored`] has made another of it.
+/// The inverse of [`stored`]: the key by which external-dns knows an ownership record. None if `key` has no line label.
 pub(super) fn claimed(key: &RecordKey) -> Option<RecordKey> {
     let (label, name) = key.name.as_str().strip_prefix(PREFIX)?.split_once('.')?;
     let readable = READABLE.iter().find(|it| it.eq_ignore_ascii_case(label));
@@ -44,8 +45,8 @@ pub(super) fn claimed(key: &RecordKey) -> Option<RecordKey> {
     (key.rtype.is("TXT") && stored(&claimed) == *key).then_some(claimed)
 }
 
-/// Whether two contents are the same claim, whoever its owner is. With `--migrate-from-txt-owner`, external-dns names
-/// the new owner in what it expects to find.
+/// Whether two ownership records are equal apart from their owner. With `--migrate-from-txt-owner`, external-dns names
+/// the new owner in the record that it expects to find.
 pub(super) fn is_same_claim(one: &str, other: &str) -> bool {
     let one = without_owner(one);
     one.is_some() && one == without_owner(other)

@@ -22,14 +22,15 @@ const NAMED: usize = 20;
 pub(super) struct Provider<D> {
     pub(super) editor: Editor<D>,
     pub(super) zones: Vec<ZoneName>,
-    /// For new record sets whose endpoints have none.
+    /// The TTL of new record sets whose endpoints have none.
     pub(super) ttl: Ttl,
     /// The time limit of a request.
     pub(super) timeout: Duration,
 }
 
 impl<D: Daemon> Provider<D> {
-    /// The desired records of all zones. It fails if one zone does: external-dns must not plan with a partial list.
+    /// The desired records of all zones. Fails if any zone cannot be read: external-dns must not plan with a partial
+    /// list.
     pub(super) async fn endpoints(&self) -> Result<Vec<Endpoint>, GatewayError> {
         let read = |zone| async move { (zone, self.editor.daemon.records(zone).await) };
         let reads = Vec::from_iter(self.zones.iter().map(read));
@@ -38,7 +39,7 @@ impl<D: Daemon> Provider<D> {
         while let Some((zone, answer)) = reads.next().await {
             let (records, _) = answer?;
             for (key, set) in &records.sets {
-                // Changes at a delegated name go to the inner zone, so that one lists it.
+                // List a delegated name only from the innermost zone, because changes to that name go there.
                 let is_innermost = zone_of(&key.name, &self.zones).is_ok_and(|it| it == zone);
                 if is_innermost && key.set_id.is_none() {
                     endpoints.push(Endpoint::new(key, set));
@@ -48,8 +49,8 @@ impl<D: Daemon> Provider<D> {
         Ok(endpoints)
     }
 
-    /// Makes all changes that can be made, so that one wrong resource does not block a cluster. The error names the
-    /// others.
+    /// Applies every valid change, so that one bad Kubernetes resource does not block the others. The error lists the
+    /// changes that failed.
     pub(super) async fn apply(&self, changes: Changes) -> Result<(), GatewayError> {
         let mut failures = Vec::new();
         let mut valid = Vec::new();
@@ -73,8 +74,8 @@ impl<D: Daemon> Provider<D> {
         Err(GatewayError::NotWritten(failures.join(" | ")))
     }
 
-    /// Writes the changes of a zone at once. If the daemon finds a record invalid, they are written in halves, down to
-    /// the names at fault. Returns the failures.
+    /// Writes a zone's changes in one request. If the daemon finds a record invalid, bisects the batch to isolate the
+    /// names at fault. Returns the failures.
     async fn apply_in(&self, zone: &ZoneName, changes: &[NameChange]) -> Vec<String> {
         let mut failures = Vec::new();
         let mut batches = vec![changes];

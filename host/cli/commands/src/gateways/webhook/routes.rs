@@ -1,4 +1,4 @@
-//! The routes of the protocol, and its media type.
+//! The routes and the media type of the external-dns webhook protocol.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use crate::gateways::editor::within;
 use crate::gateways::error::GatewayError;
 use crate::gateways::server::{Protocol, content_type, parse};
 
-/// external-dns compares it byte by byte.
+/// The media type of the webhook protocol. external-dns compares it byte by byte.
 const MEDIA_TYPE: &str = "application/external.dns.webhook+json;version=1";
 const WRONG_MEDIA_TYPE: &str =
     "the media type must be application/external.dns.webhook+json;version=1";
@@ -35,7 +35,7 @@ pub(super) fn protocol<D: Daemon>(provider: Provider<D>) -> Protocol {
     Protocol {
         routes: routes.with_state(Arc::new(provider)),
         not_found: "the routes are GET /, GET and POST /records, and POST /adjustendpoints",
-        // As much as the daemon accepts for a zone.
+        // The same size limit as the daemon has for a zone's records.
         body_limit: 32 << 20,
     }
 }
@@ -49,7 +49,7 @@ pub(super) fn probes() -> Protocol {
     }
 }
 
-/// The protocol's OpenAPI file calls the field `filters`, but external-dns reads `include`.
+/// Returns the domain filter. The protocol's OpenAPI file calls the field `filters`, but external-dns reads `include`.
 async fn zones<D: Daemon>(State(provider): Shared<D>) -> String {
     json!({ "include": provider.zones }).to_string()
 }
@@ -90,7 +90,8 @@ async fn negotiate(request: Request, next: Next) -> Result<Response, GatewayErro
     Ok(response)
 }
 
-/// Go writes an empty list as `null`.
+/// Checks the media type and parses a request body. `null` gives the default value, because Go writes an empty list as
+/// `null`.
 fn read<T: DeserializeOwned + Default>(
     headers: &HeaderMap,
     body: &[u8],
@@ -101,7 +102,7 @@ fn read<T: DeserializeOwned + Default>(
     parse(body).map(Option::unwrap_or_default)
 }
 
-/// Whether it is [`MEDIA_TYPE`], in any spelling and with any further parameters.
+/// Whether `text` is [`MEDIA_TYPE`], ignoring case, spaces, quotes and further parameters.
 fn is_media_type(text: &str) -> bool {
     let text = text.replace([' ', '"'], "").to_ascii_lowercase();
     let Some((essence, parameters)) = text.split_once(';') else {

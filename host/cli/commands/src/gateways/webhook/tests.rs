@@ -1,4 +1,4 @@
-//! The requests follow the source of external-dns. They are not recorded.
+//! Tests of the external-dns webhook. The requests are derived from the source code of external-dns, not recorded.
 
 use serde_json::{Value, from_value, json};
 
@@ -152,7 +152,7 @@ async fn an_ownership_record_that_is_on_its_line_moves_with_its_next_change() {
 }
 
 #[tokio::test]
-async fn a_new_owner_takes_over_what_it_has_read_and_nothing_else() {
+async fn a_new_owner_takes_over_only_an_otherwise_unchanged_claim() {
     let plain = [owned_by("old", "web"), owned_by("new", "web"), owned_by("new", "shop")];
     let encrypted = ["0123456789abcdefOLD=", "0123456789abcdefNEW=", "fedcba9876543210NEW="];
     for [old, new, other] in [plain, encrypted.map(str::to_owned)] {

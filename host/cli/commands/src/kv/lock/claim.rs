@@ -1,7 +1,7 @@
-//! The keys of a lock: taking them, and noticing that they are gone.
+//! Acquires the keys of a lock, and detects their loss.
 //!
-//! A holder cannot stop its command at the very moment at which somebody deletes the lock's key. So it has a second
-//! key under the same lease, and the next holder waits for both: that one goes only when the command has ended.
+//! A holder cannot stop its command at the instant when somebody deletes the lock's key. So it also holds a second key
+//! under the same lease, which goes away only when the command has ended. The next holder waits for both keys.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -17,19 +17,20 @@ use crate::kv::requests::steps;
 use crate::kv::watch::Changes;
 use crate::{ClientError, Session};
 
-/// What follows the lock's key in the second key.
+/// The suffix that turns the lock's key into its second key, which marks a running holder.
 const HOLDER: &str = "/.holder";
 /// How long a holder relies on its watch before it reads the key again. A member that is cut off reports no changes.
 const READ_AGAIN_AFTER: Duration = Duration::from_secs(5);
 
-/// A lease that wants a lock.
+/// An attempt to acquire and hold a lock under one lease.
 pub(super) struct Claim<'a> {
     session: &'a Session,
     key: &'a str,
     lease: LeaseId,
-    /// What the keys say about their holder.
+    /// The value stored in the lock's keys: the name of the program that holds it.
     value: &'a str,
-    /// A role that only has this one key may not watch it as a prefix, and each attempt would be in the audit.
+    /// False once a watch was denied, as it is to a role that may access only this key and not its prefix. Retrying
+    /// would add an audit entry each time.
     may_watch: Cell<bool>,
 }
 
@@ -50,7 +51,8 @@ impl<'a> Claim<'a> {
                     sleep(AGAIN_AFTER).await;
                     continue;
                 }
-                // The role has only the lock's own key, or the second one is too long.
+                // Go on without the second key: the role may write only the lock's own key, or the second key is too
+                // long.
                 Err(CallError::Refused { status: 403 | 413, .. }) if keys.len() > 1 => {
                     keys.pop();
                     continue;
@@ -62,7 +64,7 @@ impl<'a> Claim<'a> {
                 return Ok(revision);
             };
             match held.lease {
-                // An attempt whose answer was lost has got it.
+                // An earlier attempt acquired the lock, but its answer was lost.
                 Some(holder) if holder == self.lease => {
                     return Ok(held.revision);
                 }
@@ -83,7 +85,7 @@ impl<'a> Claim<'a> {
         }
     }
 
-    /// Returns when the key is no longer the one that was put at this revision.
+    /// Returns an error once the lock's key, written at revision `put_at`, has been deleted or overwritten.
     pub(super) async fn taken_away(&self, put_at: Revision) -> ClientError {
         let mut known = put_at;
         loop {
@@ -98,7 +100,7 @@ impl<'a> Claim<'a> {
                 }
                 Ok((_, Some(_))) => "overwritten",
                 Ok((_, None)) => "deleted",
-                // If this lasts, the lease is not renewed either.
+                // Just retry: if reads keep failing, the lease's renewal fails too, and that ends the lock.
                 Err(_) => {
                     sleep(AGAIN_AFTER).await;
                     continue;

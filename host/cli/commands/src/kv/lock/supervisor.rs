@@ -1,8 +1,9 @@
 //! The process between `portolan kv lock` and its command. It ends only when all processes of the command have ended.
 //!
-//! A process group cannot promise that: a child may leave it, and a command at a terminal has none of its own. The
-//! supervisor is a subreaper (prctl(2)), so every descendant whose parent ends becomes its child. As a process of its
-//! own it has no other children, and it outlives a `portolan kv lock` that is killed.
+//! A process group cannot guarantee that all processes of the command are found: a child may leave the group, and a
+//! command at a terminal has no group of its own. So the supervisor is a subreaper (prctl(2)), and every orphaned
+//! descendant becomes its child. As a separate process it has no other children, and it outlives a `portolan kv lock`
+//! that is killed.
 
 use std::collections::HashSet;
 use std::fs;
@@ -24,13 +25,13 @@ use tokio::time::{Instant, timeout};
 use crate::ClientError;
 use crate::signals::{Signals, handle, is_from_keyboard};
 
-/// This very program, even if an upgrade has replaced its file.
+/// The path of the running executable, which stays valid if an upgrade replaces the file.
 const THIS_PROGRAM: &str = "/proc/self/exe";
 /// Tells the supervisor that the lock is lost.
 pub(super) const LOST: Signal = Signal::SIGUSR1;
 /// How long the processes that a command leaves behind have between SIGTERM and SIGKILL. The lock is held meanwhile.
 const GRACE: Duration = Duration::from_secs(2);
-/// How often new children are looked for. No signal announces one.
+/// How often to scan for newly adopted children, which no signal announces.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// A command that runs under a lock.
@@ -43,7 +44,7 @@ pub struct Supervisor {
 }
 
 impl Supervisor {
-    /// Starts one for a command.
+    /// Starts a supervisor process that runs `command`.
     pub(super) fn start(command: &[String], revision: u64) -> io::Result<Child> {
         let mut supervisor = Command::new(THIS_PROGRAM);
         supervisor
@@ -102,7 +103,7 @@ pub(super) fn has_own_groups() -> bool {
     !stdin().is_terminal()
 }
 
-/// A status as a shell reports it.
+/// The exit code as a shell reports it: 128 plus the signal's number if a signal ended the process.
 pub(super) fn code_of(status: ExitStatus) -> i32 {
     let by_signal = status.signal().map(|signal| 128 + signal);
     status.code().or(by_signal).unwrap_or(1)
@@ -112,7 +113,7 @@ pub(super) fn code_of(status: ExitStatus) -> i32 {
 struct Family {
     command: Pid,
     has_group: bool,
-    /// The command's status, once it has ended. From then on, its id may be another process's.
+    /// The command's exit code, once it has been reaped. From then on, its PID may belong to another process.
     code: Option<i32>,
 }
 
@@ -140,7 +141,7 @@ impl Family {
         };
     }
 
-    /// Collects the children that have ended. Returns whether any is left.
+    /// Reaps the children that have ended. Returns whether any child is left.
     fn reap(&mut self) -> bool {
         loop {
             let code = match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
@@ -171,7 +172,7 @@ impl Family {
             for child in children() {
                 if is_late || asked.insert(child) {
                     let signal = if is_late { Signal::SIGKILL } else { Signal::SIGTERM };
-                    // One that has become another user's cannot be signalled, and is waited for.
+                    // A child that has switched to another user cannot be signalled, so just wait for it.
                     let _: nix::Result<()> = kill(child, signal);
                 }
             }
@@ -180,7 +181,7 @@ impl Family {
     }
 }
 
-/// The children of this process. Their ids stay theirs until they are collected.
+/// The children of this process. Their PIDs cannot be reused until they are reaped.
 fn children() -> impl Iterator<Item = Pid> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     let ids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());

@@ -1,6 +1,6 @@
-//! The login for a registry: that in `OCI_LOGIN`, or the one that `docker login` or `podman login` has stored.
+//! Finds the login for a registry: from `OCI_LOGIN`, or as `docker login` or `podman login` stored it.
 //!
-//! No error quotes a file or what a credential helper has printed: either may have a password.
+//! Errors never quote a file or the output of a credential helper, because either may contain a password.
 
 use std::env;
 use std::io::{self, ErrorKind};
@@ -23,11 +23,11 @@ use crate::terminal::{one_line, print_error};
 
 /// The variable with `USER:PASSWORD` for the registry.
 pub(super) const VARIABLE: &str = "OCI_LOGIN";
-/// The names of Docker Hub. The first one stands for all.
+/// The host names of Docker Hub. The first is the canonical one.
 const HUB: [&str; 3] = ["docker.io", "index.docker.io", "registry-1.docker.io"];
 /// The key under which Docker stores the login for its hub.
 const HUB_KEY: &str = "https://index.docker.io/v1/";
-/// A helper may ask for a passphrase.
+/// How long a credential helper may run. It is long because the helper may ask for a passphrase.
 const HELPER_TIME: Duration = Duration::from_secs(60);
 const ONLY_A_TOKEN: &str =
     "it is an identity token, and only passwords and access tokens are supported";
@@ -36,7 +36,7 @@ const ONLY_A_TOKEN: &str =
 pub(super) struct Login {
     user: String,
     password: SecretString,
-    /// For messages: the variable, or the file.
+    /// Where the login came from, for messages: the name of the variable or the file.
     pub(super) origin: String,
 }
 
@@ -73,14 +73,14 @@ impl Login {
         RegistryAuth::Basic(self.user.clone(), self.password.expose_secret().to_owned())
     }
 
-    /// A registry's error without the password, which it may repeat as it was sent or decoded.
+    /// Masks the password in a registry's error, which may repeat it in base64 or decoded.
     pub(super) fn mask(&self, text: &str) -> String {
         let password = self.password.expose_secret();
         Mask::new([password.as_bytes(), format!("{}:{password}", self.user).as_bytes()]).text(text)
     }
 }
 
-/// Docker's file, then those of Podman, which `containers-auth.json(5)` names.
+/// The files that may hold registry logins: Docker's, then Podman's as listed in `containers-auth.json(5)`.
 fn files() -> Vec<PathBuf> {
     let given = |name| env::var_os(name).filter(|it| !it.is_empty()).map(PathBuf::from);
     let at_home = |folder| given("HOME").map(|home| home.join(folder));
@@ -118,14 +118,16 @@ async fn stored(file: &Path, registry: &str, repository: &str) -> Result<Option<
     if let Ok(Some(login)) = helped {
         return Ok(Some(login));
     }
-    // A file that was copied from another machine may name a helper that is not here, and have the login itself.
+    // Fall back to the login in the file: a file copied from another machine may name a helper that is not installed
+    // here.
     match entry(&config["auths"], registry, repository).map(|it| in_file(it, &origin)) {
         None | Some(Ok(None)) => helped,
         Some(login) => login,
     }
 }
 
-/// The value whose key fits best. Docker's keys are hosts or URLs, and Podman's may go on with a part of a repository.
+/// The entry of `map` whose key best matches a repository. Docker's keys are hosts or URLs, and Podman's may add a
+/// repository prefix.
 fn entry<'a>(map: &'a Value, registry: &str, repository: &str) -> Option<&'a Value> {
     let fit = |key: &str| {
         let of_url = key.split_once("://").map(|it| it.1);
@@ -179,7 +181,7 @@ async fn ask_helper(helper: &str, registry: &str, origin: &str) -> Result<Option
     }
 }
 
-/// Whether a helper has succeeded, and what it has printed.
+/// Runs a credential helper, and returns whether it succeeded and what it printed.
 async fn run(program: &str, key: &str) -> io::Result<(bool, String)> {
     let mut helper = Command::new(program)
         .arg("get")
@@ -189,7 +191,7 @@ async fn run(program: &str, key: &str) -> io::Result<(bool, String)> {
         .kill_on_drop(true)
         .spawn()?;
     if let Some(mut input) = helper.stdin.take() {
-        // A helper that has only one login need not read the question.
+        // Ignore write errors: a helper that has only one login may exit without reading its input.
         let _ = input.write_all(key.as_bytes()).await;
     }
     let mut printed = String::new();

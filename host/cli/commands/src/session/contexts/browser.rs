@@ -33,7 +33,7 @@ pub(super) async fn authorize(session: &Session, port: u16) -> Result<SignIn, Cl
     let url = attempt.url(provider.authorization_url);
     session.note(&format!("sign in with a browser on this machine: {url}"));
     if url.scheme() == "https" && io::stderr().is_terminal() {
-        // Without a desktop, the user has the printed URL.
+        // Ignore errors: without a desktop, the user can open the printed URL.
         let _ = Command::new("xdg-open")
             .arg(url.as_str())
             .stdin(Stdio::null())

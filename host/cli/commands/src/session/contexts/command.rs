@@ -17,7 +17,7 @@ use crate::session::terminal::{for_display, one_line};
 /// The longest name of a context, in characters.
 const MAX_NAME: usize = 63;
 
-/// What to do with contexts.
+/// The subcommands of `portolan context`.
 #[derive(Debug, Subcommand)]
 pub enum ContextCommand {
     /// Show all contexts
@@ -34,12 +34,12 @@ pub enum ContextCommand {
         #[arg(value_parser = new_name)]
         name: String,
     },
-    /// Make a context the current one, whose group commands ask
+    /// Make a context the current one, which commands then connect to by default
     Use {
         /// The context
         #[arg(required_unless_present = "none")]
         name: Option<String>,
-        /// Have no current context
+        /// Unset the current context
         #[arg(long, conflicts_with = "name")]
         none: bool,
     },
@@ -79,7 +79,7 @@ impl ContextCommand {
                 Contexts::change(|all| {
                     let context = all.contexts.entry(name.clone()).or_default();
                     context.set(&connection.flags)?;
-                    // What no command could use is refused now.
+                    // Build a client once, so that unusable settings are refused before they are stored.
                     all.group(Some(&name))?.map(|it| it.client()).transpose()?;
                     Ok(())
                 })?;
@@ -123,7 +123,7 @@ impl Context {
     fn set(&mut self, flags: &ServerOptions) -> Result<(), ClientError> {
         if flags.servers.is_some() {
             self.servers = flags.addresses().map(str::to_owned).collect();
-            // The permission was for the network of the former addresses.
+            // Reset `token_in_clear`, because it was granted for the network of the previous addresses.
             self.token_in_clear = false;
         }
         self.token_in_clear |= flags.in_clear;
@@ -150,7 +150,7 @@ impl Context {
     }
 }
 
-/// A path that means the same in every directory; none for an empty one.
+/// Makes a path absolute. None for an empty path.
 fn absolute(file: &Path) -> Result<Option<PathBuf>, ClientError> {
     match file.as_os_str().is_empty() {
         true => Ok(None),
@@ -158,7 +158,8 @@ fn absolute(file: &Path) -> Result<Option<PathBuf>, ClientError> {
     }
 }
 
-/// `named` is the context of the variable, which wins over the current one of the file.
+/// Lists the contexts as text and as JSON. `named` is the context from a flag or a variable, which takes precedence
+/// over the file's current context.
 fn list(all: &Contexts, named: Option<&str>) -> (String, Value) {
     let current = named.or(all.current.as_deref());
     let rows = all.contexts.iter().map(|(name, context)| {

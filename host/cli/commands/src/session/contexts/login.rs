@@ -20,7 +20,7 @@ use crate::session::error::ClientError;
 use crate::session::group::Group;
 use crate::session::input;
 
-/// How to sign in.
+/// The flags of `portolan context login`.
 #[derive(Debug, Args)]
 pub struct Login {
     /// The context [default: the current one]
@@ -113,7 +113,7 @@ fn connect(group: Group) -> Result<Session, ClientError> {
     Ok(Session::new(group.client()?, group.in_clear, false))
 }
 
-/// Replaces the file in one step. Only its owner can read it.
+/// Writes a session token to `file` atomically. Only the file's owner can read it.
 fn store(file: &Path, token: &str) -> io::Result<()> {
     let mut new = NamedTempFile::new_in(file.parent().unwrap_or(file))?;
     new.write_all(token.as_bytes())?;
