@@ -190,7 +190,7 @@ async fn eventually_audited(member: &Daemon, token: &str, words: &str) -> String
 }
 
 #[tokio::test]
-async fn a_role_of_ones_own_reaches_what_it_names() {
+async fn a_custom_role_allows_only_the_actions_in_its_rules() {
     let home = TempDir::new().unwrap();
     let (member, admin) = founded(home.path()).await;
     let set =

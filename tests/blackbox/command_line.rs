@@ -224,7 +224,7 @@ async fn migrations_are_waited_for_listed_and_changed() {
 }
 
 #[tokio::test]
-async fn a_failover_by_hand_is_told_and_stands_in_the_events() {
+async fn a_manual_failover_is_printed_and_listed_in_the_events() {
     needs_kvrocks!();
     let stage = RealStage::kvrocks(1, 2).await;
     let replica = &stage.nodes[1];

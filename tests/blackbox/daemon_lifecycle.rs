@@ -81,7 +81,7 @@ async fn a_copy_of_a_member_that_still_runs_is_refused_at_another_address() {
 }
 
 #[tokio::test]
-async fn an_address_that_nobody_can_dial_is_refused_with_the_way_out() {
+async fn an_undialable_address_is_refused_with_a_hint_to_use_advertise() {
     let home = TempDir::new().unwrap();
     let outward = Daemon::new(home.path(), 1).host("0.0.0.0");
     refuses(outward, &["0.0.0.0", "--advertise"]).await;

@@ -70,7 +70,7 @@ async fn each_line_is_a_record_set_of_its_own() {
 }
 
 #[tokio::test]
-async fn a_change_by_hand_is_put_back_in_place_and_keeps_what_is_not_ours() {
+async fn a_manual_edit_is_reverted_in_place_and_its_remark_is_kept() {
     let (_cluster, client, server) = bound().await;
     want_accepted(
         &client,

@@ -90,7 +90,7 @@ async fn put_site(client: &Client, code: &str, site: Value) {
 }
 
 #[tokio::test]
-async fn a_push_to_a_follower_is_replicated_told_by_all_and_carried_out() {
+async fn a_push_to_a_follower_is_replicated_shown_by_all_members_and_applied() {
     let server = AliStub::start(KEY_ID, KEY, &[ZONE]).await;
     for line in ["default", "telecom"] {
         let standing = AliRecord { line: line.into(), ..AliRecord::new("www", "A", "192.0.2.99") };
@@ -169,7 +169,7 @@ async fn a_push_to_a_follower_is_replicated_told_by_all_and_carried_out() {
 }
 
 #[tokio::test]
-async fn what_must_not_be_taken_is_refused_and_changes_nothing() {
+async fn an_invalid_push_is_refused_and_changes_nothing() {
     let cluster = cluster().await;
     let leader = cluster.client(cluster.leader().await);
     let follower = cluster.client(cluster.follower().await);
@@ -207,7 +207,7 @@ async fn what_must_not_be_taken_is_refused_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_node_feeds_its_own_dog_and_a_dead_one_is_told() {
+async fn v1_status_shows_which_members_are_alive_and_which_are_dead() {
     let mut cluster = cluster().await;
     let leader = cluster.leader().await;
     let followers: Vec<usize> = (0..3).filter(|index| *index != leader).collect();

@@ -86,7 +86,7 @@ async fn a_service_keeps_its_lines_at_each_provider() {
 }
 
 #[tokio::test]
-async fn a_record_under_the_vendors_own_code_stays_when_it_gets_the_nested_one() {
+async fn a_record_is_kept_when_its_vendor_line_code_is_replaced_by_the_nested_code() {
     let cluster = one_member("").await;
     let (client, ali) = (cluster.client(0), AliStub::start("id", "secret", &[ZONE]).await);
     serve_at(&client, &ali).await;

@@ -155,7 +155,7 @@ async fn changes_by_hand_are_put_back_counted_and_logged() {
 }
 
 #[tokio::test]
-async fn what_stands_there_and_is_not_ours_is_refused_until_it_is_adopted() {
+async fn a_foreign_record_set_is_not_overwritten_until_it_is_adopted() {
     let (cluster, server) = bound().await;
     let client = cluster.client(2);
     let same_name = a("by-hand", 300, &["192.0.2.1"]);
@@ -173,7 +173,7 @@ async fn what_stands_there_and_is_not_ours_is_refused_until_it_is_adopted() {
 }
 
 #[tokio::test]
-async fn a_row_that_belongs_to_no_zone_stops_none() {
+async fn an_out_of_zone_row_is_reported_and_does_not_block_the_sync() {
     let (cluster, server) = bound().await;
     let client = cluster.client(1);
     server.insert_row("www.elsewhere.test", "A", "192.0.2.66");

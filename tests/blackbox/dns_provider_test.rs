@@ -101,7 +101,7 @@ async fn an_account_passes_although_the_leader_dies_and_its_report_replays() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_is_left_after_ctrl_c_or_a_failure_which_replays_as_one() {
+async fn ctrl_c_and_failures_leave_no_test_records_and_a_failure_can_be_replayed() {
     let account = Account::new().await;
     let child = account.begin().await;
     let id = child.id().unwrap().try_into().unwrap();

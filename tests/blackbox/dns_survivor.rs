@@ -517,7 +517,7 @@ enum Moment {
 }
 
 #[tokio::test]
-async fn whenever_two_sites_find_one_another_again_one_has_the_line() {
+async fn a_line_has_one_owner_when_sites_reconnect_at_any_step_of_a_takeover() {
     let mut stage = Stage::with(SHORT_INTERVAL).await;
     // The place in the history of the state before they lose contact.
     let settled = eventually("the history has the record at s0", async || {

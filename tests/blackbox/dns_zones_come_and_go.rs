@@ -68,7 +68,7 @@ async fn a_secondary_takes_the_new_primary_over_once_its_serial_is_ahead() {
 }
 
 #[tokio::test]
-async fn a_zone_without_a_provider_is_served_and_told_until_it_is_removed() {
+async fn a_zone_without_a_provider_is_served_and_reported_until_it_is_removed() {
     let (cluster, client) = served(&Port::reserve()).await;
     let server = cluster.members[0].dns_address();
     let zone = format!("/api/v1/dns/zones/{ZONE}");

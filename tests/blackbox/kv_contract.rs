@@ -133,7 +133,7 @@ fn example_of_metrics(leads: bool) -> Value {
 }
 
 #[on_virtual_time]
-async fn metrics_are_json_or_prometheus_text_by_what_the_client_says() {
+async fn metrics_are_json_or_prometheus_text_depending_on_request_headers() {
     let cluster = Cluster::start().await;
     let client = cluster.client(1);
     let scraper = "application/openmetrics-text;version=1.0.0;q=0.5,text/plain;version=0.0.4;q=0.3,\
@@ -191,7 +191,7 @@ async fn prometheus_text_explains_every_family_and_counts_by_route() {
 }
 
 #[on_virtual_time]
-async fn the_first_page_is_alive_for_probes_and_for_people() {
+async fn the_root_page_is_text_for_probes_and_html_for_browsers() {
     let cluster = Cluster::start().await;
     for path in ["/", "/v1"] {
         let probe = cluster.client(2).get(path).await;

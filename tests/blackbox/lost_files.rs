@@ -184,7 +184,7 @@ async fn an_old_copy_of_a_directory_ends_with_a_sentence_and_the_others_go_on() 
 }
 
 #[tokio::test]
-async fn a_copy_made_while_its_member_ran_is_told_although_the_leader_has_changed() {
+async fn an_old_copy_of_a_running_member_is_refused_even_after_a_leader_change() {
     // No checkpoint is written meanwhile: a copy of a half-written one is damaged.
     let setup = Setup { config: "[raft]\ncheckpoint_ms = 3600000\n".into(), ..Setup::default() };
     for was_leader in [false, true] {

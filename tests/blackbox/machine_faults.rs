@@ -185,7 +185,7 @@ async fn too_few_open_files_never_look_like_damage() {
 }
 
 #[tokio::test]
-async fn a_member_takes_as_many_open_files_as_it_may() {
+async fn a_member_raises_its_open_file_limit_to_the_hard_limit() {
     let home = TempDir::new().unwrap();
     let mut member = Daemon::new(home.path(), 1).open_files_at_first(256);
     member.start_ready().await;

@@ -21,7 +21,7 @@ async fn remove(client: &Client, id: u64) {
 }
 
 #[on_virtual_time]
-async fn a_member_that_lost_its_data_elects_nobody_who_lacks_it() {
+async fn a_member_that_lost_its_data_cannot_help_elect_a_leader_that_lacks_writes() {
     let mut cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let (mut a, others) = (cluster.members.remove(leader), cluster.members);
@@ -115,7 +115,7 @@ async fn a_founder_that_lost_its_data_founds_no_second_group_under_its_address()
 }
 
 #[on_virtual_time]
-async fn a_member_of_another_group_under_a_members_address_is_told_by_the_leader() {
+async fn a_member_of_another_group_at_a_members_address_is_reported_as_a_mix_up() {
     let mut cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let lost = cluster.follower().await;

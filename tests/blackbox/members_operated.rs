@@ -127,7 +127,7 @@ async fn all_know_where_all_are(cluster: &Cluster) {
 }
 
 #[on_virtual_time]
-async fn a_member_moves_after_the_group_was_told_or_tells_it_itself() {
+async fn a_member_changes_its_address_with_or_without_prior_notice_to_the_group() {
     let mut cluster = Cluster::start().await;
     let follower = cluster.follower().await;
     let (id, port) = (cluster.members[follower].id(), Port::reserve());
@@ -151,7 +151,7 @@ async fn a_member_moves_after_the_group_was_told_or_tells_it_itself() {
 }
 
 #[on_virtual_time]
-async fn a_group_that_has_moved_at_once_meets_where_it_was_told() {
+async fn a_group_whose_members_all_moved_reconnects_after_recover_moved() {
     let mut cluster = Cluster::start().await;
     cluster.client(0).write("kept", "by all").await.unwrap();
     cluster.all_caught_up().await;

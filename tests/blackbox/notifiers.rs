@@ -57,7 +57,7 @@ fn complaint(ran: Ran) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_included_notifier_goes_through_a_proxy_that_only_who_may_grant_can_change() {
+async fn an_included_notifier_uses_a_proxy_whose_change_needs_the_right_to_grant() {
     const LOGIN: &str = "portolan:s3cret-of-the-proxy";
     let (home, robot) = (TempDir::new().unwrap(), Front::start(Wecom::default()).await);
     let proxy = ForwardProxy::start(Some(LOGIN), None).await;

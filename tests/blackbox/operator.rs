@@ -210,7 +210,7 @@ async fn a_server_that_does_not_answer_is_given_up() {
 }
 
 #[on_virtual_time]
-async fn a_list_passes_for_no_object() {
+async fn a_json_array_is_refused_in_place_of_an_object() {
     let home = TempDir::new().unwrap();
     let mut member = Daemon::new(home.path(), 1);
     member.start_ready().await;

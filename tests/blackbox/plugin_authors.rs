@@ -269,7 +269,7 @@ async fn a_new_provider_needs_a_good_name_and_overwrites_nothing() {
 }
 
 #[tokio::test]
-async fn a_plugin_shows_what_it_asks_for_and_is_not_packed_twice() {
+async fn inspect_shows_a_plugins_manifest_and_pack_refuses_a_packed_plugin() {
     let file = built_plugins().join("powerdns.wasm");
     let plugin = async |line| ran(&format!("plugin {line} {}", file.display()), &[]).await;
     let text = plugin("inspect").await.done();

@@ -47,7 +47,7 @@ async fn a_valkey_failover_by_hand_has_happened_when_it_is_answered() {
 
 /// The target stops taking keys in the middle of a migration: it keeps the slots that it has by then.
 #[tokio::test]
-async fn slots_that_moved_before_a_migration_failed_are_where_they_are() {
+async fn slots_that_moved_before_a_migration_failed_stay_at_the_target() {
     let stage = RealStage::real(Flavour::Redis7, 2, 1).await;
     let slot = hash_slot(b"{b}");
     let [source, target] = [&stage.nodes[0], &stage.nodes[1]];

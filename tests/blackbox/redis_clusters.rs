@@ -316,12 +316,12 @@ async fn a_new_leader_finishes_what_was_begun(flavour: Flavour) {
 }
 
 #[tokio::test]
-async fn a_new_leader_finishes_what_was_begun_with_redis() {
+async fn a_new_leader_finishes_a_redis_failover_and_migration() {
     a_new_leader_finishes_what_was_begun(Flavour::Redis7).await;
 }
 
 #[tokio::test]
-async fn a_new_leader_finishes_what_was_begun_with_valkey() {
+async fn a_new_leader_finishes_a_valkey_failover_and_migration() {
     a_new_leader_finishes_what_was_begun(Flavour::Valkey9).await;
 }
 

@@ -136,12 +136,12 @@ async fn what_the_nodes_decided_stays(flavour: Flavour) {
 }
 
 #[tokio::test]
-async fn redis_engine_what_redis_nodes_decided_stays() {
+async fn redis_engine_a_stale_push_does_not_undo_a_failover_by_redis_nodes() {
     what_the_nodes_decided_stays(Flavour::Redis7).await;
 }
 
 #[tokio::test]
-async fn redis_engine_what_valkey_nodes_decided_stays() {
+async fn redis_engine_a_stale_push_does_not_undo_a_failover_by_valkey_nodes() {
     what_the_nodes_decided_stays(Flavour::Valkey9).await;
 }
 

@@ -172,7 +172,7 @@ async fn redis_harness_the_client_follows_a_slot_that_is_asked_for_and_moves() {
 }
 
 #[tokio::test]
-async fn redis_harness_a_server_without_cluster_mode_and_a_wrong_password() {
+async fn redis_harness_starts_a_standalone_server_that_requires_a_password() {
     for flavour in [Flavour::Redis7, Flavour::Valkey9] {
         let server = RedisServer::start(RedisOptions {
             cluster: false,

@@ -169,12 +169,12 @@ async fn what_the_nodes_decide_is_followed(flavour: Flavour) {
 }
 
 #[tokio::test]
-async fn what_redis_nodes_decide_is_followed_though_nothing_is_replaced_here() {
+async fn an_election_by_redis_nodes_is_followed_with_automatic_failover_off() {
     what_the_nodes_decide_is_followed(Flavour::Redis7).await;
 }
 
 #[tokio::test]
-async fn what_valkey_nodes_decide_is_followed_though_nothing_is_replaced_here() {
+async fn an_election_by_valkey_nodes_is_followed_with_automatic_failover_off() {
     what_the_nodes_decide_is_followed(Flavour::Valkey9).await;
 }
 

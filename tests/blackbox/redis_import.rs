@@ -81,7 +81,7 @@ async fn a_cluster_of_one_node_is_imported_through_the_first_seed_that_answers()
 }
 
 #[tokio::test]
-async fn what_cannot_be_looked_after_is_named_before_it_is_imported() {
+async fn an_import_is_refused_for_an_open_slot_or_a_wrong_announced_address() {
     let group = Group::new().await;
     let servers = RedisServer::start_many(2, &RedisOptions::default()).await;
     redis_cluster_by_hand(&servers, 0).await;
@@ -107,7 +107,7 @@ async fn what_cannot_be_looked_after_is_named_before_it_is_imported() {
 }
 
 #[tokio::test]
-async fn a_node_has_one_place_however_it_is_spelled() {
+async fn a_node_cannot_be_added_twice_under_different_spellings_of_its_address() {
     let group = Group::new().await;
     let mut servers = vec![];
     for _ in 0..2 {
@@ -239,7 +239,7 @@ async fn a_replica_that_does_not_hear_from_its_master_is_behind() {
 }
 
 #[tokio::test]
-async fn who_watches_a_cluster_to_which_nothing_happens_hears_of_its_end() {
+async fn the_event_watch_of_an_idle_cluster_ends_when_the_cluster_is_deleted() {
     let group = Group::new().await;
     let server = RedisServer::start(RedisOptions::default()).await;
     redis_cluster_by_hand(std::slice::from_ref(&server), 0).await;

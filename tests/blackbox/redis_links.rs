@@ -128,7 +128,7 @@ async fn redis_engine_a_server_in_protected_mode_says_so() {
 }
 
 #[tokio::test]
-async fn redis_engine_what_is_no_redis_is_a_stranger() {
+async fn redis_engine_an_http_server_or_a_standalone_redis_is_a_stranger() {
     let node = says(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
     let alone = RedisOptions { cluster: false, ..RedisOptions::default() };
     let alone = RedisServer::start(alone).await;

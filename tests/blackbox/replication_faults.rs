@@ -127,7 +127,7 @@ async fn without_a_majority_stale_reads_work_and_all_else_says_why_it_does_not()
 }
 
 #[on_virtual_time]
-async fn a_member_that_stood_still_does_not_serve_the_past() {
+async fn a_leader_that_was_paused_serves_no_stale_read() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let paused = &cluster.members[leader];
@@ -153,7 +153,7 @@ async fn a_member_that_stood_still_does_not_serve_the_past() {
 }
 
 #[on_virtual_time]
-async fn a_read_needs_either_follower_but_one_of_them() {
+async fn a_read_needs_at_least_one_of_the_two_followers() {
     let cluster = Cluster::start().await;
     cluster.client(0).write("k", "v").await.unwrap();
     let leader = cluster.leader().await;

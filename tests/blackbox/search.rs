@@ -69,7 +69,7 @@ async fn furnish(client: &Client) {
 }
 
 #[tokio::test]
-async fn a_client_finds_what_it_may_read_and_lists_come_in_parts() {
+async fn search_finds_only_readable_items_and_lists_are_paginated() {
     let nodes = RedisServer::start_many(1, &RedisOptions::new(Flavour::Redis7)).await;
     let setup = Setup { members: Some(2), ..Setup::default() };
     let managed = ManagedCluster::create(setup, &nodes, 1).await;

@@ -170,7 +170,7 @@ async fn every_endpoint_answers_as_the_contract_says_on_any_member() {
 }
 
 #[tokio::test]
-async fn what_is_wrong_is_refused_with_a_sentence_and_changes_nothing() {
+async fn invalid_requests_are_refused_with_a_reason_and_change_nothing() {
     needs_kvrocks!();
     let home = TempDir::new().unwrap();
     let (_member, client) = with_namespace(&home).await;

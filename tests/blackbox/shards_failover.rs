@@ -30,7 +30,7 @@ async fn a_replica_takes_over_from_a_master_that_dies_and_the_old_one_comes_back
 }
 
 #[tokio::test]
-async fn a_new_leader_goes_on_watching() {
+async fn a_new_leader_replaces_a_dead_master() {
     needs_kvrocks!();
     let mut stage = RealStage::real(Flavour::Kvrocks, 1, 2).await;
     let leader = stage.group.leader().await;

@@ -157,7 +157,7 @@ async fn a_replica_that_was_ahead_of_the_one_that_took_over_is_found() {
 }
 
 #[tokio::test]
-async fn no_push_is_faster_than_the_look_at_who_comes_back() {
+async fn a_topology_push_checks_a_returning_master_for_diverged_writes() {
     needs_kvrocks!();
     let mut stage = RealStage::in_network(&kvrocks(), 2).await;
     stage.dies_ahead(2 * LOST).await;
@@ -221,7 +221,7 @@ async fn counts_again(mut stage: RealStage) {
 }
 
 #[tokio::test]
-async fn who_would_keep_its_writes_is_made_a_full_copy_and_takes_over() {
+async fn a_diverged_former_master_gets_a_full_copy_and_can_take_over() {
     needs_kvrocks!();
     let mut stage = RealStage::in_network(&kvrocks(), 2).await;
     stage.dies_ahead(LOST).await;
@@ -233,7 +233,7 @@ async fn who_would_keep_its_writes_is_made_a_full_copy_and_takes_over() {
 }
 
 #[tokio::test]
-async fn who_was_emptied_counts_again_and_takes_over() {
+async fn a_diverged_node_that_was_emptied_can_take_over_again() {
     needs_kvrocks!();
     let mut stage = RealStage::in_network(&kvrocks(), 2).await;
     stage.dies_ahead(LOST).await;
@@ -246,7 +246,7 @@ async fn who_was_emptied_counts_again_and_takes_over() {
 }
 
 #[tokio::test]
-async fn who_has_copied_everything_by_itself_counts_again() {
+async fn a_diverged_node_that_made_a_full_sync_by_itself_can_take_over_again() {
     needs_kvrocks!();
     let mut stage = RealStage::in_network(&kvrocks(), 2).await;
     // Its successor is idle: the position of the old one is out of range there.

@@ -104,7 +104,7 @@ async fn the_same_slots_go_there_and_back_and_there_again_with_their_keys() {
 }
 
 #[tokio::test]
-async fn a_part_of_what_was_sent_away_comes_back_and_takes_writes() {
+async fn part_of_a_migrated_slot_range_moves_back_and_takes_writes() {
     needs_kvrocks!();
     let stage = RealStage::small(&kvrocks(), 2, 1).await;
     let id = stage.migrate(json!({"target": 1, "slot": "0-9"})).await[0];

@@ -100,7 +100,7 @@ async fn a_queue_runs_one_after_the_other_and_can_be_paused_cancelled_and_resume
 }
 
 #[tokio::test]
-async fn a_new_leader_finishes_what_the_old_one_began_and_begins_it_no_second_time() {
+async fn a_new_leader_finishes_a_running_migration_without_restarting_it() {
     needs_kvrocks!();
     let mut stage = RealStage::real(Flavour::Kvrocks, 2, 1).await;
     put(&stage.nodes[0], &key_in(5), "value").await;

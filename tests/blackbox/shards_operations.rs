@@ -101,7 +101,7 @@ async fn a_node_that_has_moved_is_found_at_its_new_address_and_no_other_node_is(
 }
 
 #[tokio::test]
-async fn what_the_nodes_know_better_is_adopted_or_overwritten_as_the_operator_says() {
+async fn a_newer_topology_at_the_nodes_is_adopted_or_overwritten_on_request() {
     needs_kvrocks!();
     let stage = RealStage::small(&kvrocks(), 1, 2).await;
     let (master, replica) = (&stage.nodes[0], &stage.nodes[1]);

@@ -261,7 +261,7 @@ async fn a_node_that_stored_a_version_without_its_role_gets_it_later() {
 }
 
 #[tokio::test]
-async fn slots_that_have_arrived_are_not_sent_again_though_their_source_knows_nothing() {
+async fn migrated_slots_are_not_sent_again_by_a_source_that_forgot_the_migration() {
     needs_kvrocks!();
     let (mut stage, proxies) = proxied(2, 1).await;
     let (source, target, key) = (&proxies[0], &proxies[1], key_in(5));
@@ -294,7 +294,7 @@ async fn slots_that_have_arrived_are_not_sent_again_though_their_source_knows_no
 }
 
 #[tokio::test]
-async fn a_success_that_the_source_never_heard_of_is_one() {
+async fn a_migration_succeeds_although_the_source_misses_the_targets_confirmation() {
     needs_kvrocks!();
     let (stage, proxies) = proxied(2, 1).await;
     let key = key_in(5);
@@ -317,7 +317,7 @@ fn slots(text: &str) -> RangeInclusive<u16> {
 }
 
 #[tokio::test]
-async fn a_part_of_what_an_old_release_sent_away_comes_back_and_takes_writes() {
+async fn part_of_a_migrated_slot_range_moves_back_to_an_old_release_and_takes_writes() {
     needs_kvrocks!();
     let (stage, proxies) = proxied(2, 1).await;
     // Before 2.12 (#2829), a node takes no writes to the slots that it sent away last, unless exactly those return.

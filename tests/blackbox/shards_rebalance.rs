@@ -143,7 +143,7 @@ async fn a_cluster_balances_itself_where_it_is_told_to() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_planned_is_refused_with_a_sentence() {
+async fn an_impossible_rebalance_is_refused_with_a_reason() {
     needs_kvrocks!();
     let mut stage = RealStage::kvrocks(2, 1).await;
     let client = stage.client();

@@ -55,7 +55,7 @@ async fn at_10_mbit_large_values_commit_and_a_follower_catches_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn at_2_mbit_on_a_long_lossy_line_what_fits_commits_and_the_rest_is_refused() {
+async fn at_2_mbit_on_a_lossy_line_writes_commit_unless_too_large_for_the_link() {
     let line = Line { delay: Duration::from_millis(100), loss_percent: 1 };
     let group = Routed::start(3, WAN, line).await;
     let led @ (leader, _) = group.leader().await;

@@ -148,7 +148,7 @@ async fn a_backup_has_the_timeline() {
 }
 
 #[tokio::test]
-async fn the_time_in_which_nobody_ran_is_unknown() {
+async fn time_without_a_running_member_counts_as_neither_up_nor_down() {
     let (home, server) = (TempDir::new().unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
     let mut member = Daemon::new(home.path(), 1);
     member.start_ready().await;

@@ -141,7 +141,7 @@ async fn set_voters(client: &Client, ids: &[u64]) {
 }
 
 #[on_virtual_time]
-async fn a_removed_member_returns_and_leads_one_that_has_missed_that() {
+async fn a_removed_member_returns_and_leads_a_member_that_missed_its_return() {
     let mut cluster = Cluster::start_with(Setup { members: Some(4), ..Setup::default() }).await;
     let first = cluster.client(0);
     set_voters(&first, &[1, 2, 3]).await;

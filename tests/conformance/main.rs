@@ -56,7 +56,7 @@ macro_rules! conformance {
             }
 
             #[tokio::test(flavor = "multi_thread")]
-            async fn leaves_alone_what_it_does_not_manage_and_what_others_changed() {
+            async fn leaves_unmanaged_records_and_changes_by_others_alone() {
                 needs_plugin!($provider);
                 contract::leaves_others_alone(&$vendor).await;
             }
@@ -75,7 +75,7 @@ macro_rules! conformance {
             }
 
             #[tokio::test(flavor = "multi_thread")]
-            async fn passes_on_what_a_throttling_service_asks_for() {
+            async fn passes_on_the_retry_delay_of_a_throttling_service() {
                 needs_plugin!($provider);
                 trouble::throttling(&$vendor).await;
             }
@@ -123,7 +123,7 @@ conformance! {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn services_with_ids_for_zones_are_asked_for_them_once() {
+async fn the_id_of_a_zone_is_looked_up_only_once() {
     contract::looks_up_a_zone_once(&paid_cloudflare().await).await;
     contract::looks_up_a_zone_once(&Front::start(Huawei::new()).await).await;
     contract::looks_up_a_zone_once(&Moto::start().await).await;

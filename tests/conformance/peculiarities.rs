@@ -160,7 +160,7 @@ async fn dnspod_has_records_on_a_line_whose_name_has_a_space() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn dnspod_works_without_what_its_international_site_is_guessed_to_lack() {
+async fn dnspod_works_without_features_its_international_site_is_guessed_to_lack() {
     let vendor = dnspod().await;
     vendor.be_international();
     let (provider, zone) = connect(&vendor).await;

@@ -18,7 +18,7 @@ fn beyond_the_lease() -> Duration {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_member_reads_what_was_acknowledged_and_the_leader_asks_nobody_for_it() {
+async fn lease_reads_see_acknowledged_writes_without_a_quorum_check() {
     let (nodes, _dirs) = trio(by_lease()).await;
     for (index, writer) in nodes.iter().enumerate() {
         let value = format!("by {index}");
@@ -96,7 +96,7 @@ impl Drop for Machine {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_was_cut_off_does_not_answer_from_before_its_successor() {
+async fn a_leader_that_was_cut_off_serves_no_stale_read() {
     // Given a leader that was paused until its lease ended, and a successor that has overwritten the value.
     let (machine, dir) = (Machine::start(), directory());
     let data = dir.path().to_owned();

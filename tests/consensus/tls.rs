@@ -179,7 +179,7 @@ async fn without_an_invitation_nobody_joins_beyond_loopback() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_removed_member_learns_that_and_nothing_else() {
+async fn a_removed_member_learns_of_its_removal_and_gets_no_new_data() {
     let ([first, second], dirs) = pair().await;
     first.member.membership().remove_member(2).await.unwrap();
     first.put("secret").await.unwrap();

@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn operations_at_the_same_time_may_have_happened_in_any_order_but_one() {
+    fn concurrent_operations_may_take_effect_in_any_single_order() {
         let writes = [(Write(1), 1, Done(9)), (Write(2), 2, Done(10))];
         let reads = |first, second| {
             let reads = [(Read(first), 3, Done(4)), (Read(second), 5, Done(6))];

@@ -47,7 +47,7 @@ const CLIENTS: u64 = 6;
 const SECONDS: u64 = 180;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whatever_happens_what_was_acknowledged_stays_and_nobody_sees_the_past() {
+async fn whatever_fails_acknowledged_writes_stay_and_no_read_is_stale() {
     let seconds = number_in("PORTOLAN_FAULTS_SECONDS").unwrap_or(SECONDS);
     let end = Instant::now() + Duration::from_secs(seconds);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();

@@ -208,7 +208,7 @@ async fn each_hostile_call_ends_by_itself_while_others_are_answered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn there_is_nothing_around_a_plugin() {
+async fn a_plugin_has_no_environment_files_resolver_or_sockets() {
     let sandbox = sandbox(options());
     let plugin = load(&sandbox, "hostile").await.dns(grants(json!([])));
     let (found, socket) = tell(&plugin, "around").await.unwrap();
@@ -329,7 +329,7 @@ fn gathered(registry: &prometheus::Registry) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pause_is_no_computing() {
+async fn a_pause_does_not_count_against_the_compute_limit() {
     let sandbox = sandbox(options());
     let plugin = load(&sandbox, "hostile").await.dns(grants(json!([])));
     // Longer than a plugin may compute.

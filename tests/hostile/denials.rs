@@ -30,7 +30,7 @@ async fn stage() -> (Stub, DnsPlugin) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_no_host_gets_into_no_command() {
+async fn an_invalid_host_never_appears_in_a_suggested_grant_command() {
     let (stub, plugin) = stage().await;
     for host in NO_HOSTS {
         let mut requests =
@@ -48,7 +48,7 @@ async fn what_is_no_host_gets_into_no_command() {
 }
 
 #[test]
-fn what_is_no_host_is_in_no_manifest_and_no_grant() {
+fn an_invalid_host_is_refused_in_manifests_and_grants() {
     for host in NO_HOSTS.into_iter().chain(["api.test\u{1b}"]) {
         for grant in [host.to_owned(), format!("dns://{host}"), format!("*.{host}")] {
             assert!(grant.parse::<HostGrant>().is_err(), "{grant}");

@@ -55,7 +55,7 @@ async fn a_granted_message_is_sent_signed_and_its_answer_comes_without_signature
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_granted_is_denied_with_the_command_that_grants_it() {
+async fn an_ungranted_server_is_denied_with_the_command_that_grants_it() {
     let stub = DnsStub::start().await;
     let sandbox = sandbox(options());
     let http = format!("http://{}", stub.address);
@@ -82,7 +82,7 @@ async fn what_is_not_granted_is_denied_with_the_command_that_grants_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_granted_name_that_leads_inside_is_denied() {
+async fn a_granted_name_that_resolves_to_a_private_address_is_denied() {
     let stub = DnsStub::start().await;
     let port = stub.address.port();
     let sandbox = sandbox_resolving(
@@ -235,7 +235,7 @@ async fn a_connection_that_the_server_closed_is_not_used_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_certainly_did_not_leave_is_told_apart_from_what_may_have() {
+async fn an_unsent_message_is_transient_and_a_lost_answer_is_an_unknown_outcome() {
     let stub = DnsStub::start().await;
     let closed = {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();

@@ -38,7 +38,7 @@ async fn a_granted_request_is_sent_as_it_was_written() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_granted_is_denied_with_the_command_that_grants_it() {
+async fn an_ungranted_host_is_denied_with_the_command_that_grants_it() {
     let stub = Stub::start().await;
     let sandbox = sandbox(options());
     let plugin = load(&sandbox, "hostile").await.dns(grants(json!(["api.example.com"])));
@@ -66,7 +66,7 @@ async fn what_is_not_granted_is_denied_with_the_command_that_grants_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_granted_name_that_leads_inside_is_denied() {
+async fn a_granted_name_that_resolves_to_a_private_address_is_denied() {
     let stub = Stub::start().await;
     let port = stub.port();
     let sandbox = sandbox_resolving(
@@ -225,7 +225,7 @@ async fn budgets_bound_a_call() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_certainly_did_not_leave_is_told_apart_from_what_may_have() {
+async fn an_unsent_request_is_transient_and_a_lost_response_is_an_unknown_outcome() {
     let stub = Stub::start().await;
     let closed = {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();

@@ -35,7 +35,7 @@ fn shape(imports: &[&str], exports: &[&str]) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_a_plugin_is_refused_with_its_reason() {
+async fn a_file_that_is_no_valid_plugin_is_refused_with_the_reason() {
     let mut options = options();
     options.component_bytes = 8 << 20;
     let sandbox = sandbox(options);
@@ -302,7 +302,7 @@ async fn a_plugin_that_takes_for_ever_to_compile_holds_nothing_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_compiler_that_crashes_ends_one_plugin_and_one_that_is_missing_none() {
+async fn a_compiler_crash_fails_its_plugin_and_a_missing_compiler_fails_no_plugin() {
     let crash = compiled_by("echo no such register >&2; kill -SEGV $$");
     let error = refused(&crash, uncompiled("crash", "1.0.0")).await.to_string();
     assert!(
@@ -418,7 +418,7 @@ async fn a_trusted_version_runs_whatever_the_files_have() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_version_that_would_break_something_leaves_the_one_before_it() {
+async fn a_version_that_would_break_a_provider_leaves_the_previous_version_running() {
     let dir = tempfile::tempdir().unwrap();
     put(dir.path(), "a.wasm", &version("alpha", "1.0.0"));
     let (plugins, _trust) = governed(dir.path()).await;

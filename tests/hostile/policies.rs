@@ -129,7 +129,7 @@ async fn even_slots_levels_the_numbers_of_slots() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn drain_empties_what_is_marked_or_named() {
+async fn drain_empties_the_shards_that_are_marked_or_named() {
     let sandbox = sandbox(options());
     let policy = policy(&sandbox, "drain").await;
     assert_eq!(policy.describe().await.unwrap().triggers[0], Trigger::Drain);
@@ -226,7 +226,7 @@ async fn wrong_settings_are_refused_with_the_place_that_is_wrong() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_pure_is_refused() {
+async fn a_policy_with_impure_imports_is_refused() {
     let sandbox = sandbox(options());
     let manifest = policy_manifest("leaky");
     for (import, expected) in [
@@ -307,7 +307,7 @@ async fn a_policy_that_keeps_failing_is_left_alone_for_this_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_plugin_serves_as_what_it_is_alone() {
+async fn a_plugin_cannot_be_called_as_another_kind_of_plugin() {
     let dir = tempfile::tempdir().unwrap();
     put(dir.path(), "drain.wasm", &built("drain"));
     put(dir.path(), "dns.wasm", &component(&manifest("dns")));

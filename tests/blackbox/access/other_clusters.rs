@@ -20,7 +20,7 @@ async fn with_rule(scope: &str, only: &str) -> (Scene, Client, Client) {
 }
 
 #[tokio::test]
-async fn a_node_that_is_taken_names_its_cluster_only_to_who_may_read_that() {
+async fn a_node_conflict_names_the_other_cluster_only_to_roles_that_may_read_it() {
     let (scene, admin, shop) = with_rule("shards", "shop/*").await;
     admin.post("/api/v1/namespaces", &json!({"namespace": "shop"})).await;
     let cluster = json!({"name": "mine", "nodes": [scene.nodes[0].addr()]});
@@ -33,7 +33,7 @@ async fn a_node_that_is_taken_names_its_cluster_only_to_who_may_read_that() {
 }
 
 #[tokio::test]
-async fn only_who_may_change_a_cluster_ends_a_service_that_follows_it() {
+async fn removing_a_service_that_follows_a_cluster_needs_the_right_to_change_it() {
     let (_scene, admin, shop) = with_rule("dns", "a.test").await;
     bind(&admin, "here", &json!({"plugin": "local", "zones": ["a.test"]})).await;
     let (service, apply) = ("/api/v1/dns/services/a", "/api/v1/desired-state/apply");

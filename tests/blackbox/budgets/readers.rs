@@ -141,7 +141,7 @@ fn sources(folder: &str) -> Vec<(String, String)> {
 }
 
 #[test]
-fn each_file_that_reads_has_a_row() {
+fn each_source_file_that_reads_outside_input_is_listed_with_a_limit_test() {
     let listed =
         BTreeSet::from_iter(READERS.iter().flat_map(|(files, _)| files.split_whitespace()));
     let (product, tests) = (sources("host"), sources("tests"));
@@ -305,7 +305,7 @@ async fn each_reader_refuses_its_most_expansive_input_within_the_cap() {
 }
 
 #[tokio::test]
-async fn ten_times_the_usual_size_still_works() {
+async fn inputs_of_ten_times_the_usual_size_are_accepted() {
     let home = TempDir::new().unwrap();
     let member = with_zone(&home).await;
     // Each request computes for seconds in a debug build, and for many times as long beside other tests.

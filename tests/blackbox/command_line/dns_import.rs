@@ -102,7 +102,7 @@ fn www(scene: &Scene) -> Vec<(String, String)> {
 }
 
 #[tokio::test]
-async fn what_is_served_stays_until_each_site_has_its_address_and_taking_over_is_asked_for() {
+async fn an_import_keeps_served_records_until_sites_have_addresses_and_it_is_confirmed() {
     let mut basic = deployment();
     for (index, lines) in [["default", "CT", "OverSea"], ["CU", "CMCC", "CNEdu"]].iter().enumerate()
     {

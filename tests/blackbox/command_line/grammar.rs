@@ -32,7 +32,7 @@ async fn with_json_every_error_is_json() {
 }
 
 #[tokio::test]
-async fn lists_need_no_parent() {
+async fn list_commands_work_without_a_namespace_or_cluster() {
     needs_kvrocks!();
     let stage = RealStage::kvrocks(2, 1).await;
     stage.portolan("migrate ns/c 5 --to 1 --wait").await.done();

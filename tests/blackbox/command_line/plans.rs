@@ -69,7 +69,7 @@ async fn a_plan_is_made_looked_at_applied_and_explained() {
 }
 
 #[tokio::test]
-async fn what_is_said_of_a_shard_is_kept_but_for_what_is_said_anew() {
+async fn shard_set_changes_only_the_given_fields() {
     needs_kvrocks!();
     let stage = RealStage::kvrocks(2, 1).await;
     let set = async |flags: &str| {

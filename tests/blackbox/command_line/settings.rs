@@ -82,7 +82,7 @@ async fn a_cluster_has_settings_of_its_own_beside_the_daemons() {
 }
 
 #[tokio::test]
-async fn a_cluster_is_told_to_balance_itself_and_to_leave_off() {
+async fn automatic_balancing_is_switched_on_and_off() {
     const OFF: &str = "cluster ns/c does not balance itself\n";
     needs_kvrocks!();
     let stage = RealStage::kvrocks(2, 1).await;

@@ -160,7 +160,7 @@ async fn a_zone_file_comes_in_is_served_and_goes_out_with_the_same_meaning() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_taken_is_named_and_changes_nothing() {
+async fn invalid_zone_file_lines_are_named_and_nothing_is_imported_without_skip() {
     let scene = Scene::new().await;
     let text = "$TTL 60\ngood A 192.0.2.1\nbad A 192.0.2\nother.example. A 192.0.2.1\n";
     let file = scene.file("bad.zone", text);

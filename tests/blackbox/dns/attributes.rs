@@ -120,7 +120,7 @@ async fn each_record_returns_as_it_was_after_a_pause_a_deletion_at_the_vendor_an
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_proxy_stays_between_a_cname_and_addresses_and_so_does_a_later_change_at_the_vendor() {
+async fn the_proxy_flag_and_vendor_edits_survive_switches_between_cname_and_addresses() {
     let account = cloudflare(&[proxied(WWW, "CNAME", "cdn.example.net", "shop")]).await;
     let said = account.run(&format!("dns failover {WWW} {SERVERS} --replace")).await.done();
     assert!(said.contains("the provider's proxy"), "{said}");

@@ -169,7 +169,7 @@ async fn a_server_that_cannot_be_asked_is_only_a_notice() {
 }
 
 #[tokio::test]
-async fn servers_keep_to_the_private_networks_of_checks() {
+async fn verification_of_name_servers_obeys_checks_private_networks() {
     let server = PowerDns::start(ZONE).await;
     let cluster = member("[checks]\nprivate_networks = []\n", false).await;
     let client = cluster.client(0);

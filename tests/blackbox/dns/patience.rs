@@ -12,7 +12,7 @@ async fn stays(pair: &ServerPair, name: usize, seconds: u64) {
 }
 
 #[tokio::test]
-async fn a_pause_moves_nothing_and_a_death_does() {
+async fn a_name_stays_at_a_briefly_paused_server_and_leaves_a_dead_server() {
     for members in [1, 3] {
         let mut pair = ServerPair::start(members, "http", &[600]).await;
         pair.servers[0].pause();

@@ -228,12 +228,12 @@ async fn a_whole_master_keeps_its_new_writes(options: RedisOptions) {
 }
 
 #[tokio::test]
-async fn a_whole_master_of_a_replica_set_keeps_its_overwrites_and_deletions() {
+async fn an_intact_master_of_a_replica_set_keeps_its_overwrites_and_deletions() {
     a_whole_master_keeps_its_new_writes(RedisOptions::standalone(Flavour::Redis7)).await;
 }
 
 #[tokio::test]
-async fn a_whole_master_of_a_shard_keeps_its_overwrites_and_deletions() {
+async fn an_intact_master_of_a_shard_keeps_its_overwrites_and_deletions() {
     a_whole_master_keeps_its_new_writes(RedisOptions::new(Flavour::Valkey9)).await;
 }
 

@@ -5,7 +5,7 @@ use portolan_tests::{Flavour, RedisOptions};
 use crate::scene::Scene;
 
 #[tokio::test]
-async fn such_a_replica_gets_a_full_copy_before_it_can_take_over() {
+async fn a_replica_that_lacks_most_keys_gets_a_full_copy_before_it_can_take_over() {
     let set = RedisOptions::standalone(Flavour::Redis7);
     for options in [set, RedisOptions::new(Flavour::Redis7)] {
         let mut scene = match options.cluster {

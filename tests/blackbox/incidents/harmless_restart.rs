@@ -67,7 +67,7 @@ async fn keys_that_expire_while_valkey_is_down_are_no_loss() {
 }
 
 #[tokio::test]
-async fn another_leader_lets_the_replica_go_on() {
+async fn a_new_leader_resumes_replication_after_a_harmless_master_restart() {
     needs_kvrocks!();
     let mut scene = shard(kvrocks()).await;
     scene.nodes[0].kill();

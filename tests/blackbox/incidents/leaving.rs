@@ -151,7 +151,7 @@ async fn kvrocks_is_released_without_a_daemon() {
 }
 
 #[tokio::test]
-async fn a_precaution_ends_with_the_last_member_and_not_before() {
+async fn a_replica_is_held_until_the_last_member_stops() {
     let mut scene = pair(3, &redis()).await;
     kill_master(&mut scene).await;
     for member in 0..3 {

@@ -142,12 +142,12 @@ async fn a_loss_is_trouble_until_it_is_accepted(damage: Damage) {
 }
 
 #[tokio::test]
-async fn what_valkey_has_lost_with_an_old_snapshot_is_counted() {
+async fn writes_that_valkey_lost_with_an_old_snapshot_are_counted() {
     a_loss_is_trouble_until_it_is_accepted(Damage::OldSnapshot(Flavour::Valkey9)).await;
 }
 
 #[tokio::test]
-async fn what_kvrocks_has_lost_with_its_directory_is_counted() {
+async fn writes_that_kvrocks_lost_with_its_directory_are_counted() {
     needs_kvrocks!();
     a_loss_is_trouble_until_it_is_accepted(Damage::EmptiedDirectory).await;
 }

@@ -22,7 +22,7 @@ async fn without_its_master(flavours: &[Flavour]) -> Scene {
 }
 
 #[tokio::test]
-async fn of_equal_replicas_the_one_takes_over_that_the_others_can_copy() {
+async fn among_equal_replicas_failover_picks_the_release_that_the_others_can_copy() {
     if lacks_redis_8() {
         return;
     }

@@ -57,14 +57,14 @@ async fn follows_its_successor(flavour: Flavour, before: Option<&Value>, after: 
 }
 
 #[tokio::test]
-async fn it_becomes_a_whole_copy_if_its_shard_has_the_same_slots() {
+async fn a_replaced_master_becomes_a_full_replica_if_its_shard_has_the_same_slots() {
     for flavour in Flavour::redis_releases() {
         follows_its_successor(flavour, None, None).await;
     }
 }
 
 #[tokio::test]
-async fn it_becomes_a_whole_copy_if_its_shard_has_lost_slots() {
+async fn a_replaced_master_becomes_a_full_replica_if_its_shard_has_lost_slots() {
     let migration = json!({"slot": "0-99", "target": 1});
     for flavour in Flavour::redis_releases() {
         follows_its_successor(flavour, Some(&migration), None).await;
@@ -72,7 +72,7 @@ async fn it_becomes_a_whole_copy_if_its_shard_has_lost_slots() {
 }
 
 #[tokio::test]
-async fn it_becomes_a_whole_copy_if_its_shard_has_gained_slots() {
+async fn a_replaced_master_becomes_a_full_replica_if_its_shard_has_gained_slots() {
     let migration = json!({"slot": "16000-16009", "target": 0, "force": true});
     for flavour in Flavour::redis_releases() {
         follows_its_successor(flavour, Some(&migration), None).await;
@@ -80,7 +80,7 @@ async fn it_becomes_a_whole_copy_if_its_shard_has_gained_slots() {
 }
 
 #[tokio::test]
-async fn it_survives_a_migration_that_is_requested_while_it_is_fenced() {
+async fn a_replaced_master_survives_a_migration_requested_while_it_is_fenced() {
     let migration = json!({"slot": "0-9", "target": 1});
     for flavour in Flavour::redis_releases() {
         follows_its_successor(flavour, None, Some(&migration)).await;
@@ -88,7 +88,7 @@ async fn it_survives_a_migration_that_is_requested_while_it_is_fenced() {
 }
 
 #[tokio::test]
-async fn it_refuses_writes_until_it_has_heard_of_its_successor() {
+async fn a_replaced_master_refuses_writes_until_it_has_heard_of_its_successor() {
     for flavour in Flavour::redis_releases() {
         let options = RedisOptions { node_timeout_ms: 600_000, ..RedisOptions::new(flavour) };
         let (mut scene, network) = Scene::on_own_hosts(&options, 100).await;

@@ -98,7 +98,7 @@ async fn the_mark_of_a_node_that_was_emptied_by_hand_clears_under_writes() {
 }
 
 #[tokio::test]
-async fn a_marked_replica_is_not_said_to_be_deaf() {
+async fn a_replica_that_needs_a_resync_is_not_also_reported_as_behind() {
     needs_kvrocks!();
     let mut scene = replaced().await;
     // A new leader with this interval probes once, so nothing repairs the node afterwards.

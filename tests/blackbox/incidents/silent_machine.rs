@@ -7,7 +7,7 @@ use portolan_tests::{Flavour, RedisOptions};
 use crate::scene::{Scene, throughout};
 
 #[tokio::test]
-async fn it_is_replaced_only_when_the_other_nodes_have_lost_it_too() {
+async fn a_silent_master_is_replaced_only_when_the_other_nodes_have_lost_it_too() {
     for flavour in [Flavour::Redis7, Flavour::Valkey9] {
         let options = RedisOptions { node_timeout_ms: 600_000, ..RedisOptions::new(flavour) };
         let (mut scene, network) = Scene::on_own_hosts(&options, 100).await;

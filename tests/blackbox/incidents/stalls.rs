@@ -124,7 +124,7 @@ async fn the_early_fence_keeps_a_replaced_kvrocks_from_taking_further_writes() {
 
 /// No packet reaches a paused machine, so the fence races the clients' writes when TCP sends them again.
 #[tokio::test]
-async fn what_a_paused_machine_acknowledges_after_it_was_replaced_is_counted() {
+async fn writes_that_a_paused_master_acknowledges_after_its_replacement_are_counted() {
     let network = Arc::new(Network::new(3));
     let options = RedisOptions::standalone(Flavour::Redis7).with_config_file();
     let nodes = RedisServer::start_on(&network, 1..3, &options).await;

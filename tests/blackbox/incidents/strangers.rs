@@ -211,7 +211,7 @@ async fn a_sample_of_keys_tells_a_lone_redis_from_a_stranger_of_the_same_size() 
 }
 
 #[tokio::test]
-async fn a_replica_that_has_copied_a_stranger_does_not_make_it_a_node() {
+async fn a_stranger_is_not_adopted_just_because_a_replica_has_copied_it() {
     let mut scene = filled(Scene::replica_set(&with_snapshots(Flavour::Redis7), 2).await).await;
     scene.group.kill9_all();
     give_to_another_team(&mut scene.nodes[0]).await;

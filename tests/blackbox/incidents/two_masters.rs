@@ -46,7 +46,7 @@ async fn with_ten_stray_writes(sync_delay_s: &str) -> (Scene, Arc<Network>) {
 }
 
 #[tokio::test]
-async fn what_it_drops_is_counted_while_it_waits_for_its_copy() {
+async fn stray_writes_of_a_replaced_master_are_counted_while_it_waits_for_a_full_sync() {
     let (scene, network) = with_ten_stray_writes("60").await;
     heal(&network);
     let told = scene.told("writes-lost").await;
@@ -66,7 +66,7 @@ async fn a_loss_that_nobody_could_count_is_reported_by_the_next_leader() {
 }
 
 #[tokio::test]
-async fn with_a_fence_it_refuses_writes_and_no_loss_is_reported() {
+async fn a_fenced_isolated_master_refuses_writes_and_no_loss_is_reported() {
     let (scene, network) = cluster("3").await;
     let fence_is = async |node: usize, count: &str| {
         let check = async || {

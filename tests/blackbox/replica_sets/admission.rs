@@ -58,7 +58,7 @@ async fn an_import_takes_the_first_seed_that_is_in_a_sharded_cluster() {
 }
 
 #[tokio::test]
-async fn many_are_created_and_deleted_at_once_through_all_members() {
+async fn many_replica_sets_are_created_and_deleted_at_once_through_all_members() {
     let nodes = RedisServer::start_many(12, &RedisOptions::standalone(Flavour::Redis7)).await;
     let portolan = ManagedCluster::empty(as_sentinels(3)).await;
     let comes_and_goes = async |index: usize| {

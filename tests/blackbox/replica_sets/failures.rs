@@ -79,7 +79,7 @@ async fn kvrocks_without_a_file_outlives_its_masters() {
 }
 
 #[tokio::test]
-async fn what_a_replaced_kvrocks_takes_after_an_empty_restart_is_counted_without_the_logs() {
+async fn writes_to_a_replaced_kvrocks_after_an_empty_restart_are_counted_without_logs() {
     needs_kvrocks!();
     let options = RedisOptions::standalone(Flavour::Kvrocks)
         .with("rocksdb.wal_ttl_seconds", "0")

@@ -74,7 +74,7 @@ async fn counted(late: u64) -> u64 {
 }
 
 #[tokio::test]
-async fn what_a_successor_gets_between_the_decision_and_its_takeover_is_no_loss() {
+async fn writes_replicated_between_the_decision_and_the_takeover_are_no_loss() {
     assert_eq!(counted(0).await, 0);
     let counted = counted(10).await;
     assert!((10..50).contains(&counted), "{counted}");

@@ -162,7 +162,7 @@ async fn after_the_loss_of_the_site_all_names_end_at_the_other_without_an_operat
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_would_keep_patroni_from_a_safe_promotion_is_reported_beforehand() {
+async fn obstacles_to_a_safe_patroni_promotion_are_reported_beforehand() {
     let shop = Shop::open().await;
     let (sites, patroni, writer) = (&shop.sites, &shop.patroni, shop.writer().await);
 

@@ -14,7 +14,7 @@ pub(super) fn plugin() -> PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_stops_only_its_own_step_and_the_plan_can_be_taken_back() {
+async fn a_faulty_plugin_stops_only_its_own_step_and_the_plan_can_be_rolled_back() {
     let (sites, dns) = on_loopback(1).await;
     let valkey = replica_set(&sites, [East, West]).await;
     portolan(&sites, &format!("plugin install {}", plugin().display())).await.done();
@@ -48,7 +48,7 @@ async fn it_stops_only_its_own_step_and_the_plan_can_be_taken_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_cannot_send_the_clients_of_a_name_to_an_address_of_its_own() {
+async fn a_plugin_cannot_point_a_name_at_an_address_outside_the_sites() {
     let (sites, dns) = on_loopback(1).await;
     portolan(&sites, &format!("plugin install {}", plugin().display())).await.done();
     portolan(&sites, "site resource set odd --plugin wayward --setting fault=misleads")

@@ -70,7 +70,7 @@ async fn a_spare_with_an_open_port_is_not_safe_if_visitors_would_fail_there() {
 }
 
 #[tokio::test]
-async fn a_difference_is_shown_with_both_values_and_only_that_one_is_accepted() {
+async fn a_spare_with_another_page_is_reported_and_only_that_page_can_be_accepted() {
     let (sites, mut web, _network) = shop(3).await;
     web.set(West, Setting::MAINTENANCE).await;
     fail_over(&sites, "").await;

@@ -141,7 +141,7 @@ async fn no_failover_that_somebody_asks_for_goes_to_a_replica_without_room() {
 }
 
 #[tokio::test]
-async fn any_other_difference_is_reported_until_it_is_accepted() {
+async fn a_config_difference_between_nodes_is_reported_until_it_is_accepted() {
     let (sites, _) = on_loopback(1).await;
     let plain =
         RedisOptions::standalone(Flavour::Redis7).with_config_file().with_password("sesame");
@@ -250,7 +250,7 @@ async fn a_sentinel_port_that_only_the_site_has_strands_the_clients() {
 }
 
 #[tokio::test]
-async fn what_has_an_address_of_a_site_is_at_that_site() {
+async fn nodes_and_records_belong_to_the_site_whose_address_they_have() {
     let (sites, _) = on_loopback(1).await;
     let (group, mut nodes) = (&sites.portolan.group, vec![]);
     for site in [East, East, West] {
@@ -357,7 +357,7 @@ async fn a_hook_that_cannot_be_called_is_named_and_force_passes_it() {
 }
 
 #[tokio::test]
-async fn an_evacuation_outlasts_the_answers_from_before_it() {
+async fn an_evacuation_waits_until_cached_dns_answers_have_expired() {
     const TTL: u64 = 12;
     let (sites, dns) = on_loopback(1).await;
     sites.steer(WWW, TTL, None).await;

@@ -189,6 +189,6 @@ async fn a_loaded_group_is_upgraded_one_member_at_a_time() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the last release: run `make upgrade-test`"]
-async fn so_is_one_with_tls_and_tokens() {
+async fn a_loaded_group_with_tls_and_tokens_is_upgraded_one_member_at_a_time() {
     roll(true).await;
 }

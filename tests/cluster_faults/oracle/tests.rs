@@ -100,7 +100,7 @@ fn a_master_that_returns_with_its_writes_has_all_of_them_counted() {
 }
 
 #[test]
-fn only_the_last_instant_needs_no_count_and_it_needs_the_failover() {
+fn only_writes_lost_just_before_a_reported_failover_may_go_uncounted() {
     let story = Story::new(Remains::Nothing);
     assert_eq!(story.loses(80..100, &[FAILOVER]), verdict(0, 20));
     story.fails(79..100, &[FAILOVER], "count only 0");
@@ -119,7 +119,7 @@ fn only_the_last_instant_needs_no_count_and_it_needs_the_failover() {
 }
 
 #[test]
-fn a_shard_that_goes_back_is_counted_but_for_what_new_writes_hide() {
+fn the_loss_of_a_rolled_back_shard_is_counted_unless_new_writes_hide_it() {
     let story = Story::new(Remains::NoReplica);
     story.fails(99..100, &[], "count only 0");
     let count = [lost("shard 1 has lost at least 20 keys")];

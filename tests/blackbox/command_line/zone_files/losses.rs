@@ -22,7 +22,7 @@ impl Scene {
 }
 
 #[tokio::test]
-async fn an_export_brings_back_lines_weights_and_what_is_switched_off() {
+async fn reimporting_an_export_restores_lines_weights_and_disabled_records() {
     let scene = Scene::new().await;
     let client = scene.group.client(0);
     let records = json!([
@@ -50,7 +50,7 @@ async fn an_export_brings_back_lines_weights_and_what_is_switched_off() {
 }
 
 #[tokio::test]
-async fn what_the_provider_cannot_hold_fails_the_dry_run() {
+async fn records_that_the_provider_cannot_hold_fail_the_dry_run() {
     let scene = Scene::new().await;
     let weighted = |host, weight| {
         format!(

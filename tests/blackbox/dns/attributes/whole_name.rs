@@ -11,7 +11,7 @@ async fn is_refused(account: &Account<impl Vendor>, words: &str, reason: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_address_of_another_family_stays_at_a_server() {
+async fn failover_refuses_to_leave_an_aaaa_record_unsteered() {
     let ipv6 = CloudflareRecord::new(WWW, "AAAA", "2001:db8::1");
     let (account, words) = (
         cloudflare(&[CloudflareRecord::new(WWW, "A", "192.0.2.1")]).await,
