@@ -17,7 +17,7 @@ pub struct Automatic {
     /// The interval between two plans, in seconds.
     #[serde(default = "Automatic::usual_interval")]
     pub interval_s: u64,
-    /// The hours in which slots may move; none for any time.
+    /// The hours in which slots may move. If absent, slots may move at any time.
     #[serde(default)]
     pub hours: Option<Hours>,
     /// The largest number of moves in one plan.
@@ -35,13 +35,13 @@ fn no_settings() -> Value {
     Value::Object(serde_json::Map::new())
 }
 
-/// Hours of the day in UTC; 22 to 6 is the night.
+/// A range of hours of the day, in UTC. It may cross midnight, as from 22 to 6.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Hours {
     /// The first hour, 0 to 23.
     pub from: u8,
-    /// The end, 0 to 24: this hour is no longer included.
+    /// The end of the range, 0 to 24. This hour is not included.
     pub to: u8,
 }
 
@@ -49,7 +49,7 @@ impl Automatic {
     /// The shortest interval, in seconds.
     const SHORTEST: u64 = 10;
 
-    /// With a policy, and the defaults for the rest.
+    /// Creates settings with the given policy and defaults for the rest.
     pub fn new(policy: String) -> Self {
         Self {
             policy,
@@ -74,7 +74,7 @@ impl Automatic {
         1_024
     }
 
-    /// Checks the settings; the error is the wrong field and the reason.
+    /// Validates the settings. The error holds the name of the invalid field and the reason.
     pub fn check(&self) -> Result<(), (&'static str, Message)> {
         if self.interval_s < Self::SHORTEST {
             let text = message!(
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_balances_itself_at_its_hours_only() {
+    fn automatic_balancing_is_due_only_within_its_hours() {
         let automatic = |hours: Value| -> Automatic {
             serde_json::from_value(json!({"policy": "even-slots", "hours": hours})).unwrap()
         };

@@ -1,15 +1,19 @@
 //! The leader's background work on clusters.
 //!
-//! * `round` probes the nodes of a cluster. It gathers what `observe` asks them, has `decide` say what to do, stores
-//!   that, and has `repairs` carry it out. `health` is what it remembers from one round to the next, `readings` what
-//!   it leaves to the next leader.
-//! * `confirmations` and `votes` wait for a silent node beside its probe, and not after it. `pings` asks its peers.
-//! * `forecast` has `decide` answer what the rounds would do if a site were lost.
-//! * `exit_watchers` notice between rounds that a master has ended, and carry its early fence. `holds` remembers the
-//!   restraints that nodes do not show. `sentinel_watch` finds out whether Sentinels decide instead.
-//! * `migrate`, `rebalance` and `removed` run beside the rounds.
-//! * In a cluster that is only watched, `tracking` follows the topology, and `what_if` says what Portolan would have done.
-//! * `rehearsals` run on every voter, whether it leads or not. `last_member` lifts precautions when the whole group stops.
+//! * `round` probes the nodes of a cluster. It collects evidence with `observe`, gets a plan from `decide`, stores the
+//!   plan and runs its commands with `repairs`. `health` keeps the probe history between rounds, and `readings` stores
+//!   sequence numbers for the next leader.
+//! * `confirmations` and `votes` check a silent node in parallel with its probe, to shorten the outage. `pings` asks
+//!   the node's peers.
+//! * `forecast` uses `decide` to predict what the rounds would do if a site were lost.
+//! * `exit_watchers` detect between rounds that a master's process has exited, and send its early fence. `holds`
+//!   remembers the restraints that a probe of the node does not show. `sentinel_watch` finds out whether Sentinels are
+//!   in charge of failovers.
+//! * `migrate`, `rebalance` and `removed` run in parallel with the rounds.
+//! * In a cluster that is only watched, `tracking` follows the topology, and `what_if` reports what Portolan would have
+//!   done.
+//! * `rehearsals` run on every voter, whether it leads or not. `last_member` lifts precautions when the whole group
+//!   stops.
 
 mod confirmations;
 mod decide;
@@ -59,11 +63,12 @@ use crate::names::ClusterRef;
 use crate::shards::Shards;
 use crate::store::ClusterStore;
 
-/// The leader looks for new clusters this long after the store has changed. Meanwhile the request that has created one
-/// gives its nodes their first topology. It may run on any member, so the leader cannot wait for it: if it takes longer,
-/// the leader pushes, too, which is harmless and is reported as a repair.
+/// How long after a change in the store the leader looks for new clusters. The delay lets the request that created a
+/// cluster push the first topology to its nodes. That request may run on any member, so the leader cannot wait for it.
+/// If it takes longer, the leader also pushes the topology, which is harmless and is reported as a repair.
 const LOOK_FOR_CLUSTERS: Duration = Duration::from_millis(500);
-/// A replica set has no slots, but a sharded cluster may take its name before the rounds notice that it was deleted.
+/// How often the task of a replica set checks whether its cluster is sharded. A replica set has no slots, but it may be
+/// deleted and a sharded cluster may take its name before the rounds notice.
 const LOOK_FOR_SLOTS: Duration = Duration::from_secs(10);
 /// How long running tasks may take to end when this member stops leading or shuts down.
 const WIND_UP: Duration = Duration::from_secs(3);
@@ -75,13 +80,11 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// A controller for the clusters of this service.
     pub fn new(shards: Arc<Shards>) -> Self {
         Self { shards }
     }
 
-    /// Answers the questions of other members, and controls the clusters whenever `member` leads, until
-    /// `shutdown`.
+    /// Answers requests from other members, and controls the clusters whenever `member` leads, until `shutdown`.
     pub async fn run(self, member: Member, shutdown: CancellationToken) {
         votes::answer(&member, &self.shards);
         last_member::answer(&member, &shutdown);
@@ -94,8 +97,9 @@ impl Controller {
         Box::pin(last_member::lift_precautions(&member, &self.shards)).await;
     }
 
-    /// This member's vote: whether it reaches a node; none if it does not know the node. [`Controller::run`] answers other
-    /// members with it, and a simulated [`Group`](crate::Group) asks it directly.
+    /// This member's vote on whether a node is reachable. `None` if the member does not know the node.
+    /// [`Controller::run`] answers other members with this vote, and a simulated [`Group`](crate::Group) calls the
+    /// method directly.
     pub async fn reaches(&self, cluster_ref: &ClusterRef, node: &NodeId) -> Option<bool> {
         votes::reaches(&self.shards, cluster_ref, node).await
     }
@@ -127,7 +131,7 @@ impl Controller {
             tokio::select! {
                 () = term.cancelled() => {}
                 () = clusters.changed() => {}
-                // Its cluster may still exist, or exist again.
+                // A task has ended, but its cluster may still exist or may have been created again.
                 Some(_) = tasks.join_next() => {}
             }
             term.run_until_cancelled(sleep(LOOK_FOR_CLUSTERS)).await;
@@ -154,7 +158,7 @@ impl Controller {
         store.metrics.forget(&cluster_ref);
     }
 
-    /// Runs the migrations, the balancing and the tracking of a sharded cluster, until `ended`.
+    /// Runs the migrations, the balancing and the topology tracking of a sharded cluster, until `ended` is cancelled.
     async fn move_slots(
         &self,
         cluster_ref: &ClusterRef,
@@ -177,7 +181,8 @@ impl Controller {
     }
 }
 
-/// Pauses, again and again, until a cluster has work for a worker. It is decoded only when it has changed.
+/// Polls every `pause` until `has_work` is true for the cluster. The stored cluster is decoded only when its revision
+/// has changed.
 async fn until_needed(
     store: &ClusterStore,
     cluster_ref: &ClusterRef,

@@ -12,9 +12,9 @@ pub enum ShardsError {
     /// A field of the request is wrong.
     #[error("{at}: {message}")]
     Invalid {
-        /// The field in the request: `nodes[3]`.
+        /// The path of the field in the request, such as `nodes[3]`.
         at: String,
-        /// What is wrong with it and what to write instead.
+        /// What is wrong with the field, and what to write instead.
         message: Message,
     },
     /// The named entry does not exist.
@@ -28,14 +28,14 @@ pub enum ShardsError {
     /// The current state does not allow the request. The sentence says what to do first.
     #[error("{0}")]
     Conflict(Message),
-    /// Another cluster is in the way. Only a client that may read that one is told which.
+    /// The request conflicts with another cluster. Only a client that may read that cluster is told its name.
     #[error("{plain}")]
     OtherCluster {
-        /// The cluster.
+        /// The conflicting cluster.
         other: ClusterRef,
-        /// The error without its name.
+        /// The error without the other cluster's name.
         plain: Box<Self>,
-        /// The error with its name.
+        /// The error with the other cluster's name.
         named: Box<Self>,
     },
     /// The entry still contains others, which must be deleted first.
@@ -45,12 +45,12 @@ pub enum ShardsError {
     #[error("node {addr}: {error}")]
     #[message("cluster-node")]
     Node {
-        /// The node.
+        /// The address of the node.
         addr: NodeAddr,
         /// The node's error.
         error: NodeError,
     },
-    /// It may work later without any change.
+    /// A temporary failure: the same request may succeed later.
     #[error("{0}")]
     Unavailable(Message),
     /// A policy failed.
@@ -67,15 +67,15 @@ pub enum ShardsError {
 /// A rule that a cluster's topology breaks.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum TopologyError {
-    /// Two shards own these slots; with the index of the second one.
+    /// Two shards own these slots. The number is the index of the second shard.
     #[error("slots {0} of shard {1} have another owner too")]
     #[message("cluster-slots-shard-another-owner-too", slots, count)]
     SharedSlots(SlotRange, usize),
-    /// No shard owns so many slots.
+    /// This many slots have no owner.
     #[error("{0} slots have no owner")]
     #[message("cluster-slots-no-owner", count)]
     UnownedSlots(u16),
-    /// The shard with this index has so many masters instead of one.
+    /// A shard does not have exactly one master. Holds the shard's index and its number of masters.
     #[error("shard {0} has {1} masters")]
     #[message("cluster-shard-has-masters", count, other_count)]
     Masters(usize, usize),

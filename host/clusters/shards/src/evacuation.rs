@@ -1,7 +1,7 @@
-//! Decides the next step of a cluster whose nodes leave a site, or return to it.
+//! Decides the next step for a cluster during the evacuation of a site, or the site's return.
 //!
-//! A step follows from the stored cluster and fresh probes alone, so any leader can take the next one. What a return
-//! restores is marked at the nodes, and goes with a node that is removed.
+//! A step follows from the stored cluster and fresh probes alone, so any leader can take the next step. What a return
+//! must restore is marked on each node, so the mark disappears when a node is removed.
 
 use portolan_engine::{NodeId, Role};
 use portolan_types::message;
@@ -14,24 +14,24 @@ use crate::outlook::{ObstacleKind, ShardOutlook};
 use crate::probed::{ProbeResult, ProbedShard};
 use crate::survey::{Survey, failure};
 
-/// What an evacuation has taken from a node.
+/// What an evacuation has changed about a node, so that the site's return can undo it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EvacuationMark {
     /// The evacuated site. The node returns with it, even if it is given another site meanwhile.
     pub site: String,
-    /// Whether it was its shard's master.
+    /// Whether the node was its shard's master before the evacuation.
     pub was_master: bool,
-    /// Whether the evacuation, and not an operator, has drained it.
+    /// Whether the evacuation, and not an operator, has drained the node.
     pub has_drained: bool,
 }
 
 /// A planned move of masters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Relocation<'a> {
-    /// They leave a site, and its nodes are drained.
+    /// The masters leave a site, and the site's nodes are drained.
     Evacuate {
         site: &'a str,
-        /// The site that should get them.
+        /// The site to which the masters should move.
         to: Option<&'a str>,
     },
     /// The evacuation of this site is undone.
@@ -39,7 +39,7 @@ pub enum Relocation<'a> {
 }
 
 impl Relocation<'_> {
-    /// Whether it may have anything to do in a cluster.
+    /// Whether the relocation may have anything to do in a cluster.
     pub fn concerns(self, cluster: &Cluster) -> bool {
         cluster.nodes().any(|(_, node)| match self {
             Self::Evacuate { site, .. } => node.is_at(site),
@@ -60,7 +60,7 @@ impl Cluster {
 }
 
 impl Node {
-    /// What the evacuation of `site` has taken from it.
+    /// What the evacuation of `site` has changed about this node, if anything.
     pub fn mark_of(&self, site: &str) -> Option<&EvacuationMark> {
         self.evacuation.as_ref().filter(|it| it.site.eq_ignore_ascii_case(site))
     }
@@ -69,7 +69,8 @@ impl Node {
         self.mark_of(site).is_some_and(|it| it.has_drained)
     }
 
-    /// Whether it should be the master when `site` returns. Its operator may have barred it since.
+    /// Whether this node should become the master again when `site` returns. It should not if an operator has since
+    /// drained it or given it priority 0.
     pub(crate) fn awaits_role(&self, site: &str) -> bool {
         let is_barred =
             self.is_drained && !self.awaits_resume(site) || self.placement.priority == Some(0);
@@ -83,21 +84,22 @@ impl Node {
     }
 }
 
-/// What to do next. A relocation is done when a step has neither successors nor errors.
+/// The next step of a relocation. The relocation is done when a step has neither successors nor errors.
 #[derive(Debug)]
 pub(crate) struct RelocationStep {
     /// The cluster to store, before anything else is done.
     pub cluster: Cluster,
-    /// The events to store with it.
+    /// The events to store with the cluster.
     pub events: Vec<NewEvent>,
-    /// The replicas that take over then.
+    /// The replicas that take over once the cluster is stored.
     pub successors: Vec<NodeId>,
-    /// Why shards cannot go on, by their index. Waiting does not help with a [`ShardsError::Conflict`].
+    /// Why shards cannot proceed, by shard index. Waiting does not resolve a [`ShardsError::Conflict`].
     pub errors: Vec<(usize, ShardsError)>,
 }
 
 impl RelocationStep {
-    /// `outlooks` is the forecast of the relocation, from the same survey. With `force`, what cannot move stays.
+    /// Decides the next step. `outlooks` is the forecast of the relocation, from the same survey. With `force`, masters
+    /// that cannot move are left in place.
     pub(crate) fn decide(
         survey: Survey<'_>,
         relocation: Relocation<'_>,
@@ -134,7 +136,7 @@ impl RelocationStep {
         site: &str,
         outlook: Option<&ShardOutlook>,
     ) -> Result<(), ShardsError> {
-        // A master that stays needs its replicas.
+        // If the master stays, drain nothing: it needs its replicas.
         let stays = outlook.is_some_and(|it| it.successor.is_none());
         if stays || !shard.nodes().any(|(node, _)| node.is_at(site)) {
             return Ok(());
@@ -150,7 +152,8 @@ impl RelocationStep {
             }
             if node.role == Role::Slave && !node.is_drained {
                 (node.is_drained, node.mark(site).has_drained) = (true, true);
-                // Otherwise each push would store this for its own node, and race with the others.
+                // Set the flag here. Otherwise each push would store it for its own node, and race with the other
+                // pushes.
                 node.is_kept_from_elections |= survey.cluster.uses_gossip()
                     && seen.is_ok()
                     && !survey.settings_of(&node.id).abstains;
@@ -170,7 +173,8 @@ impl RelocationStep {
         }
     }
 
-    /// A node that does not answer gets here only with force. It is resumed, and stays a replica.
+    /// Undoes the evacuation of `site` in one shard. A node that does not answer gets here only with `force`: it is
+    /// resumed and stays a replica.
     fn restore(&mut self, shard: ProbedShard<'_>, site: &str) -> Result<(), ShardsError> {
         let mut result = Ok(());
         for (node, seen) in shard.nodes().filter(|(node, _)| node.mark_of(site).is_some()) {
@@ -217,14 +221,15 @@ impl RelocationStep {
     }
 }
 
-/// Whether a replica has missed a probe, and the leader has not found it down. Force gives up nothing for that.
+/// Whether a replica has missed a probe but the leader has not declared it down. While that is so, even a forced
+/// relocation waits.
 fn is_in_doubt(shard: ProbedShard<'_>) -> bool {
     shard
         .replicas()
         .any(|(node, seen)| node.outage.is_none() && seen.as_ref().is_err_and(|it| it.is_absence()))
 }
 
-/// An error while a change of master is stored and not carried out. The leader's rounds complete it, or take it back.
+/// Fails while a change of master is stored but not yet carried out. The leader's rounds will complete or revert it.
 fn check_settled(shard: ProbedShard<'_>) -> Result<(), ShardsError> {
     let is_appointed = matches!(shard.master(), Some((_, Ok(probe))) if probe.role != Role::Master);
     match is_appointed || shard.shard.is_handing_over() {
@@ -237,7 +242,7 @@ fn check_settled(shard: ProbedShard<'_>) -> Result<(), ShardsError> {
 }
 
 fn has_caught_up(shard: ProbedShard<'_>, node: &Node, seen: &ProbeResult) -> bool {
-    // The replica of a dead master gets no further, and may be the one to replace it.
+    // The replica of a dead master counts as caught up: it can get no further, and may be needed to replace the master.
     let is_orphaned = shard.master().is_some_and(|(it, seen)| seen.is_err() && it.outage.is_some());
     let follows = seen.as_ref().is_ok_and(|it| it.is_linked && shard.shard.is_followed_by(it));
     let has_data = node.has_synced && !node.needs_resync && node.outage.is_none();

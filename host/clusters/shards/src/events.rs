@@ -1,4 +1,4 @@
-//! The events of a cluster: the last ones, oldest first, stored next to the cluster.
+//! The most recent events of a cluster, oldest first. They are stored next to the cluster.
 
 use std::fmt;
 
@@ -13,17 +13,17 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "ClusterEventKind")]
 pub enum EventKind {
-    /// A node does not answer any more.
+    /// A node has stopped answering.
     NodeDown,
     /// A node answers again.
     NodeUp,
-    /// A node that was behind, or had another topology, got the stored one.
+    /// A node with an outdated or different topology was given the stored one.
     TopologyPushed,
     /// A node has a higher version than the store, refuses the topology, or has forgotten that it sent slots away.
     Conflict,
     /// A node has writes that its shard does not have.
     NeedsResync,
-    /// A node that had such writes has its shard's data again.
+    /// A node that needed a resynchronisation has its shard's data again.
     Resynced,
     /// A replica became the master.
     Failover,
@@ -53,7 +53,8 @@ pub enum EventKind {
     NodeDrained,
     /// A node is in service again.
     NodeResumed,
-    /// Sentinels have begun or ceased to decide for a replica set, or Portolan to manage a cluster.
+    /// The controller in charge has changed: Sentinels have started or stopped deciding a replica set's failovers, or
+    /// Portolan has started or stopped managing a cluster.
     Authority,
     /// What Portolan would have done in a cluster that it only watches.
     WhatIf,
@@ -64,7 +65,7 @@ pub enum EventKind {
 }
 
 impl EventKind {
-    /// Whether an operator should look.
+    /// Whether events of this kind need an operator's attention.
     pub fn is_trouble(self) -> bool {
         matches!(
             self,
@@ -90,7 +91,7 @@ impl EventKind {
     }
 }
 
-/// Whether an event tells of a loss, or of a change of master that nobody has asked for.
+/// Whether an event reports lost writes, or a failover that no operator requested.
 pub fn is_mishap(event: &Event) -> bool {
     match event.kind {
         EventKind::Failover => {
@@ -103,7 +104,7 @@ pub fn is_mishap(event: &Event) -> bool {
     }
 }
 
-/// Whether an event tells of a failover in which the old master has not handed over.
+/// Whether an event reports a failover without a handover from the old master, so that writes may have been lost.
 pub fn may_have_lost_writes(event: &Event) -> bool {
     event.kind == EventKind::Failover
         && is_mishap(event)
@@ -111,7 +112,7 @@ pub fn may_have_lost_writes(event: &Event) -> bool {
 }
 
 impl fmt::Display for EventKind {
-    /// As in JSON: `node-down`.
+    /// Writes the kind as in JSON, such as `node-down`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.serialize(f)
     }
@@ -120,19 +121,19 @@ impl fmt::Display for EventKind {
 /// An event that is not stored yet.
 pub(crate) type NewEvent = (EventKind, Message);
 
-/// The amount of a loss that could not be counted.
+/// The wording for the amount of a loss that could not be counted.
 pub(crate) fn unknown_amount() -> Message {
     message!("cluster-unknown-number-writes-none", "an unknown number of writes, or none")
 }
 
-/// The event that counts lost writes. `amount` is such as "at least 12 writes".
+/// The event that reports lost writes. `amount` is a phrase such as "at least 12 writes".
 pub(crate) fn writes_lost(index: usize, amount: &Message, cause: &Message) -> NewEvent {
     let text = message!("cluster-shard-has-lost", "shard {index} has lost {amount}: {cause}");
     (EventKind::WritesLost, text)
 }
 
-/// The event for a former master whose log shows more writes of its own than its sequence number has suggested. It had lost
-/// other writes, and took these in their place.
+/// The event that reports further lost writes, if a former master's log shows more stray writes (`logged`) than its
+/// sequence number suggested. That happens when the node had lost writes and accepted new ones in their place.
 pub(crate) fn recounted_strays(
     index: usize,
     addr: &NodeAddr,

@@ -1,5 +1,6 @@
-//! The documents of each feature level with all fields that it has added: `tests/level-N.json`. Every later release reads
-//! them whole, and a group that is not upgraded yet gets none of their new fields.
+//! Tests with the fixtures `tests/level-N.json`, which hold the documents of each feature level with all fields that
+//! the level added. Every later release must read them without losing a field, and must not write the new fields in a
+//! group that is not upgraded yet.
 
 use portolan_consensus::Journal;
 use portolan_consensus::documents::{Document, decode, encode};
@@ -13,7 +14,7 @@ use crate::model::samples::cluster;
 
 const FIXTURE: &str = include_str!("../tests/level-2.json");
 
-/// Whether `written` has all that `fixture` has. Later releases add fields.
+/// Whether `written` contains every field and value of `fixture`. It may have more, because later releases add fields.
 fn has_all(written: &Value, fixture: &Value) -> bool {
     match (written, fixture) {
         (Value::Object(ours), Value::Object(theirs)) => theirs
@@ -75,7 +76,7 @@ fn the_documents_of_level_4_are_read_whole_and_their_fields_are_written_only_if_
 }
 
 #[test]
-fn what_level_2_has_added_is_not_written_unless_it_is_used() {
+fn the_fields_of_level_2_are_written_only_if_used() {
     let mut queue = Migrations::default();
     queue.add("5".parse().unwrap(), 1, false);
     let written = [encode(&cluster(2, 2)), encode(&queue), encode(&Readings::default())].concat();

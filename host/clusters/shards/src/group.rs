@@ -1,4 +1,4 @@
-//! The port to the group of members: its store, its voters and its clock.
+//! The interface to the Raft group: its store, its voters and its clock.
 
 use std::time::Duration;
 
@@ -20,10 +20,11 @@ use crate::names::ClusterRef;
 
 /// The topic under which members ask one another whether they reach a node.
 pub(crate) const REACH: &str = "shards/reach";
-/// How long a majority waits for the next vote, so that the event usually counts all of them.
+/// Once a majority has voted, how long the count waits for each further vote, so that the event usually reports all
+/// votes.
 const STRAGGLERS: Duration = Duration::from_millis(50);
 
-/// What sharded clusters need from their group. Keys are those of the space `shards`.
+/// What cluster management needs from the Raft group. All keys are in the store's `shards` space.
 #[async_trait]
 pub trait Group: Send + Sync {
     /// Reads one key.
@@ -33,14 +34,14 @@ pub trait Group: Send + Sync {
         consistency: Consistency,
     ) -> Result<Option<Record>, DocumentError>;
 
-    /// The keys below `prefix`, without it.
+    /// The keys that start with `prefix`, with the prefix removed.
     async fn names(
         &self,
         prefix: &str,
         consistency: Consistency,
     ) -> Result<Vec<String>, DocumentError>;
 
-    /// Commits a change, and adds events to the journal at the key `journal` with it.
+    /// Commits a change, and in the same transaction appends `events` to the journal at the key `journal`.
     async fn commit(
         &self,
         change: Txn,
@@ -48,7 +49,8 @@ pub trait Group: Send + Sync {
         events: &[(EventKind, Message)],
     ) -> Result<Revision, DocumentError>;
 
-    /// The events of a cluster that existed at the revision `from`, after the number `after`, until it is deleted.
+    /// Streams the events numbered above `after` of a cluster that existed at the revision `from`. The stream ends when
+    /// the cluster is deleted.
     fn follow(
         &self,
         cluster_ref: &ClusterRef,
@@ -60,22 +62,23 @@ pub trait Group: Send + Sync {
     async fn votes(&self, cluster_ref: &ClusterRef, node: &NodeId, patience: Duration)
     -> DownVotes;
 
-    /// The key for passwords; none before this member belongs to a group.
+    /// The key that encrypts passwords. `None` before this member belongs to a group.
     fn key(&self) -> Option<ClusterKey>;
 
     /// Whether every member can read what a feature writes.
     fn supports(&self, feature: Feature) -> bool;
 
-    /// Does what goes with a change outside of the store, unless the change was only drafted.
+    /// Runs an effect outside the store that accompanies a change. It is skipped if the change was only drafted and not
+    /// committed.
     fn side_effect(&self, effect: &dyn Fn()) {
         effect();
     }
 
-    /// Milliseconds since 1970.
+    /// The current time, in milliseconds since 1970.
     fn now_ms(&self) -> u64;
 }
 
-/// The voters' answers.
+/// The result of asking the voters whether they reach a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DownVotes {
     /// How many voters cannot reach the node, the leader included.
@@ -142,7 +145,7 @@ impl Group for Member {
         after: Option<u64>,
     ) -> BoxStream<'static, Event> {
         let events = documents(self).follow(keys::events(cluster_ref), from, after);
-        // The events cannot show the deletion of a cluster that has none.
+        // Watch the cluster's key too: the event journal cannot show the deletion of a cluster that has no events.
         let is_gone = deleted(self.clone(), keys::cluster(cluster_ref), from);
         events.take_until(Box::pin(is_gone)).boxed()
     }
@@ -185,7 +188,8 @@ impl Group for Member {
     }
 }
 
-/// Adds the answers of the other voters. One that was lost together with the node does not hold up a majority.
+/// Adds the other voters' answers to `votes`. Once there is a majority, the count does not wait long for a voter that
+/// was lost together with the node.
 async fn count_votes(
     mut votes: DownVotes,
     mut answers: FuturesUnordered<impl Future<Output = Option<bool>>>,

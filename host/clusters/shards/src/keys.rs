@@ -25,7 +25,7 @@ pub(crate) fn namespace(namespace: &Name) -> String {
     format!("{NAMESPACES}{namespace}")
 }
 
-/// The key of a cluster is this and its [`ClusterRef`].
+/// The prefix of cluster keys. The cluster's [`ClusterRef`] follows it.
 pub const CLUSTERS: &str = "cluster/";
 
 /// The key of a cluster.
@@ -33,7 +33,7 @@ pub(crate) fn cluster(cluster: &ClusterRef) -> String {
     format!("{CLUSTERS}{cluster}")
 }
 
-/// The key of a cluster's events is this and its [`ClusterRef`].
+/// The prefix of the keys of event journals. The cluster's [`ClusterRef`] follows it.
 pub const EVENTS: &str = "events/";
 
 /// The key of a cluster's events.
@@ -56,12 +56,12 @@ pub(crate) fn plans(cluster: &ClusterRef) -> String {
     format!("plans/{cluster}")
 }
 
-/// The key by which a cluster owns an address.
+/// The key that records which cluster owns an address.
 pub(crate) fn address(addr: &NodeAddr) -> String {
     format!("address/{addr}")
 }
 
-/// The key by which a cluster owns a node's id.
+/// The key that records which cluster owns a node id.
 pub(crate) fn node(id: &NodeId) -> String {
     format!("node/{id}")
 }

@@ -13,7 +13,7 @@ use crate::model::Cluster;
 use crate::names::ClusterRef;
 use crate::probed::ProbeResult;
 
-/// How many replicas an answer has.
+/// The most replicas that a lag history lists.
 const LISTED: usize = 12;
 
 /// The lag of a cluster's replicas since the present leader was elected, for at most an hour.
@@ -28,11 +28,12 @@ pub struct LagHistory {
 pub struct LagSamples {
     /// The address of the replica.
     pub addr: NodeAddr,
-    /// Writes for Kvrocks, and bytes for Redis and Valkey. There is no sample while the replica is not linked to its master.
+    /// The lag over time, in writes for Kvrocks and in bytes for Redis and Valkey. There is no sample while the replica
+    /// is not linked to its master.
     pub lag: Vec<Sample>,
 }
 
-/// The lags of all clusters. Clones share them.
+/// The replica lag histories of all clusters. Clones share the same data.
 #[derive(Clone, Default)]
 pub struct Lags(Arc<Mutex<BTreeMap<String, BTreeMap<NodeAddr, Series>>>>);
 
@@ -65,7 +66,7 @@ impl Lags {
         self.0.lock().remove(&name.to_string());
     }
 
-    /// The history of the cluster `namespace/name`. It is empty unless this member leads.
+    /// The lag history of the cluster `namespace/name`. It is empty unless this member is the leader.
     pub fn of(&self, name: &str) -> LagHistory {
         let known = self.0.lock().get(name).cloned().unwrap_or_default();
         let mut replicas = Vec::from_iter(

@@ -11,14 +11,16 @@
 //! `store` for the documents, which a [`Group`] replicates, and `nodes` for the servers. Every command that changes a
 //! server passes `nodes::door`.
 //!
-//! These modules are pure:
+//! The following modules are pure: they do no I/O.
 //!
-//! * `model`: a cluster, its shards and nodes, and their changes. `placement`: where nodes stand.
-//! * `probed`: a shard together with the answers of its nodes.
-//! * `survey`, `outlook`, `evacuation`: which replicas take over when a site is left, and what its return restores.
-//! * `migration`, `events`: the queue and the journal of a cluster. `sightings`: what fails, and since when.
+//! * `model`: a cluster, its shards and nodes, and their changes. `placement`: the sites and priorities of nodes.
+//! * `probed`: a shard together with the probes of its nodes.
+//! * `survey`, `outlook`, `evacuation`: which replicas take over when a site is evacuated, and what its return
+//!   restores.
+//! * `migration`, `events`: the migration queue and the event journal of a cluster. `sightings`: which nodes are
+//!   failing, and since when.
 //! * `lags`: how far replicas were behind.
-//! * `options`, `automatic`: what operators set. `patience`: how long a master may stall.
+//! * `options`, `automatic`: the operator's settings. `patience`: how long a master may stall.
 //! * `names`, `keys`, `sealed`: the names of clusters, their keys in the store, and the secrets in their documents.
 //!
 //! The crate depends on the engines, the store (`portolan-consensus`) and the plugin host

@@ -1,5 +1,5 @@
-//! Metrics: `portolan_shards_*`. Only the leader has those of a cluster's state, and drops them when it stops
-//! leading.
+//! The `portolan_shards_*` metrics. Only the leader exports the metrics of a cluster's state, and it drops them when it
+//! stops leading.
 
 use prometheus::{GaugeVec, IntCounterVec, IntGaugeVec, Opts, Registry};
 
@@ -95,7 +95,7 @@ impl ClusterMetrics {
             .inc();
     }
 
-    /// Removes the metrics of a cluster's state: it was deleted, or another member leads now.
+    /// Removes the metrics of a cluster's state, after the cluster was deleted or another member became the leader.
     pub(crate) fn forget(&self, ClusterRef { namespace, cluster }: &ClusterRef) {
         let (namespace, cluster) = (namespace.as_str(), cluster.as_str());
         // Removing a value that was never set fails, and that is fine.

@@ -14,7 +14,8 @@ use crate::model::Cluster;
 const KEPT: usize = 100;
 /// After this many failures, a migration waits for an operator.
 pub(crate) const MAX_ATTEMPTS: u32 = 5;
-/// A migration that runs longer than this lets others pass, in milliseconds.
+/// After this many milliseconds a running migration counts as slow, and migrations between other shards may run beside
+/// it.
 const SLOW_MS: u64 = 300_000;
 /// The pause after the first failure, in milliseconds. It doubles with each further one.
 const BACKOFF_MS: u64 = 1_000;
@@ -23,54 +24,55 @@ const BACKOFF_MS: u64 = 1_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum JobState {
-    /// Waits for its turn, or for the next attempt.
+    /// The migration waits for its turn, or for its next attempt.
     Queued,
-    /// The source is being asked to start. After a crash it is unknown whether it was.
+    /// The source is being asked to start. After a crash of the leader, it is unknown whether the source got the
+    /// request.
     Starting,
     /// Keys are being moved.
     Running,
-    /// About to be paused, after the slots that are moving have arrived.
+    /// The migration will be paused once the slots in transit have arrived.
     Pausing,
-    /// Stopped until it is resumed.
+    /// The migration is stopped until it is resumed.
     Paused,
-    /// About to be cancelled, after the slots that are moving have arrived.
+    /// The migration will be cancelled once the slots in transit have arrived.
     Cancelling,
-    /// The slots have the new owner.
+    /// The slots have their new owner.
     Done,
-    /// Given up until it is resumed; `reason` says why.
+    /// The migration was given up until an operator resumes it. `reason` says why.
     Failed,
     /// Cancelled. Slots that had already moved stay where they are.
     Cancelled,
 }
 
 impl JobState {
-    /// Whether the source may be working on it.
+    /// Whether the source may be working on the migration.
     pub fn is_under_way(self) -> bool {
         matches!(self, Self::Starting | Self::Running | Self::Pausing | Self::Cancelling)
     }
 
-    /// Whether it is in a final state.
+    /// Whether the migration is done or cancelled. A failed one is not over, because it can be resumed.
     pub fn is_over(self) -> bool {
         matches!(self, Self::Done | Self::Cancelled)
     }
 }
 
-/// One migration: some slots to one shard.
+/// One migration, which moves a range of slots to one shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Job {
-    /// Its number within the cluster, in ascending order.
+    /// The number of the migration within its cluster. Numbers ascend.
     pub id: u64,
-    /// The slots.
+    /// The slots to move.
     pub slots: SlotRange,
     /// The id of the target shard, not its index in the list, which can change.
     pub target: u64,
     /// Whether only the ownership moves, and the keys stay where they are.
     pub slot_only: bool,
-    /// Its state.
+    /// The state of the migration.
     pub state: JobState,
-    /// How often it has failed.
+    /// How many attempts have failed.
     pub attempts: u32,
-    /// Why it failed or waits.
+    /// Why the migration has failed or is waiting.
     pub reason: Option<Message>,
     /// How many of the slots have moved.
     #[serde(default)]
@@ -81,11 +83,11 @@ pub struct Job {
     /// How many bytes are left, if the engine reports it.
     #[serde(default)]
     pub bytes_left: Option<u64>,
-    /// When it was created, in milliseconds since 1970.
+    /// When the migration was created, in milliseconds since 1970.
     pub created_at_ms: u64,
     /// When keys began to move.
     pub started_at_ms: Option<u64>,
-    /// When it ended.
+    /// When the migration ended.
     pub ended_at_ms: Option<u64>,
     /// The earliest time of the next attempt.
     pub not_before_ms: u64,
@@ -96,32 +98,32 @@ pub struct Job {
     /// target.
     #[serde(default)]
     pub was_there: bool,
-    /// Whether it starts although no replica of the target follows its master.
+    /// Whether the migration starts even if no replica of the target follows its master.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
-    /// The target as it was when the last attempt began, until it is known how that attempt ended.
+    /// The target's process when the last attempt began. It is kept until the outcome of that attempt is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub receiver: Option<ImportProcess>,
 }
 
-/// The process to which a migration sends its keys. No other one knows whether they have all arrived.
+/// The server process to which a migration sends its keys. Only that process knows whether all keys have arrived.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportProcess {
     /// The node's id.
     pub id: NodeId,
     pub process: Option<String>,
-    /// Its sequence number before the first key.
+    /// The target's sequence number before the first key arrived.
     pub sequence: u64,
 }
 
 impl Job {
-    /// Whether a target that reports `arrival` has got the slots by this job.
+    /// Whether the target's report `arrival` proves that this job has delivered the slots.
     pub(crate) fn is_proven_by(&self, arrival: Arrival) -> bool {
         arrival == Arrival::Served || arrival == Arrival::Remembered && !self.was_there
     }
 
-    /// Enters another state.
+    /// Sets the job's state, and records the end time if the state is final.
     pub fn enter(&mut self, state: JobState) {
         self.state = state;
         if state.is_over() {
@@ -130,7 +132,7 @@ impl Job {
         }
     }
 
-    /// Whether it has run so long that others should not wait for it.
+    /// Whether the migration has run so long that other migrations should not wait for it.
     pub fn is_slow(&self, now_ms: u64) -> bool {
         let since = self.started_at_ms.unwrap_or(now_ms);
         self.state.is_under_way() && now_ms.saturating_sub(since) > SLOW_MS
@@ -140,27 +142,28 @@ impl Job {
         BACKOFF_MS << self.attempts.min(10)
     }
 
-    /// Whether the job is queued, and its pause is over or began before the clock was set back.
+    /// Whether the job is queued and its backoff is over. A backoff that began before the clock was set back counts as
+    /// over.
     fn is_due(&self, now_ms: u64) -> bool {
         let paused_ms = self.not_before_ms.saturating_sub(self.backoff_ms());
         self.state == JobState::Queued
             && age_ms(paused_ms, now_ms) >= self.not_before_ms - paused_ms
     }
 
-    /// The indexes of the shards between which its keys are moving; none once the slots have their new owner.
+    /// The indexes of the migration's source and target shards. `None` once the slots have their new owner.
     pub fn ends(&self, cluster: &Cluster) -> Option<(usize, usize)> {
         let to = cluster.index_of(self.target)?;
         let rest = cluster.remaining_slots(self.slots, to);
         Some((cluster.owner(*rest.ranges().first()?)?, to))
     }
 
-    /// Whether its slots come from a shard or go to it.
+    /// Whether the shard at `index` is the migration's source or target.
     pub fn concerns(&self, cluster: &Cluster, index: usize) -> bool {
         let from = self.ends(cluster).map(|(from, _)| from);
         from == Some(index) || cluster.index_of(self.target) == Some(index)
     }
 
-    /// Records its progress.
+    /// Adds `keys` to the count of moved keys, and records the bytes that are left.
     pub fn progressed(&mut self, keys: Option<u64>, bytes_left: Option<u64>) {
         if let Some(keys) = keys {
             self.keys_moved = Some(self.keys_moved.unwrap_or(0) + keys);
@@ -168,7 +171,7 @@ impl Job {
         self.bytes_left = bytes_left;
     }
 
-    /// Records a failure: another attempt follows later, or none.
+    /// Records a failed attempt. The job is queued again with backoff, or marked as failed after the last attempt.
     pub fn failed(&mut self, reason: Message, now_ms: u64) {
         self.attempts += 1;
         self.reason = Some(reason);
@@ -184,21 +187,21 @@ impl Job {
 /// A migration as users see it, with values derived from the job and the time.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct JobView {
-    /// The migration.
+    /// The stored state of the migration.
     #[serde(flatten)]
     pub job: Job,
-    /// The number of its slots.
+    /// The number of slots in the migration.
     pub slots_total: u16,
-    /// Milliseconds since keys began to move, up to now or to its end.
+    /// Milliseconds from when keys began to move until the present, or until the migration ended.
     pub elapsed_ms: Option<u64>,
-    /// Slots per second since it began.
+    /// The average number of slots moved per second since the migration began.
     pub rate_slots_per_s: Option<f64>,
-    /// When it would end at this rate, in milliseconds since 1970.
+    /// When the migration would end at its average rate, in milliseconds since 1970.
     pub expected_end_ms: Option<u64>,
 }
 
 impl JobView {
-    /// A migration as it is at this time.
+    /// The view of a migration at the time `now_ms`.
     pub fn of(job: Job, now_ms: u64) -> Self {
         let (total, done) = (job.slots.count(), job.slots_done);
         let until = job.ended_at_ms.unwrap_or(now_ms);
@@ -221,7 +224,7 @@ impl JobView {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Migrations {
     next: u64,
-    /// Oldest first.
+    /// The migrations, oldest first.
     pub jobs: VecDeque<Job>,
 }
 
@@ -241,8 +244,8 @@ impl Migrations {
             .or_else(|| jobs.find(|job| job.is_due(now_ms)))
     }
 
-    /// The jobs that take turns: the current one, and the slow ones. A job that is not running yet passes
-    /// slow ones only if it does not involve their shards.
+    /// The jobs to work on in rotation: the slow ones and the current one. A queued job may start beside slow jobs only
+    /// if it involves none of their shards.
     pub(crate) fn due(&self, cluster: &Cluster, now_ms: u64) -> Vec<&Job> {
         let slow = self.jobs.iter().filter(|job| job.is_slow(now_ms));
         let mut due: Vec<&Job> = slow.collect();
@@ -314,7 +317,7 @@ impl Migrations {
     }
 }
 
-/// Splits ranges so that each part has one owner, other than the shard at `target`.
+/// Splits slot ranges so that each part has a single owner. No part may already belong to the shard at `target`.
 ///
 /// # Errors
 /// A sentence for the user if a part has no owner to move from.
@@ -382,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_migration_is_foreseen() {
+    fn the_end_of_a_migration_is_estimated_from_its_rate() {
         let mut queue = Migrations::default();
         let id = queue.add(range("0-99"), 1, false);
         let job = queue.get_mut(id).unwrap();
@@ -405,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn one_at_a_time_runs_and_what_fails_again_and_again_is_parked() {
+    fn one_migration_runs_at_a_time_and_repeated_failures_park_it() {
         let mut queue = Migrations::default();
         let first = queue.add(range("1"), 1, false);
         let second = queue.add(range("2"), 1, false);
@@ -428,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_migration_lets_those_pass_that_have_nothing_to_do_with_it() {
+    fn a_slow_migration_lets_migrations_between_other_shards_run() {
         let cluster = cluster(4, 1);
         let mut queue = Migrations::default();
         let slow = queue.add(range("0"), 1, false);

@@ -25,18 +25,18 @@ use crate::events::unknown_amount;
 use crate::names::{ClusterRef, Name};
 use crate::options::ClusterSettings;
 
-/// What an operator says about a shard, for policies.
+/// The attributes that an operator gives a shard for balancing policies.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schemars(rename = "Traits")]
 pub struct ShardTraits {
-    /// Its share relative to the other shards; 100 for an ordinary one.
+    /// The shard's share relative to the other shards. An ordinary shard has 100.
     pub weight: u32,
-    /// Its location.
+    /// The location of the shard.
     pub zone: Option<String>,
-    /// Any other labels.
+    /// Further labels for policies to read.
     pub labels: BTreeMap<String, String>,
-    /// Whether it should be emptied.
+    /// Whether all slots should be moved off the shard.
     pub draining: bool,
 }
 
@@ -49,73 +49,74 @@ impl Default for ShardTraits {
 /// A master with its replicas, and the slots that they serve.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shard {
-    /// Its id, which stays the same when shards before it are deleted.
+    /// The shard's id. Unlike its index, it stays the same when earlier shards are deleted.
     pub id: u64,
-    /// In the order in which they were added.
+    /// The shard's nodes, in the order in which they were added.
     pub nodes: Vec<Node>,
-    /// The slots that it owns.
+    /// The slots that the shard owns.
     pub slots: SlotSet,
-    /// What the operator says about it.
+    /// The attributes that the operator has given the shard for balancing policies.
     #[serde(default)]
     pub traits: ShardTraits,
-    /// Whether Portolan has chosen the master and it has not been seen as a master since.
+    /// Whether Portolan has chosen a new master that has not been seen in that role yet.
     #[serde(default)]
     pub is_switching: bool,
     /// The master that the current one replaces.
     #[serde(default)]
     pub replaced: Option<NodeId>,
-    /// The points at which another node became its master.
+    /// The points in the shard's history at which its master changed.
     #[serde(default)]
     pub forks: Forks,
-    /// The failover for which its master is fenced.
+    /// The handover in progress, for which the shard's master is fenced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handover: Option<Handover>,
-    /// What its master has lost, until an operator accepts that.
+    /// The data that the shard's master has lost. It is kept until an operator accepts the loss.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<Loss>,
-    /// What its chosen master lacks, until that has taken over.
+    /// The writes that the shard's chosen master lacks. The record is kept until that node has taken over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shortfall: Option<Shortfall>,
 }
 
-/// The writes of a master that had not reached its successor when that was chosen.
+/// The writes of an old master that had not reached its successor when the successor was chosen.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shortfall {
-    /// The master.
+    /// The id of the old master.
     pub of: NodeId,
-    /// Its last known sequence number.
+    /// The old master's last known sequence number.
     pub had: u64,
-    /// That of the successor.
+    /// The successor's sequence number when it was chosen.
     pub got: u64,
 }
 
-/// A failover from a master that answers. The master alone gets a topology in which its successor owns its slots, so
-/// it takes no more writes and still feeds its replicas. Whoever sees the successor catch up completes the failover,
-/// and any leader gives the slots back if that takes too long.
+/// A lossless failover from a master that still answers. Only the master gets a topology in which its successor owns
+/// the slots, so it stops accepting writes but keeps feeding its replicas. The request or round that sees the successor
+/// catch up completes the failover. If that takes too long, the leader gives the slots back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handover {
-    /// The successor.
+    /// The replica that takes over.
     pub to: NodeId,
-    /// The master is fenced once it has this version.
+    /// The master is fenced once it has this topology version.
     pub version: u64,
     /// How long the successor may take to catch up.
     pub timeout_ms: u64,
-    /// Why, as the end of the event's sentence.
+    /// The reason for the handover, worded as the end of the failover event's sentence.
     pub reason: Message,
 }
 
 /// Acknowledged writes that a shard's master no longer has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Loss {
-    /// How many, at least; 0 if that is not known.
+    /// A lower bound of the loss, in `unit`. 0 if the amount is not known.
     pub count: u64,
     /// What is counted: `writes`, `bytes` or `keys`.
     pub unit: String,
-    /// What happened.
+    /// How the writes were lost.
     pub reason: Message,
-    /// A replica that still has them. It is kept from its master, and a failover brings them back.
+    /// A replica that still has the lost writes. It is kept from copying its master, and a failover to it brings the
+    /// writes back.
     pub kept_by: Option<NodeAddr>,
-    /// Whether an operator has accepted it. The leader then removes it.
+    /// Whether an operator has accepted the loss. The leader then removes the record.
     pub is_accepted: bool,
 }
 
@@ -125,13 +126,13 @@ impl Loss {
         Self { count, unit: unit.to_owned(), reason, kept_by: None, is_accepted: false }
     }
 
-    /// Whether an operator has given up the data that a replica keeps. A loss without a keeper is that of an earlier
-    /// process of the master, and its acceptance says nothing about the present one.
+    /// Whether an operator has accepted a loss whose data a replica still holds. An accepted loss without such a
+    /// replica belongs to an earlier process of the master, and says nothing about the current one.
     pub(crate) fn is_keeper_given_up(&self) -> bool {
         self.is_accepted && self.kept_by.is_some()
     }
 
-    /// Such as "at least 12 writes".
+    /// The size of the loss as a phrase, such as "at least 12 writes".
     pub fn amount(&self) -> Message {
         match self.count {
             0 => unknown_amount(),
@@ -150,14 +151,15 @@ impl Shard {
         self.nodes.iter().find(|node| node.role == Role::Master)
     }
 
-    /// The master that clients are told: the old one, until its successor has taken over.
+    /// The master that is announced to clients. During a failover, this is the old master until its successor has taken
+    /// over.
     pub fn announced_master(&self) -> Option<&Node> {
         let master = self.master()?;
         let replaced = self.replaced.as_ref().filter(|_| master.is_appointed());
         self.nodes.iter().find(|it| Some(&it.id) == replaced).or(Some(master))
     }
 
-    /// How many replicas serve reads, and have followed its master since that took over.
+    /// How many replicas serve reads and have synced with the current master since its promotion.
     fn following(&self) -> u32 {
         let following =
             self.nodes.iter().filter(|it| it.serves_reads() && it.synced_at >= self.forks.newest());
@@ -173,12 +175,12 @@ impl Shard {
         }
     }
 
-    /// Whether its master is fenced, and waits for its successor to catch up.
+    /// Whether the shard's master is fenced and waits for its successor to catch up.
     pub fn is_handing_over(&self) -> bool {
         self.handover.is_some()
     }
 
-    /// Whether a node was the master before this one, and has no acknowledged write of its own.
+    /// Whether a node was the previous master and has no acknowledged write that the current master lacks.
     pub fn has_handed_over(&self, node: &Node) -> bool {
         node.has_synced && self.replaced.as_ref() == Some(&node.id)
     }
@@ -187,13 +189,13 @@ impl Shard {
 /// A cluster's desired topology.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Cluster {
-    /// Grows with each change that the nodes need to know.
+    /// The topology version. It grows with each change that the nodes need to know.
     pub version: u64,
-    /// The kind of its nodes.
+    /// The kind of server that the nodes run.
     pub engine: EngineKind,
     /// The shards. The API addresses them by their index in this list.
     pub shards: Vec<Shard>,
-    /// The id of the next shard.
+    /// The id that the next new shard gets.
     pub next_shard: u64,
     /// The nodes that were removed last: the remaining nodes may have to forget them.
     #[serde(default)]
@@ -201,61 +203,66 @@ pub struct Cluster {
     /// Nodes that were removed and are not detached yet.
     #[serde(default)]
     pub leaving: Vec<Node>,
-    /// The settings in which it differs from the daemon's options.
+    /// The settings in which the cluster differs from the daemon's options.
     #[serde(default)]
     pub settings: ClusterSettings,
     /// The settings for automatic balancing; none if it is off.
     #[serde(default)]
     pub automatic: Option<Automatic>,
-    /// Whether its nodes run in cluster mode.
+    /// Whether the nodes run in cluster mode or form a replica set.
     #[serde(default, skip_serializing_if = "ClusterMode::is_sharded")]
     pub mode: ClusterMode,
-    /// Its settings for TLS, sealed with the cluster key, in base64; none for connections in clear.
+    /// The TLS settings for connections to the nodes, encrypted with the cluster key, in base64. `None` for plaintext
+    /// connections.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sealed_tls: Option<Arc<str>>,
-    /// The `min-replicas-to-write` that the master of a replica set gets, and those of a sharded cluster at most; none
-    /// while Portolan leaves that alone.
+    /// The `min-replicas-to-write` for the master of a replica set, or its upper limit for the masters of a sharded
+    /// cluster. `None` while Portolan does not manage that setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_replicas: Option<u32>,
-    /// The sites of the services that follow it, the best first. A failover prefers them to the home site.
+    /// The sites of the DNS services that follow this cluster, the best first. A failover prefers them to the home
+    /// site.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub preferred_sites: Vec<String>,
-    /// Whether Sentinels with a quorum watch its nodes, as the leader has last seen it. From feature level 4.
+    /// Whether Sentinels with a quorum watch the nodes, as the leader last saw. Stored from feature level 4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_left_to_sentinels: bool,
-    /// The login at the Sentinel from which it was imported, if that needs a password. From feature level 4.
+    /// The credentials for the Sentinel from which the cluster was imported, if it needs a password. Stored from
+    /// feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sentinel_login: Option<SentinelLogin>,
-    /// Whether Portolan only watches it. The store then follows the nodes. From feature level 4.
+    /// Whether Portolan only watches the cluster and sends it no commands. The stored topology then follows the nodes.
+    /// Stored from feature level 4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_watched: bool,
-    /// Whether it comes from a backup, and no operator has set its mode since. From feature level 4.
+    /// Whether the cluster was restored from a backup, and no operator has set it to managed or watched since. Stored
+    /// from feature level 4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_restored: bool,
 }
 
 impl Document for Cluster {}
 
-/// A namespace, which holds clusters. It lists them, so that no cluster can be added to a namespace that is
-/// being deleted.
+/// A namespace, which holds clusters. It lists its clusters so that none can be added while the namespace is being
+/// deleted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Namespace {
-    /// Their names.
+    /// The names of the clusters in the namespace.
     pub clusters: BTreeSet<Name>,
 }
 
 impl Document for Namespace {}
 
-/// Stored under a node's address and id, it names the one cluster that owns them.
+/// A `ClusterRef` is stored under each node's address and id, to name the one cluster that owns them.
 impl Document for ClusterRef {}
 
 impl Cluster {
-    /// Whether its nodes agree on the topology among themselves.
+    /// Whether the nodes agree on the topology by gossip, as in Redis and Valkey cluster mode.
     pub fn uses_gossip(&self) -> bool {
         self.mode.is_sharded() && self.engine.uses_gossip()
     }
 
-    /// Whether it has anything that needs [`Feature::ReplicaSets`](portolan_consensus::Feature::ReplicaSets).
+    /// Whether the cluster uses anything that needs [`Feature::ReplicaSets`](portolan_consensus::Feature::ReplicaSets).
     pub fn needs_upgrade(&self) -> bool {
         let ClusterSettings { home_site, replica_max_lag, min_replicas_to_write, .. } =
             &self.settings;
@@ -277,7 +284,7 @@ impl Cluster {
         }
     }
 
-    /// The names of the settings that a push replaces at its nodes.
+    /// The names of the server settings that a topology push overwrites on the nodes.
     pub(crate) fn replaced_settings(&self) -> Vec<&'static str> {
         portolan_engine::replaced_settings(self.engine, self.mode, self.min_replicas.is_some())
     }
@@ -287,7 +294,7 @@ impl Cluster {
         self.shards.iter().find(|shard| shard.nodes.iter().any(|node| node.id == *id))
     }
 
-    /// An error for a replica set.
+    /// Fails if the cluster is a replica set.
     pub fn check_sharded(&self) -> Result<(), ShardsError> {
         match self.mode {
             ClusterMode::Sharded => Ok(()),
@@ -298,7 +305,7 @@ impl Cluster {
         }
     }
 
-    /// An error if its nodes cannot send keys to one another.
+    /// Fails if the cluster's nodes cannot migrate slots to one another.
     pub fn check_migrates(&self) -> Result<(), ShardsError> {
         self.check_sharded()?;
         if self.engine == EngineKind::Kvrocks && self.sealed_tls.is_some() {
@@ -350,7 +357,7 @@ impl Cluster {
         self.shards.get(index).ok_or_else(|| no_shard(index, self.shards.len()))
     }
 
-    /// The shard with this index, for a change.
+    /// The shard with this index, mutably.
     pub fn shard_mut(&mut self, index: usize) -> Result<&mut Shard, ShardsError> {
         let count = self.shards.len();
         self.shards.get_mut(index).ok_or_else(|| no_shard(index, count))
@@ -393,7 +400,7 @@ impl Cluster {
     }
 }
 
-/// The error for an index without a shard.
+/// The error for a shard index that does not exist.
 pub(crate) fn no_shard(index: usize, count: usize) -> ShardsError {
     ShardsError::NotFound(message!(
         "cluster-shard-has",
@@ -421,7 +428,7 @@ pub(crate) mod samples {
         }
     }
 
-    /// A cluster of nodes on the ports from 1 on.
+    /// A Kvrocks cluster whose nodes have consecutive ports, starting at 1.
     pub(crate) fn cluster(shards: usize, per_shard: usize) -> Cluster {
         let nodes = (1..=shards * per_shard).map(new).collect();
         Cluster::lay_out(EngineKind::Kvrocks, nodes, per_shard).unwrap()
@@ -434,7 +441,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_check_sees_what_must_not_be() {
+    fn check_finds_each_broken_topology_rule() {
         let broken = |change: fn(&mut Cluster, Vec<Node>)| {
             let mut cluster = cluster(2, 2);
             let nodes = cluster.nodes().map(|(_, node)| node.clone()).collect();

@@ -16,7 +16,6 @@ const MAX_NAME: usize = 128;
 pub struct Name(String);
 
 impl Name {
-    /// The text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -67,9 +66,8 @@ impl fmt::Display for Name {
 /// Names a cluster; written as `namespace/cluster`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClusterRef {
-    /// The namespace that it is in.
     pub namespace: Name,
-    /// Its name in the namespace.
+    /// The name of the cluster within its namespace.
     pub cluster: Name,
 }
 
@@ -107,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_plain() {
+    fn names_allow_only_letters_digits_and_a_few_marks() {
         for good in ["a", "test-ns", "A.b_c-1"] {
             assert_eq!(good.parse::<Name>().unwrap().as_str(), good);
         }

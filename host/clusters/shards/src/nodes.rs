@@ -62,15 +62,16 @@ use crate::sightings::Sightings;
 use crate::store::ClusterStore;
 use crate::surveys::LastAnswers;
 
-/// How many nodes a warning names.
+/// The most nodes that one warning names.
 const NAMED: usize = 3;
 
-/// Whether a probe has waited for as long as it may.
+/// Whether a probe failed because its timeout expired.
 pub(crate) fn has_timed_out(seen: &ProbeResult) -> bool {
     matches!(seen, Err(NodeError::Unreachable(why)) if why.id() == Some("dial-no-answer-within-ms"))
 }
 
-/// Drops the unused entries of a map that is about to grow. The map then gets room for as many again, so scans stay rare.
+/// Drops the unused entries of a map that is at capacity. The map then reserves room for as many entries again, so that
+/// scans stay rare.
 fn prune_if_full<T>(by_node: &mut HashMap<NodeId, T>, is_used: impl Fn(&T) -> bool) {
     if by_node.len() == by_node.capacity() {
         by_node.retain(|_, entry| is_used(entry));
@@ -95,9 +96,11 @@ pub(crate) struct Nodes {
     pub(crate) early_fences: EarlyFences,
     pub(crate) site_health: Arc<OnceLock<Box<dyn SiteHealth>>>,
     known_processes: KnownProcesses,
-    /// Held while original settings are stored, so that parallel pushes do not race for the cluster's document.
+    /// A lock that is held while original settings are stored, so that parallel pushes do not race for the cluster's
+    /// document.
     recording: Arc<tokio::sync::Mutex<()>>,
-    /// Held during the pause between two looks at a master that has ended. Many of those share one rate.
+    /// A lock that is held during the pause between two checks of an exited master, so that all such masters share one
+    /// polling rate.
     pub(crate) pace: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -122,7 +125,7 @@ impl Nodes {
         }
     }
 
-    /// The same connections and memories, with another store.
+    /// A clone that shares the connections and caches but uses another store.
     pub(crate) fn over(&self, store: ClusterStore) -> Self {
         Self { store, ..self.clone() }
     }
@@ -135,7 +138,7 @@ impl Nodes {
         self.engines.of(kind, mode)
     }
 
-    /// Which kind of server answers, and whether it can join a cluster.
+    /// Detects which kind of server answers, and whether it can join a cluster.
     pub(crate) async fn detect(
         &self,
         server: &NodeAccess,
@@ -144,7 +147,7 @@ impl Nodes {
         self.engines.detect(server, mode).await
     }
 
-    /// The engine of a cluster, and the access to one of its nodes.
+    /// The engine of a cluster, and the address and credentials of one of its nodes.
     pub(crate) fn reach(
         &self,
         cluster: &Cluster,
@@ -155,7 +158,7 @@ impl Nodes {
         Ok((self.engine(cluster), access))
     }
 
-    /// The move of some slots of a migration between two masters.
+    /// Describes the transfer of some of a migration's slots between two masters.
     pub(crate) fn transfer(
         &self,
         cluster: &Cluster,
@@ -174,7 +177,7 @@ impl Nodes {
         })
     }
 
-    /// Waits for an answer as long as a probe may take.
+    /// Waits for a node's answer for at most the cluster's probe timeout.
     pub(crate) async fn in_time<T>(
         &self,
         cluster: &Cluster,
@@ -189,7 +192,7 @@ impl Nodes {
         self.probe_but(cluster, &BTreeSet::new()).await
     }
 
-    /// The same, without waiting for nodes that are known to be `busy`.
+    /// Probes all nodes at once, except those in `busy`, which are reported as unreachable.
     pub(crate) async fn probe_but(
         &self,
         cluster: &Cluster,
@@ -214,13 +217,13 @@ impl Nodes {
         self.identified(cluster, node, self.ask(cluster, node).await).await
     }
 
-    /// Probes whatever server answers at a node's address.
+    /// Probes whatever server answers at a node's address, without checking its identity.
     pub(crate) async fn ask(&self, cluster: &Cluster, node: &Node) -> ProbeResult {
         let (engine, access) = self.reach(cluster, node)?;
         self.in_time(cluster, engine.probe(&access)).await
     }
 
-    /// What a node reports about itself and the others; empty if it does not answer in time.
+    /// A node's gossip view of itself and its peers. Empty if the node does not answer in time.
     pub(crate) async fn peers(&self, cluster: &Cluster, node: &Node) -> Vec<Peer> {
         let Ok((engine, access)) = self.reach(cluster, node) else {
             return vec![];
@@ -238,7 +241,8 @@ impl Nodes {
         topology.ok().flatten().unwrap_or_default().migrating
     }
 
-    /// What their operator has set at the nodes that have answered. Both lists are in the order of [`Cluster::nodes`].
+    /// The failover settings that the operator has configured on each node, or defaults for a node that did not answer.
+    /// `seen` and the result are in the order of [`Cluster::nodes`].
     pub(crate) async fn failover_settings(
         &self,
         cluster: &Cluster,
@@ -258,7 +262,8 @@ impl Nodes {
         join_all(asked).await.into_iter().map(Option::unwrap_or_default).collect()
     }
 
-    /// One sentence for each setting of these nodes that invites the loss of data, and for each shard in one place.
+    /// One warning for each setting of these nodes that risks data loss, and for each shard whose nodes are all in one
+    /// place.
     pub(crate) async fn warnings(&self, cluster: &Cluster, nodes: Vec<&Node>) -> Vec<Message> {
         let asked = nodes.iter().map(|node| async move {
             let (engine, access) = self.reach(cluster, node)?;

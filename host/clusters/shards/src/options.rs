@@ -37,7 +37,7 @@ impl MaxLag {
     }
 }
 
-/// A text that is no [`MaxLag`].
+/// The error for a text that cannot be parsed as a [`MaxLag`].
 #[derive(Debug, thiserror::Error, ToMessage)]
 #[error("{0:?} is neither a number nor one of the words `auto` and `off`")]
 #[message("cluster-neither-number-nor-one-words", name)]
@@ -120,33 +120,37 @@ impl Default for ShardsOptions {
     }
 }
 
-/// The settings in which one cluster differs from the daemon's options. The options apply where a setting is
-/// none.
+/// The settings in which one cluster differs from the daemon's options. The daemon's option applies where a setting is
+/// absent.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ClusterSettings {
-    /// See [`ShardsOptions::probe_interval_ms`].
+    /// How often every node is probed, in milliseconds. Overrides [`ShardsOptions::probe_interval_ms`].
     pub probe_interval_ms: Option<u64>,
-    /// See [`ShardsOptions::probe_timeout_ms`].
+    /// How long a probe waits for an answer, in milliseconds. Overrides [`ShardsOptions::probe_timeout_ms`].
     pub probe_timeout_ms: Option<u64>,
-    /// See [`ShardsOptions::failover_after`].
+    /// After how many unanswered probes in a row a master is replaced. Overrides [`ShardsOptions::failover_after`].
     pub failover_after: Option<u32>,
-    /// See [`ShardsOptions::safe_mode_percent`].
+    /// The percentage of silent nodes above which automatic failover stops. Overrides
+    /// [`ShardsOptions::safe_mode_percent`].
     pub safe_mode_percent: Option<u32>,
-    /// See [`ShardsOptions::automatic_failover`].
+    /// Whether masters that are down are replaced automatically. Overrides [`ShardsOptions::automatic_failover`].
     pub automatic_failover: Option<bool>,
-    /// See [`ShardsOptions::failover_max_lag`].
+    /// How far a replica may be behind and still replace its master automatically. Overrides
+    /// [`ShardsOptions::failover_max_lag`].
     pub failover_max_lag: Option<MaxLag>,
-    /// See [`ShardsOptions::move_cool_down_ms`].
+    /// How long automatic plans leave a moved slot alone, in milliseconds. Overrides
+    /// [`ShardsOptions::move_cool_down_ms`].
     pub move_cool_down_ms: Option<u64>,
-    /// See [`ShardsOptions::max_fill_percent`].
+    /// The percentage of disk or memory use above which a shard gets no further slots. Overrides
+    /// [`ShardsOptions::max_fill_percent`].
     pub max_fill_percent: Option<u32>,
     /// Slots that no plan moves.
     pub excluded_slots: SlotSet,
     /// The site that a failover prefers among replicas with the same data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub home_site: Option<String>,
-    /// The name by which clients know a replica set at the Sentinel port, if it is not that of the cluster.
+    /// The name by which clients know a replica set at the Sentinel port, if it differs from the cluster's name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sentinel_name: Option<String>,
     /// Lets Portolan set `min-replicas-to-write` up to this number at masters of Redis or Valkey, so that a
@@ -156,13 +160,14 @@ pub struct ClusterSettings {
     /// How far a replica may be behind and still get readers; written like `failover_max_lag`, and `auto` if left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replica_max_lag: Option<MaxLag>,
-    /// In what its replicas may differ from their masters: names of settings, `users`, `modules`, `commands` or `version`.
+    /// The ways in which replicas may differ from their masters: names of settings, or `users`, `modules`, `commands`
+    /// or `version`.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub accepted_differences: BTreeSet<String>,
 }
 
 impl ClusterSettings {
-    /// Checks the settings; the error is the wrong field and the reason.
+    /// Validates the settings. The error holds the name of the invalid field and the reason.
     pub fn check(&self) -> Result<(), (&'static str, Message)> {
         let within = |field, value: Option<u64>, least: u64, most: u64| match value {
             Some(value) if !(least..=most).contains(&value) => Err((
@@ -206,7 +211,7 @@ impl ClusterSettings {
 }
 
 impl ShardsOptions {
-    /// The options with the settings of one cluster.
+    /// The options with one cluster's settings applied.
     pub fn with(&self, settings: &ClusterSettings) -> Self {
         Self {
             probe_interval_ms: settings.probe_interval_ms.unwrap_or(self.probe_interval_ms),

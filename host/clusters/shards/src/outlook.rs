@@ -4,29 +4,28 @@ use portolan_types::{Message, message};
 
 use crate::model::Node;
 
-/// The fate of a shard that does not simply go on.
+/// The forecast for a shard that a site's loss, evacuation or return affects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardOutlook {
     /// The index of the shard.
     pub index: usize,
     /// The replica that takes over.
     pub successor: Option<Successor>,
-    /// What goes wrong. A planned move goes to its successor in spite of that only with force.
+    /// What would go wrong. A planned move that has an obstacle goes ahead only with force.
     pub obstacle: Option<Obstacle>,
 }
 
 /// A replica that takes over.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Successor {
-    /// The replica.
     pub node: Node,
-    /// How much it lacks now, in the unit of its engine.
+    /// How far the replica is currently behind, in its engine's unit of lag.
     pub lag: u64,
-    /// How long it takes at most until a lost master is replaced; 0 for a planned move.
+    /// The longest time until a lost master is replaced, in milliseconds. 0 for a planned move.
     pub detection_ms: u64,
 }
 
-/// Why a shard does not recover, or does not move.
+/// Why a shard would not recover from a site's loss, or cannot move its master.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Obstacle {
     pub kind: ObstacleKind,
@@ -37,23 +36,22 @@ pub struct Obstacle {
 /// The kind of an obstacle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ObstacleKind {
-    /// All copies are at the site.
+    /// All copies of the shard's data are at the affected site.
     NoCopy,
-    /// No copy elsewhere becomes the master.
+    /// No replica at another site would become the master.
     NoFailover,
-    /// The master refuses writes afterwards.
+    /// The shard's master would refuse writes afterwards.
     NoWrites,
-    /// The site that should get the master has no node that is fit for it.
+    /// The site that should get the master has no node that is fit to be promoted.
     Unfit,
 }
 
 impl Obstacle {
-    /// An obstacle.
     pub fn new(kind: ObstacleKind, reason: Message) -> Self {
         Self { kind, reason }
     }
 
-    /// That of a shard whose nodes all stand at `site`.
+    /// The obstacle of a shard whose nodes are all at `site`.
     pub fn no_copy(site: &str) -> Self {
         Self::new(
             ObstacleKind::NoCopy,

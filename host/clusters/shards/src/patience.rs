@@ -1,7 +1,8 @@
 //! How long a master may be silent before it is replaced.
 //!
-//! A fork, a slow command or a paused machine ends by itself. A failover during such a stall shortens no outage, and can lose
-//! writes. Only refused connections, or the loss of its whole site, prove that a master is dead.
+//! A stall from a fork, a slow command or a paused machine ends by itself. A failover during such a stall does not
+//! shorten the outage, and can lose writes. Only refused connections, or the loss of its whole site, prove that a
+//! master is dead.
 
 use std::time::Duration;
 
@@ -9,12 +10,13 @@ use async_trait::async_trait;
 
 use crate::options::{ClusterSettings, ShardsOptions};
 
-/// The least time without an answer. The probes of `failover_after` have to fail in any case.
+/// The shortest time for which a master must be silent before it is replaced. It must also miss `failover_after`
+/// probes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Patience {
-    /// For a machine that accepts no connection.
+    /// The time for a master whose machine accepts no connection.
     pub(crate) silent: Duration,
-    /// For a server that accepts connections.
+    /// The time for a master that accepts connections but does not answer.
     pub(crate) hung: Duration,
 }
 
@@ -22,7 +24,8 @@ impl Patience {
     pub(crate) const USUAL: Self =
         Self { silent: Duration::from_secs(5), hung: Duration::from_secs(10) };
 
-    /// None at all if an operator has chosen a number of probes, or quicker probes. `options` include the `settings`.
+    /// The patience for a cluster. It is zero if an operator has set `failover_after` or made probes faster. `options`
+    /// must have the `settings` applied.
     pub(crate) fn of(options: &ShardsOptions, settings: &ClusterSettings) -> Self {
         let usual = ShardsOptions::default();
         let is_chosen = settings.failover_after.is_some()
@@ -33,10 +36,10 @@ impl Patience {
     }
 }
 
-/// The port to the health checks of sites, which belong to DNS steering.
+/// The interface to the health checks of sites, which belong to DNS steering.
 #[async_trait]
 pub trait SiteHealth: Send + Sync {
-    /// Whether the checks of a site call it down. A site without checks is not.
+    /// Whether a site's health checks report it as down. A site without checks is never lost.
     async fn is_lost(&self, site: &str) -> bool;
 }
 

@@ -1,4 +1,4 @@
-//! Where the nodes of a cluster stand, and which of them should be masters.
+//! The sites and hosts of a cluster's nodes, and which nodes should be masters.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -13,15 +13,15 @@ use crate::names::Name;
 /// The priority of a server whose operator has set none.
 pub(crate) const DEFAULT_PRIORITY: u32 = 100;
 
-/// What an operator says about a node.
+/// The site and the failover priority that an operator gives a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Placement {
-    /// Its site, by the name that it has in DNS steering.
+    /// The node's site, by the name that the site has in DNS steering.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub site: Option<String>,
-    /// Among replicas with the same data, the lowest becomes the master, and 0 never does. If left out, the server's
-    /// own `replica-priority`.
+    /// Among replicas with the same data, the one with the lowest priority becomes the master, but one with 0 never
+    /// does. If left out, the server's own `replica-priority` applies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub priority: Option<u32>,
 }
@@ -39,12 +39,12 @@ impl Placement {
     }
 }
 
-/// Orders nodes so that each `per_shard` consecutive ones are at as many sites and hosts as possible. The first of
-/// them has the best priority, and among equals is on the host with the fewest masters.
+/// Orders nodes so that each group of `per_shard` consecutive nodes spans as many sites and hosts as possible. The
+/// first node of a group, its master, has the best priority, and among equals is on the host with the fewest masters.
 pub(crate) fn spread(mut nodes: Vec<NewNode>, per_shard: usize) -> Vec<NewNode> {
     let count = (nodes.len() / per_shard).max(1);
     let given: HashMap<_, _> = nodes.iter().map(|node| node.addr.clone()).zip(0..).collect();
-    // Neighbours in this order go to different shards.
+    // Sort by site and host, then deal the nodes out in turn, so that neighbours go to different shards.
     nodes.sort_by_cached_key(|node| (node.placement.site.clone(), node.addr.host().to_owned()));
     let mut shards = vec![vec![]; count];
     for (at, node) in nodes.into_iter().enumerate() {
@@ -64,30 +64,32 @@ pub(crate) fn spread(mut nodes: Vec<NewNode>, per_shard: usize) -> Vec<NewNode> 
 }
 
 impl Cluster {
-    /// Whether one of its nodes stands at a site, or waits for the return of one.
+    /// Whether any node of the cluster has a site, or waits for the return of an evacuated site.
     pub fn has_sites(&self) -> bool {
         self.nodes().any(|(_, it)| it.site().is_some() || it.evacuation.is_some())
     }
 }
 
 impl Shard {
-    /// The sites of its nodes.
+    /// The sites of the shard's nodes.
     pub fn sites(&self) -> BTreeSet<&str> {
         self.nodes.iter().filter_map(Node::site).collect()
     }
 
-    /// The site of its master.
+    /// The site of the shard's master.
     pub fn master_site(&self) -> Option<&str> {
         self.master()?.site()
     }
 }
 
-/// One sentence for each shard whose nodes are all in one place, and for a site that would go on alone.
+/// One warning for each shard whose nodes are all in one place, and one for a site that would keep accepting writes if
+/// it were cut off.
 pub(crate) fn warnings(cluster: &Cluster) -> impl Iterator<Item = Message> {
     in_one_place(cluster).chain(self_sufficient_site(cluster))
 }
 
-/// Masters of Redis and Valkey take writes for as long as they reach most of the masters.
+/// Warns if one site has the majority of a Redis or Valkey cluster's masters. Cut off, they would keep accepting
+/// writes, because they still reach most masters.
 fn self_sufficient_site(cluster: &Cluster) -> Option<Message> {
     if !cluster.uses_gossip() || cluster.settings.min_replicas_to_write > Some(0) {
         return None;

@@ -1,4 +1,4 @@
-//! Plans: the slots that a policy wants to move, whether the host accepts each move, and the result.
+//! Rebalancing plans: the slots that a policy wants to move, whether Portolan accepts each move, and the result.
 
 mod check;
 mod snapshot;
@@ -26,65 +26,65 @@ const KEPT: usize = 50;
 /// One move of a plan.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PlannedMove {
-    /// The slots.
+    /// The slots to move.
     pub slots: SlotRange,
-    /// The id of the shard that owns them.
+    /// The id of the shard that owns the slots.
     pub from_shard: u64,
-    /// The id of the shard that gets them.
+    /// The id of the shard that gets the slots.
     pub to_shard: u64,
     /// Moves with a higher priority come first.
     pub priority: u32,
-    /// The policy's code for the reason.
+    /// The policy's reason for the move, as a short code.
     pub reason: Message,
-    /// The reason, in a sentence.
+    /// The policy's reason for the move, as a sentence.
     pub text: String,
-    /// By how much the move lowers the score.
+    /// By how much the move lowers the cluster's score, which measures the distance from the policy's goal.
     pub expected_gain: f64,
     /// The estimated amount of data, if known.
     pub estimated_bytes: Option<u64>,
-    /// Why the host refuses this move; none if it accepts it.
+    /// Why Portolan refuses this move. Absent if the move is accepted.
     pub refused: Option<Message>,
-    /// The id of the migration that carries it out.
+    /// The id of the migration that carries out the move.
     pub migration: Option<u64>,
 }
 
 /// A move that the policy has considered and rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RejectedMove {
-    /// The slots.
+    /// The slots that would have moved.
     pub slots: SlotRange,
-    /// The id of the shard that owns them.
+    /// The id of the shard that owns the slots.
     pub from_shard: u64,
-    /// The id of the shard that would have got them.
+    /// The id of the shard that would have got the slots.
     pub to_shard: Option<u64>,
-    /// The policy's code for the reason.
+    /// The policy's reason for rejecting the move, as a short code.
     pub reason: Message,
-    /// The reason, in a sentence.
+    /// The policy's reason for rejecting the move, as a sentence.
     pub text: String,
 }
 
 /// A plan as it is stored.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
-    /// Its number within the cluster, in ascending order.
+    /// The number of the plan within its cluster. Numbers ascend.
     pub id: u64,
-    /// The policy that made it.
+    /// The policy that made the plan.
     pub policy: String,
     /// The settings of the policy.
     pub settings: Value,
-    /// What triggered it.
+    /// What triggered the plan.
     pub trigger: String,
-    /// The version of the topology that it is based on.
+    /// The topology version that the plan is based on.
     pub version: u64,
-    /// When it was made, in milliseconds since 1970.
+    /// When the plan was made, in milliseconds since 1970.
     pub created_at_ms: u64,
-    /// When it was applied, in milliseconds since 1970.
+    /// When the plan was applied, in milliseconds since 1970.
     pub applied_at_ms: Option<u64>,
     /// The moves, in the order in which they are carried out.
     pub moves: Vec<PlannedMove>,
-    /// How far the cluster is from the policy's goal; 0 is best.
+    /// How far the cluster is from the policy's goal before the moves. 0 is best.
     pub score_before: f64,
-    /// The score after all moves.
+    /// How far the cluster would be from the policy's goal after all moves. 0 is best.
     pub score_after: f64,
     /// Why there are no moves.
     pub nothing_to_do: Vec<Message>,
@@ -96,29 +96,30 @@ pub struct Plan {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum PlanState {
-    /// It has no moves.
+    /// The plan has no accepted moves.
     NothingToDo,
-    /// It can be applied.
+    /// The plan can be applied.
     Proposed,
-    /// The topology has changed since; the plan can no longer be applied.
+    /// The topology has changed since the plan was made, so the plan cannot be applied.
     Stale,
-    /// Its moves are being carried out.
+    /// The plan's moves are being carried out.
     Applying,
-    /// All its moves are done.
+    /// All moves of the plan are done.
     Done,
-    /// Some of its moves have failed.
+    /// Some moves of the plan have failed or were cancelled.
     Failed,
 }
 
 impl Plan {
-    /// A policy's plan, highest priority first, with the host's verdict on each move.
+    /// Builds a plan from a policy's proposal. The moves are sorted by descending priority, and each is checked with
+    /// `refused`.
     pub(crate) fn of(
         request: &PlanRequest,
         version: u64,
         plan: policy::Plan,
         refused: impl Fn(&PlannedMove) -> Option<Message>,
     ) -> Self {
-        // The sandbox has already checked that these are ranges.
+        // The sandbox has already checked that the policy's slot ranges are valid.
         let range = |range: policy::SlotRange| SlotRange::new(range.first, range.last);
         let moves = plan.moves.into_iter().filter_map(|proposed| {
             Some(PlannedMove {
@@ -164,12 +165,12 @@ impl Plan {
         }
     }
 
-    /// The moves that the host accepts.
+    /// The moves that Portolan has not refused.
     pub(crate) fn accepted(&self) -> impl Iterator<Item = &PlannedMove> {
         self.moves.iter().filter(|planned| planned.refused.is_none())
     }
 
-    /// The state of the plan.
+    /// Derives the state of the plan from the cluster's version and the states of the plan's migrations.
     pub(crate) fn state(&self, cluster: &Cluster, queue: &Migrations) -> PlanState {
         if self.applied_at_ms.is_none() {
             return match self.accepted().next() {
@@ -200,7 +201,7 @@ impl Plan {
 pub struct PlanRequest {
     /// The name of the policy.
     pub policy: String,
-    /// Its settings: a JSON object.
+    /// The policy's settings, as a JSON object.
     pub settings: Value,
     /// What triggered the request.
     pub trigger: policy::Trigger,
@@ -276,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn where_a_plan_stands_follows_from_its_migrations() {
+    fn the_state_of_a_plan_follows_from_its_migrations() {
         let mut cluster = cluster(2, 1);
         let mut queue = Migrations::default();
         assert_eq!(plan(vec![]).state(&cluster, &queue), PlanState::NothingToDo);

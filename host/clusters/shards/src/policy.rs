@@ -1,4 +1,4 @@
-//! The port to migration policies, and its implementation by installed plugins.
+//! The interface to migration policies, and its implementation by installed plugins.
 
 use async_trait::async_trait;
 use portolan_sandbox::Plugins;
@@ -32,7 +32,7 @@ impl From<NoPolicy> for PolicyFailure {
 /// The installed policies.
 #[async_trait]
 pub trait Policies: Send + Sync {
-    /// Checks settings. `binding` names the cluster that they are for.
+    /// Validates a policy's settings. `binding` names the cluster that they are for.
     async fn validate(
         &self,
         policy: &str,
@@ -40,7 +40,8 @@ pub trait Policies: Send + Sync {
         settings: &Value,
     ) -> Result<(), PolicyFailure>;
 
-    /// Asks for a plan. The plan is within the budget, and moves only slots that exist there.
+    /// Asks a policy for a plan. The plan is within the budget, and moves only slots that their source shard owns in
+    /// the snapshot.
     async fn propose(
         &self,
         policy: &str,
@@ -80,7 +81,7 @@ impl Policies for Plugins {
     }
 }
 
-/// For a daemon without policies.
+/// The implementation for a daemon without policies: every policy is reported as missing.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NoPolicies;
 

@@ -6,7 +6,7 @@ use portolan_engine::{ClusterState, NodeError, NodeId, Probe, Role};
 use crate::model::{Cluster, Node, Shard};
 use crate::placement::DEFAULT_PRIORITY;
 
-/// The shortest key of a command in the replication stream.
+/// The fewest bytes that one key takes up in a command in the replication stream.
 pub(crate) const KEY_BYTES: u64 = 7;
 
 /// The result of probing a node.
@@ -15,11 +15,11 @@ pub(crate) type ProbeResult = Result<Probe, NodeError>;
 /// A shard, and what its nodes have answered.
 #[derive(Clone, Copy)]
 pub struct ProbedShard<'a> {
-    /// Its index in the cluster.
+    /// The shard's index in the cluster.
     pub index: usize,
     /// The shard as it is stored.
     pub shard: &'a Shard,
-    /// The cluster that it belongs to.
+    /// The cluster that the shard belongs to.
     pub cluster: &'a Cluster,
     seen: &'a [ProbeResult],
 }
@@ -49,13 +49,13 @@ impl<'a> ProbedShard<'a> {
         self.nodes().find(|(node, _)| node.id == *id)
     }
 
-    /// The node that should be the master.
+    /// The node that is stored as the master, with its probe.
     pub fn master(self) -> Option<(&'a Node, &'a ProbeResult)> {
         self.nodes().find(|(node, _)| node.role == Role::Master)
     }
 
-    /// Orders replicas with the same data: the least becomes the master. Where the operator has no preference, that is the one
-    /// with the oldest format of data, which the others can copy.
+    /// The sort key for replicas with the same data: the lowest becomes the master. If the operator has no preference,
+    /// that is the replica with the oldest data format, which all others can copy.
     pub fn preference(self, node: &Node, probe: &Probe) -> (usize, bool, u32, Option<u32>) {
         let mut preferred = self.cluster.preferred_sites.iter();
         let home = &self.cluster.settings.home_site;
@@ -68,7 +68,8 @@ impl<'a> ProbedShard<'a> {
         )
     }
 
-    /// Whether a linked replica lacks more than a tenth of its master's keys, beyond those that may be on their way.
+    /// Whether a linked replica lacks more than a tenth of its master's keys, beyond the keys that may still be in
+    /// transit.
     pub(crate) fn lacks_keys(self, replica: &Probe) -> bool {
         let Some((_, Ok(master))) = self.master() else {
             return false;
@@ -81,7 +82,8 @@ impl<'a> ProbedShard<'a> {
         replica.is_linked && ours.id == theirs.id && missing > theirs.lasting_keys() / 10
     }
 
-    /// Whether a replica names its master, and is linked to another server. A link outlasts a change of the name's address.
+    /// Whether a replica is configured with its master's address but is linked to another server. That happens because
+    /// a link outlasts a change of the host name's IP address.
     pub(crate) fn copies_another(self, replica: &Probe) -> bool {
         let master = self.master().and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref());
         let is_foreign = replica
@@ -95,12 +97,12 @@ impl<'a> ProbedShard<'a> {
             && is_foreign
     }
 
-    /// The nodes that should be replicas.
+    /// The nodes that are stored as replicas, with their probes.
     pub fn replicas(self) -> impl Iterator<Item = (&'a Node, &'a ProbeResult)> {
         self.nodes().filter(|(node, _)| node.role == Role::Slave)
     }
 
-    /// The replicas that answer as replicas.
+    /// The stored replicas that answered their probe and report the replica role.
     pub fn answering(self) -> impl Iterator<Item = (&'a Node, &'a Probe)> {
         let answers = self.replicas().filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?)));
         answers.filter(|(_, probe)| probe.role == Role::Slave)
@@ -131,7 +133,8 @@ impl Shard {
         has_topology && probe.role == Role::Slave && !self.is_left_by(probe)
     }
 
-    /// Whether a push would leave the role of a node outside cluster mode as it is, or the node is new and has no data.
+    /// Whether a push would leave the role and master of a node outside cluster mode unchanged, or the node is a new,
+    /// empty replica.
     pub(crate) fn is_settled_for(&self, node: &Node, probe: &Probe) -> bool {
         let is_empty = probe.lineage.as_ref().map_or(probe.sequence <= 1, |it| it.keys == 0);
         probe.role == node.role && !self.is_left_by(probe)

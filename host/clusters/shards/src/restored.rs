@@ -1,4 +1,5 @@
-//! The clusters that come from a backup. The old group may still run, so the new one yields them to another controller.
+//! Handles clusters that were restored from a backup. The old group may still run, so the new group stops managing a
+//! cluster if it sees another controller at work.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,7 @@ use crate::model::Cluster;
 use crate::names::ClusterRef;
 use crate::probed::ProbeResult;
 
-/// Gives the managed clusters of a backup their mode in the new group.
+/// Sets the managed clusters of a backup to watched or managed in the new group, according to `mode`.
 pub fn restore_clusters(restoration: &mut Restoration, mode: Mode) {
     restoration.update(Space::Shards, keys::CLUSTERS, |cluster: &mut Cluster| match mode {
         Mode::Watch => *cluster = Cluster { is_restored: false, ..cluster.left_to_others() },
@@ -20,7 +21,7 @@ pub fn restore_clusters(restoration: &mut Restoration, mode: Mode) {
     });
 }
 
-/// Why a restored cluster is watched although no operator has asked for that.
+/// The message that explains why a restored cluster was switched to watch-only without an operator's request.
 pub(crate) fn yielded(cluster: &ClusterRef) -> Message {
     message!(
         "cluster-yielded",
@@ -30,8 +31,8 @@ pub(crate) fn yielded(cluster: &ClusterRef) -> Message {
 }
 
 impl Cluster {
-    /// The cluster as a watched one, without the work that its old group had begun. The nodes keep what that group has set, so
-    /// the notes on their original settings stay for a takeover.
+    /// A watch-only copy of the cluster, without the handovers and removals that its old group had begun. The nodes
+    /// keep that group's settings, so the records of their original settings are kept for a later takeover.
     pub(crate) fn left_to_others(&self) -> Self {
         let mut cluster = Self { is_watched: true, leaving: vec![], ..self.clone() };
         for shard in &mut cluster.shards {
@@ -44,8 +45,8 @@ impl Cluster {
     }
 }
 
-/// How the nodes of a restored cluster were first seen. A difference from the store may only mean that the backup is old. One that
-/// appears after the first probe shows a controller at work.
+/// The state in which the nodes of a restored cluster were first probed. A difference from the store at the first probe
+/// may only mean that the backup is old. A difference that appears later shows another controller at work.
 #[derive(Default)]
 pub(crate) struct FirstSightings {
     versions: BTreeMap<NodeId, u64>,
@@ -54,9 +55,10 @@ pub(crate) struct FirstSightings {
 }
 
 impl FirstSightings {
-    /// Takes in the probes of a round, and returns whether somebody else has given a node a new version, or has removed a replica.
+    /// Records the probes of a round, and returns whether another controller has given a node a new topology version or
+    /// has removed a replica.
     pub(crate) fn show_rival(&mut self, cluster: &Cluster, seen: &[ProbeResult]) -> bool {
-        // This group resets a replica, too, when it needs a full copy or is removed.
+        // Consider only synced nodes: this group also resets a replica when it needs a full copy or is removed.
         let settled = BTreeSet::from_iter(
             cluster
                 .nodes()

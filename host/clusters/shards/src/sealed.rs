@@ -1,4 +1,4 @@
-//! The secrets in the document of a cluster, and the contexts for which they are sealed.
+//! The secrets in a cluster's document, and the contexts to which their encryption is bound.
 
 use portolan_consensus::Space;
 use portolan_engine::{NodeAddr, NodeId};
@@ -8,13 +8,13 @@ use portolan_types::{Message, message};
 use crate::keys;
 use crate::model::Cluster;
 
-/// The documents with secrets.
+/// The kinds of documents of this crate that contain encrypted secrets.
 pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<Cluster>()];
 
-/// The context of the settings for TLS.
+/// The encryption context of a cluster's TLS settings.
 pub(crate) const TLS_CONTEXT: &str = "shards/tls";
 
-/// The context of the password for a Sentinel.
+/// The encryption context of a Sentinel's password.
 pub(crate) const SENTINEL_CONTEXT: &str = "shards/sentinel";
 
 impl Sealed for Cluster {
@@ -59,12 +59,12 @@ impl Sealed for Cluster {
     }
 }
 
-/// The context of a node's password.
+/// The encryption context of a node's password.
 pub(crate) fn context(id: &NodeId) -> String {
     format!("shards/node/{id}/password")
 }
 
-/// The context of the value that a setting of a node had.
+/// The encryption context of the original value of a node's setting.
 pub(crate) fn original_context(id: &NodeId, setting: &str) -> String {
     format!("shards/node/{id}/originals/{setting}")
 }

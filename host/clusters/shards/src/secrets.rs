@@ -1,5 +1,5 @@
-//! The passwords of nodes, and the settings for TLS with their private key. They are sealed with the cluster key in
-//! the store, and in plain text only on the way to a node.
+//! The passwords of nodes, and the TLS settings with their private key. In the store they are encrypted with the
+//! cluster key, and they are decrypted only to connect to a node.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,16 +19,17 @@ use crate::group::Group;
 use crate::model::{Cluster, Node};
 use crate::sealed::{TLS_CONTEXT, context};
 
-/// Settings for TLS that were not used for so long leave the memory when others are opened.
+/// Decrypted TLS settings that were not used for this long are dropped from the cache when other settings are
+/// decrypted.
 const UNUSED: Duration = Duration::from_secs(600);
 
 const SAMPLE_CONTEXT: &str = "shards/key-sample";
 
-/// Seals and opens secrets.
+/// Encrypts and decrypts the secrets of clusters.
 #[derive(Clone)]
 pub(crate) struct NodeSecrets {
     group: Arc<dyn Group>,
-    /// By their sealed text, with the time of their last use.
+    /// A cache of decrypted TLS settings by their ciphertext, with the time of their last use.
     opened_tls: Arc<Mutex<OpenedTls>>,
 }
 
@@ -39,7 +40,7 @@ impl NodeSecrets {
         Self { group, opened_tls: Arc::default() }
     }
 
-    /// Seals a node's password; none for an empty one.
+    /// Encrypts a node's password. Returns `None` for an empty password.
     pub(crate) fn seal(&self, id: &NodeId, password: &str) -> Result<Option<String>, ShardsError> {
         (!password.is_empty()).then(|| self.seal_in(&context(id), password)).transpose()
     }
@@ -48,7 +49,7 @@ impl NodeSecrets {
         Ok(STANDARD.encode(self.key()?.seal(context, text.as_bytes())))
     }
 
-    /// A node's password; none if it needs none.
+    /// Decrypts a node's password. Returns `None` if the node needs none.
     pub(crate) fn open(&self, node: &Node) -> Result<Option<Zeroizing<String>>, ShardsError> {
         let Some(sealed) = &node.sealed_password else {
             return Ok(None);
@@ -63,7 +64,7 @@ impl NodeSecrets {
         .map(Some)
     }
 
-    /// The names of keys may be secrets, such as the ids of sessions.
+    /// Encrypts a sample of keys. Key names may be secrets, such as session ids.
     pub(crate) fn seal_sample(&self, sample: &KeySample) -> Option<String> {
         self.seal_in(SAMPLE_CONTEXT, &serde_json::to_string(sample).ok()?).ok()
     }
@@ -72,7 +73,7 @@ impl NodeSecrets {
         serde_json::from_str(&self.unseal(sealed, SAMPLE_CONTEXT, |reason| reason).ok()?).ok()
     }
 
-    /// Checks and seals settings for TLS.
+    /// Validates and encrypts TLS settings.
     pub(crate) fn seal_tls(
         &self,
         settings: Option<&TlsSettings>,
@@ -95,7 +96,8 @@ impl NodeSecrets {
             .map_err(|error| ShardsError::Secret(describe(Message::verbatim(error))))
     }
 
-    /// Sealed settings, ready for connections. The same text gives the same value, so that connections are kept.
+    /// Decrypts TLS settings and prepares them for connections. The same ciphertext gives the same cached value, so
+    /// that open connections are reused.
     pub(crate) fn tls(&self, sealed: Option<&Arc<str>>) -> Result<Option<NodeTls>, ShardsError> {
         let Some(sealed) = sealed else {
             return Ok(None);

@@ -56,7 +56,8 @@ fn parse_name(text: &str, what: &str) -> Result<Name, ShardsError> {
     text.parse().map_err(ShardsError::invalid_name(what))
 }
 
-/// The cluster that a request names. `at` is the field of the request that has the cluster's name.
+/// Parses the cluster that a request names. `at` is the request field that holds the cluster's name, for error
+/// messages.
 pub(crate) fn parse_cluster(
     namespace: &str,
     cluster: &str,

@@ -58,7 +58,7 @@ impl Shards {
         Ok(Arc::new(Self::assemble(nodes, Arc::default(), policies, adopter)))
     }
 
-    /// As [`Shards::new`], in any group: a simulation has one in memory.
+    /// Like [`Shards::new`], but on any implementation of the group, such as a simulation's in-memory one.
     ///
     /// # Errors
     /// If `registry` already has metrics with these names.
@@ -74,7 +74,7 @@ impl Shards {
         Ok(Arc::new(Self::assemble(nodes, Arc::default(), policies, Adopter::default())))
     }
 
-    /// The same, read and written through another handle.
+    /// A copy of this service that reads and writes the store through the handle `member`.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         let store = ClusterStore { group: Arc::new(member.clone()), ..self.store.clone() };
@@ -128,17 +128,18 @@ impl Shards {
         }
     }
 
-    /// Has the rounds ask `sites` whether the site of a silent master is lost. Only the first call counts.
+    /// Sets the source of site health, which the rounds ask whether a silent master's site is lost. Only the first call
+    /// has an effect.
     pub fn use_site_health(&self, sites: Box<dyn SiteHealth>) {
         self.nodes.site_health.get_or_init(|| sites);
     }
 
-    /// What the rounds see fail, while this member leads.
+    /// The failures that the rounds observe while this member leads.
     pub fn sightings(&self) -> &Sightings {
         &self.nodes.sightings
     }
 
-    /// How far replicas were behind, while this member leads.
+    /// The replica lag histories that the rounds record while this member leads.
     pub fn lags(&self) -> &Lags {
         &self.nodes.lags
     }

@@ -1,5 +1,5 @@
-//! What the leader's rounds see of nodes that fail, and of shards that take no writes, with the times. Incidents and
-//! availability are made from it.
+//! Timed observations from the leader's rounds of nodes that fail and shards that accept no writes. Incidents and
+//! availability figures are derived from them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,21 +12,25 @@ use crate::model::{Cluster, Loss, Node, Outage, Shard};
 use crate::names::ClusterRef;
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// How long a master that answers must take no writes before that is a failure. A handover takes less.
+/// How long a master that answers must accept no writes before that counts as a failure, in milliseconds. A handover
+/// takes less.
 const REFUSES_MS: u64 = 5_000;
-/// The same for one that was never seen to take any: the nodes of a new cluster have to meet first.
+/// How long a master that was never seen to accept writes may refuse them before that counts as a failure, in
+/// milliseconds. The nodes of a new cluster have to meet first.
 const NEVER_TOOK_MS: u64 = 15_000;
-/// How many sightings of a cluster wait for their reader.
+/// The most unread sightings that are kept for one cluster.
 const KEPT: usize = 16;
 
-/// A cluster after a round in which something has changed. It has no shards once its rounds have ended.
+/// The observed state of a cluster after a round in which something changed. A sighting without shards means that the
+/// cluster's rounds have ended.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClusterSighting {
-    /// `namespace/cluster`.
+    /// The cluster's name, as `namespace/cluster`.
     pub cluster: String,
-    /// Milliseconds since 1970, like the other times.
+    /// When the sighting was made, in milliseconds since 1970.
     pub at_ms: u64,
-    /// When the probes of the round were sent. A silent node delays `at_ms`, and not this.
+    /// When the round's probes were sent, in milliseconds since 1970. Unlike `at_ms`, this is not delayed by a silent
+    /// node.
     pub probed_ms: u64,
     pub shards: Vec<ShardSighting>,
 }
@@ -34,15 +38,15 @@ pub struct ClusterSighting {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ShardSighting {
     pub id: u64,
-    /// Set while it takes no writes. The node is the one that was its master when that began.
+    /// Set while the shard accepts no writes. It names the node that was the master when the stall began.
     pub stall: Option<NodeFailure>,
     /// The nodes that do not answer, except drained replicas.
     pub failing: Vec<NodeFailure>,
-    /// What it has lost, until an operator accepts that.
+    /// The data that the shard has lost, until an operator accepts the loss.
     pub loss: Option<Loss>,
     /// The host of the master that was probed.
     pub host: Option<String>,
-    /// Where its master is: the site, or else the host.
+    /// The site of the shard's master, or its host if it has no site.
     pub place: String,
 }
 
@@ -52,15 +56,15 @@ pub struct NodeFailure {
     /// The node's site, or else its host.
     pub place: String,
     pub reason: Message,
-    /// When it was last seen well; none if this leader never did.
+    /// When the node was last seen healthy. `None` if this leader has never seen it healthy.
     pub since_ms: Option<u64>,
-    /// When this leader has first seen the failure.
+    /// When this leader first saw the failure.
     pub seen_ms: u64,
-    /// Until then it may be a lost probe, or a handover.
+    /// Whether the failure is confirmed. An unconfirmed one may be only a lost probe or a handover.
     pub is_confirmed: bool,
 }
 
-/// When the round before began, and when the probes of this one were back.
+/// When the previous round began, and when the current round's probes returned.
 #[derive(Clone, Copy)]
 struct Times {
     before_ms: Option<u64>,
@@ -73,12 +77,13 @@ pub(crate) struct Lookout {
     shards: Vec<ShardSighting>,
     /// When the last round began.
     began_ms: Option<u64>,
-    /// The master of each shard that last took writes, and its process.
+    /// For each shard, the master that last accepted writes, and its process.
     processes: BTreeMap<u64, (NodeId, Option<String>)>,
 }
 
 impl Lookout {
-    /// Takes in a round that has probed `cluster`, and has decided on `after`. Returns the shards if anything has changed.
+    /// Records a round that probed `cluster` and decided on `after`. Returns the sightings of all shards if anything
+    /// has changed.
     pub(crate) fn look(
         &mut self,
         (cluster, after): (&Cluster, &Cluster),
@@ -89,7 +94,8 @@ impl Lookout {
         let pairs = cluster.probed(seen).zip(&after.shards);
         let mut shards =
             Vec::from_iter(pairs.map(|(shard, after)| self.shard(shard, after, times)));
-        // Without full coverage, the other masters of Redis and Valkey refuse writes too.
+        // Once one shard's stall is confirmed, confirm the others too: without full slot coverage, all Redis and Valkey
+        // masters refuse writes.
         if shards.iter().flat_map(|it| &it.stall).any(|it| it.is_confirmed) {
             let refusing = shards.iter_mut().filter(|it| it.failing.is_empty());
             refusing.flat_map(|it| &mut it.stall).for_each(|it| it.is_confirmed = true);
@@ -141,7 +147,8 @@ impl Lookout {
                 let last = self.processes.insert(id, (master.id.clone(), process.clone()));
                 let is_restarted =
                     last.is_some_and(|(node, last)| node == master.id && last != process);
-                // It is over before it has counted. The next round ends it.
+                // A real stall that ended before it was confirmed is confirmed for this one round, so that it is still
+                // counted. The next round ends it.
                 let was_real = |it: &NodeFailure| match it.addr == master.addr {
                     true => is_restarted && it.since_ms.is_some(),
                     false => failing.iter().any(|node| node.addr == it.addr),
@@ -170,7 +177,7 @@ fn place(node: &Node) -> String {
     node.site().unwrap_or(node.addr.host()).to_ascii_lowercase()
 }
 
-/// The sightings of all clusters, while this member leads. Clones share them.
+/// The sightings of all clusters, while this member leads. Clones share the same data.
 #[derive(Clone, Default)]
 pub struct Sightings(Arc<Mutex<Kept>>);
 
@@ -198,12 +205,13 @@ impl Sightings {
         unread.push(sighting);
     }
 
-    /// Those since the last call, in their order for each cluster.
+    /// Removes and returns the sightings since the last call, in order for each cluster.
     pub fn take(&self) -> Vec<ClusterSighting> {
         std::mem::take(&mut self.0.lock().unread).into_values().flatten().collect()
     }
 
-    /// Has the next [`take`](Self::take) return what is unread since this time, or else the present of each cluster.
+    /// Makes the next [`take`](Self::take) return the unread sightings since `since_ms`, or the latest sighting of each
+    /// cluster that has none.
     pub fn rewind(&self, since_ms: u64) {
         let Kept { latest, unread } = &mut *self.0.lock();
         unread.retain(|_, all| {

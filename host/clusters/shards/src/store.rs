@@ -44,12 +44,12 @@ impl ClusterStore {
         self.group.supports(Feature::ClusterSafety)
     }
 
-    /// Whether all members can read what shows that a server is a node, and who decides for it.
+    /// Whether all members can read the records of node identity and of who controls a cluster (feature level 4).
     pub(crate) fn is_at_level_4(&self) -> bool {
         self.group.supports(Feature::NodeIdentity)
     }
 
-    /// An error unless the fields of [`Feature::ReplicaSets`] may be written.
+    /// Fails unless the fields of [`Feature::ReplicaSets`] may be written.
     pub(crate) fn check_upgraded(&self) -> Result<(), ShardsError> {
         match self.group.supports(Feature::ReplicaSets) {
             true => Ok(()),
@@ -108,7 +108,8 @@ impl ClusterStore {
         Ok((cluster_ref, stored))
     }
 
-    /// The same for a request that is going to change the nodes.
+    /// The cluster that a request names, for a request that will change its nodes. Fails if the cluster is only
+    /// watched.
     pub(crate) async fn find_managed(
         &self,
         namespace: &str,
@@ -132,7 +133,7 @@ impl ClusterStore {
         Ok(self.load(&key, Consistency::Linearizable).await?)
     }
 
-    /// A cluster as this member has stored it. On the leader, that is never behind what the nodes know.
+    /// A cluster from this member's copy of the store. On the leader, that copy is never behind what the nodes know.
     pub(crate) async fn here(
         &self,
         cluster_ref: &ClusterRef,
@@ -146,7 +147,7 @@ impl ClusterStore {
         self.here(cluster_ref).await.is_ok_and(|it| it.is_none_or(|it| it.document.is_watched))
     }
 
-    /// The revision of a cluster on this member, which costs much less than the cluster.
+    /// The revision of a cluster in this member's copy of the store. This is much cheaper than decoding the cluster.
     pub(crate) async fn revision(
         &self,
         cluster_ref: &ClusterRef,
@@ -156,7 +157,7 @@ impl ClusterStore {
         Ok(record.map(|record| record.modified))
     }
 
-    /// All clusters, as this member has them.
+    /// The names of all clusters in this member's copy of the store.
     pub(crate) async fn cluster_refs(&self) -> Result<Vec<ClusterRef>, ShardsError> {
         let names = self.group.names(keys::CLUSTERS, Consistency::Stale).await?;
         Ok(names.iter().filter_map(|key| key.parse().ok()).collect())
@@ -170,12 +171,12 @@ impl ClusterStore {
         self.load_or_default(&keys::migrations(cluster_ref)).await
     }
 
-    /// The migrations that are under way, as this member has them.
+    /// The running migrations of a cluster, from this member's copy of the store.
     pub(crate) async fn under_way(&self, cluster_ref: &ClusterRef) -> Vec<Job> {
         self.jobs(cluster_ref).await.into_iter().filter(|job| job.state.is_under_way()).collect()
     }
 
-    /// All migrations of a cluster, as this member knows them.
+    /// All migrations of a cluster, from this member's copy of the store.
     pub(crate) async fn jobs(&self, cluster_ref: &ClusterRef) -> Vec<Job> {
         let key = keys::migrations(cluster_ref);
         let queue = self.load::<Migrations>(&key, Consistency::Stale).await;
@@ -214,8 +215,8 @@ impl ClusterStore {
         })
     }
 
-    /// Applies a change to the current cluster, again if another change comes first, and returns the result. The
-    /// change returns its events, and does not add or remove addresses.
+    /// Applies a change to the current cluster, retries after a write conflict, and returns the result. `change`
+    /// returns its events, and must not add or remove addresses.
     pub(crate) async fn update(
         &self,
         cluster_ref: &ClusterRef,

@@ -1,7 +1,7 @@
-//! Chooses the successors in planned moves. A forecast and the move itself both ask here.
+//! Chooses the successors in planned moves of masters. Both the forecast and the move itself use this module.
 //!
-//! Sequence numbers do not rank replicas: all that keep up end with the same data. So the choice is the same under any
-//! load.
+//! Replicas are not ranked by sequence number, because all that keep up end with the same data. So the choice is the
+//! same under any load.
 
 use std::collections::BTreeSet;
 
@@ -12,13 +12,13 @@ use crate::model::{Cluster, Node};
 use crate::outlook::{Obstacle, ObstacleKind, ShardOutlook, Successor};
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// A cluster, and what its nodes have said. Both lists are in the order of [`Cluster::nodes`].
+/// A cluster with the probes and the failover settings of its nodes. Both lists are in the order of [`Cluster::nodes`].
 #[derive(Clone, Copy)]
 pub(crate) struct Survey<'a> {
     pub cluster: &'a Cluster,
-    /// The probes.
+    /// The probe of each node.
     pub seen: &'a [ProbeResult],
-    /// What their operator has set at the nodes, without what Portolan has set.
+    /// The failover settings that the operator has configured on each node, without those that Portolan has set.
     pub settings: &'a [FailoverSettings],
 }
 
@@ -34,7 +34,8 @@ impl<'a> Survey<'a> {
         all.find(|((_, node), _)| node.id == *id).map(|(_, it)| *it).unwrap_or_default()
     }
 
-    /// The shards whose master is at `site` and answers, as they leave it: for the site `to`, if possible.
+    /// The outlook of each shard whose reachable master has to leave `site`. The successor is at the site `to` if
+    /// possible.
     pub(crate) fn leaving(self, site: &str, to: Option<&str>) -> Vec<ShardOutlook> {
         let leaving = self.shards().filter_map(|shard| {
             let (master, _) = shard.master().filter(|(it, seen)| it.is_at(site) && seen.is_ok())?;
@@ -80,7 +81,8 @@ impl<'a> Survey<'a> {
         returning.collect()
     }
 
-    /// The successors of the masters that answer at the sites `from`. Each is at the first of `to` that has one.
+    /// The successors of the reachable masters at the sites `from`. Each successor is at the first site in `to` that
+    /// has a fit replica.
     pub(crate) fn joining(self, from: &BTreeSet<String>, to: &[String]) -> Vec<NodeId> {
         let joining = self.shards().filter_map(|shard| {
             shard
@@ -91,7 +93,7 @@ impl<'a> Survey<'a> {
         joining.map(|successor| successor.node.id).collect()
     }
 
-    /// The fit replica with the least `rank`, and among those the first that a failover prefers.
+    /// The fit replica with the lowest `rank`. Ties go to the replica that a failover prefers.
     fn successor(
         self,
         shard: ProbedShard<'_>,
@@ -126,7 +128,8 @@ impl<'a> Survey<'a> {
         Obstacle::new(ObstacleKind::NoFailover, reason)
     }
 
-    /// A replica that has just lost its link is fit until the leader finds it behind: the move waits for it.
+    /// Checks that a replica can take over in a planned move. One that has just lost its link counts as fit until the
+    /// leader marks it as behind, and the move waits for it.
     fn check_fit<'p>(
         self,
         shard: ProbedShard<'_>,
@@ -167,7 +170,7 @@ impl<'a> Survey<'a> {
     }
 }
 
-/// The error of a probe, unless it ends by itself.
+/// The error of a probe, unless the node is only loading its data.
 pub(crate) fn failure(seen: &ProbeResult) -> Option<&NodeError> {
     seen.as_ref().err().filter(|error| **error != NodeError::Loading)
 }

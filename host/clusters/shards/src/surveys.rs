@@ -1,5 +1,5 @@
-//! The last answers of the nodes of clusters with sites, and of replica sets. The leader's rounds keep them, so that
-//! forecasts and the Sentinel port ask no node.
+//! The last probes of the nodes of clusters with sites, and of replica sets. The leader's rounds keep them, so that
+//! forecasts and the Sentinel port need not contact any node.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,14 +14,14 @@ use crate::probed::ProbeResult;
 use crate::service::InstanceReport;
 use crate::survey::Survey;
 
-/// What the nodes of a cluster have said at one time.
+/// The probes and failover settings of a cluster's nodes at one time.
 pub(crate) struct NodeAnswers {
-    /// The version of the cluster at that time, and its nodes in the order of the answers.
+    /// The cluster's topology version at the time of the probes. `ids` lists its nodes in the order of the probes.
     version: u64,
     ids: Vec<NodeId>,
     pub(crate) seen: Vec<ProbeResult>,
     pub(crate) settings: Vec<FailoverSettings>,
-    /// What was known before of the masters that have not answered.
+    /// The earlier readings of the masters that did not answer.
     pub(crate) readings: Vec<(NodeId, DataReading)>,
 }
 
@@ -45,23 +45,23 @@ impl NodeAnswers {
         }
     }
 
-    /// Whether they are of this topology.
+    /// Whether these probes were made for the cluster's current version and nodes.
     pub(crate) fn are_of(&self, cluster: &Cluster) -> bool {
         self.version == cluster.version && cluster.nodes().map(|(_, node)| &node.id).eq(&self.ids)
     }
 
-    /// Puts them beside the cluster that they [are of](Self::are_of).
+    /// Combines these probes with the cluster that they [were made for](Self::are_of).
     pub(crate) fn survey<'a>(&'a self, cluster: &'a Cluster) -> Survey<'a> {
         Survey { cluster, seen: &self.seen, settings: &self.settings }
     }
 
-    /// The answer of one node.
+    /// The probe of one node.
     pub(crate) fn of(&self, id: &NodeId) -> Option<&ProbeResult> {
         self.seen.get(self.ids.iter().position(|it| it == id)?)
     }
 }
 
-/// The answers in the last round of each cluster. Clones share them.
+/// The probes of each cluster's last round. Clones share the same data.
 #[derive(Clone, Default)]
 pub(crate) struct LastAnswers {
     surveys: Arc<Mutex<HashMap<ClusterRef, Arc<NodeAnswers>>>>,
@@ -86,7 +86,7 @@ impl LastAnswers {
         all.values().flatten().map(|(id, report)| (id.clone(), *report)).collect()
     }
 
-    /// A node that has not answered keeps its last report.
+    /// Updates the reports of a replica set's nodes. A node that did not answer keeps its last report.
     pub(crate) fn keep_instances(
         &self,
         cluster_ref: &ClusterRef,

@@ -23,19 +23,19 @@ use crate::secrets::NodeSecrets;
 /// A cluster.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterView {
-    /// Its name.
+    /// The name of the cluster.
     pub name: String,
-    /// The version of its topology.
+    /// The version of the cluster's topology.
     pub version: u64,
-    /// The kind of its nodes.
+    /// The kind of server that the nodes run.
     pub engine: EngineKind,
-    /// Whether its nodes run in cluster mode.
+    /// Whether the nodes run in cluster mode or form a replica set.
     #[serde(default, skip_serializing_if = "ClusterMode::is_sharded")]
     pub mode: ClusterMode,
-    /// Whether Portolan only watches it.
+    /// Whether Portolan only watches the cluster and changes nothing on its nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub watched: bool,
-    /// How its nodes are reached over TLS; left out for connections in clear.
+    /// How the nodes are reached over TLS. Left out for plaintext connections.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsView>,
     /// The site that failovers prefer.
@@ -43,7 +43,7 @@ pub struct ClusterView {
     pub home_site: Option<String>,
     /// The shards. The API addresses them by their index in this list.
     pub shards: Vec<ShardView>,
-    /// The settings of its nodes that invite the loss of data, if their state was requested.
+    /// Warnings about node settings that risk data loss. Present only if the state of the nodes was requested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Message>,
 }
@@ -51,29 +51,30 @@ pub struct ClusterView {
 /// A shard.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct ShardView {
-    /// In the order in which they were added.
+    /// The shard's nodes, in the order in which they were added.
     pub nodes: Vec<NodeView>,
-    /// The slots; null if it owns none.
+    /// The slots that the shard owns, or null if it owns none.
     pub slot_ranges: Option<Vec<SlotRange>>,
-    /// The shard to which slots are migrating from here; -1 for none.
+    /// The index of the shard to which this shard's slots are migrating, or -1 for none.
     pub target_shard_index: i64,
     /// The slots that are migrating away.
     pub migrating_slot: MovingSlots,
     /// The slots that are migrating here.
     pub import_slot: MovingSlots,
-    /// Its id, which stays the same when shards before it are deleted.
+    /// The shard's id. Unlike its index, it stays the same when earlier shards are deleted.
     pub id: u64,
-    /// What the operator says of it.
+    /// The attributes that the operator has given the shard for balancing policies.
     #[serde(flatten)]
     pub traits: ShardTraits,
-    /// The acknowledged writes that its master has lost, until an operator accepts that.
+    /// The acknowledged writes that the shard's master has lost. Shown until an operator accepts the loss.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loss: Option<Loss>,
-    /// Why it takes no writes although its master answers, if the state of its nodes was requested.
+    /// Why the shard accepts no writes although its master answers. Present only if the state of the nodes was
+    /// requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unwritable: Option<Message>,
-    /// The slots that its master marks as migrating or importing although no migration is moving them, if the state of its
-    /// nodes was requested.
+    /// The slots that the shard's master marks as migrating or importing although no migration is moving them. Present
+    /// only if the state of the nodes was requested.
     #[serde(default, skip_serializing_if = "SlotSet::is_empty")]
     pub open_slots: SlotSet,
 }
@@ -105,44 +106,46 @@ impl<'de> Deserialize<'de> for MovingSlots {
 /// A node.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct NodeView {
-    /// Its id.
+    /// The node's id.
     pub id: NodeId,
-    /// Its address.
+    /// The node's address.
     pub addr: NodeAddr,
-    /// Its role.
+    /// The role that the node has in the stored topology.
     pub role: Role,
-    /// Its password; empty unless it was requested.
+    /// The node's password. Empty unless passwords were requested.
     #[schemars(with = "String")]
     pub password: Zeroizing<String>,
-    /// The password that it uses for its master; the same.
+    /// The password with which the node logs in to its master. It always equals `password`.
     #[schemars(with = "String")]
     pub master_auth: Zeroizing<String>,
-    /// When it was added, in seconds since 1970.
+    /// When the node was added, in seconds since 1970.
     pub created_at: u64,
-    /// Whether it may keep writes that its master does not have, or lacks keys. Then it never becomes the master.
+    /// Whether the node needs a full copy, because it may have writes that its master lacks, or lacks keys. Until then
+    /// it never becomes the master.
     pub needs_resync: bool,
-    /// The version of its topology, if it is higher than the cluster's: then it came from outside Portolan.
+    /// The node's topology version, if it is higher than the cluster's. Such a topology came from outside Portolan.
     pub version_ahead: Option<u64>,
-    /// Its site.
+    /// The node's site.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub site: Option<String>,
-    /// Its priority in failovers: the lowest is preferred, and 0 is never promoted.
+    /// The node's priority in failovers. The lowest is preferred, and a node with 0 is never promoted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub priority: Option<u32>,
-    /// Whether it is out of service for maintenance.
+    /// Whether the node is out of service for maintenance.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub drained: bool,
-    /// Why clients are not sent to it.
+    /// Why clients are not sent to the node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
-    /// Whether the server at its address has data of unknown history, and is left alone until an operator adopts it. Only
-    /// if its state was requested.
+    /// Whether the server at the node's address has data of unknown origin, and is left alone until an operator adopts
+    /// it. Present only if the node's state was requested.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_adoption: bool,
-    /// What would keep it from taking part in a failover, with the remedy, if its state was requested.
+    /// What would keep the node from taking part in a failover, with the remedy. Present only if the node's state was
+    /// requested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failover_blockers: Vec<Message>,
-    /// Its current state, if that was requested.
+    /// The node's current state, if that was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<NodeStatus>,
 }
@@ -151,21 +154,21 @@ pub struct NodeView {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "state", rename_all = "lowercase")]
 pub enum NodeStatus {
-    /// It works normally.
+    /// The node works normally.
     Up(NodeReport),
-    /// It is a replica that is not linked to its master, or was never seen with all data: its data is old, or
-    /// missing.
+    /// The node is a replica whose data is old or missing: it is not linked to its master, or was never seen with all
+    /// data.
     Behind(NodeReport),
-    /// It is reading its data from disk.
+    /// The node is loading its data from disk.
     Loading,
-    /// It answers with an error, or is a master that refuses writes.
+    /// The node answers with an error, or is a master that refuses writes.
     Refusing {
-        /// The error.
+        /// The error that the node reports.
         reason: Message,
     },
-    /// It does not answer, or another server answers at its address.
+    /// The node does not answer, or another server answers at its address.
     Down {
-        /// The reason.
+        /// Why the node counts as down.
         reason: Message,
     },
 }
@@ -174,13 +177,13 @@ pub enum NodeStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Report")]
 pub struct NodeReport {
-    /// Its role.
+    /// The role that the node reports.
     pub role: Role,
-    /// The version of its topology, if its kind of server has versions.
+    /// The node's topology version, if its kind of server has versions.
     pub version: Option<u64>,
-    /// The sequence number or replication offset of its data.
+    /// The sequence number or replication offset of the node's data.
     pub sequence: u64,
-    /// Names its process: it changes with each restart.
+    /// An identifier of the server process, which changes with each restart.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub process: Option<String>,
     /// The replication link of a replica.
@@ -193,10 +196,10 @@ pub struct NodeReport {
 pub struct Replication {
     /// Whether the link is up.
     pub link: LinkState,
-    /// How far its data is behind the master's, in writes (Kvrocks) or bytes (Redis, Valkey). None while the
-    /// master does not report its own.
+    /// How far the replica is behind its master, in writes (Kvrocks) or bytes (Redis, Valkey). Absent while the master
+    /// does not report its own position.
     pub lag: Option<u64>,
-    /// Seconds since it last heard from its master.
+    /// Seconds since the replica last heard from its master.
     pub last_contact_s: Option<u64>,
 }
 
@@ -212,7 +215,7 @@ pub enum LinkState {
 }
 
 impl NodeStatus {
-    /// `master` is the sequence number of the shard's master.
+    /// Derives a node's status from its probe. `master` is the sequence number of the shard's master.
     pub(crate) fn of(node: &Node, seen: Result<Probe, NodeError>, master: Option<u64>) -> Self {
         let probe = match seen {
             Ok(probe) => probe,
@@ -255,11 +258,11 @@ impl NodeStatus {
     }
 }
 
-/// Shows passwords if it is some.
+/// The secrets with which a view decrypts passwords, or `None` if the view hides them.
 type Reveal<'a> = Option<&'a NodeSecrets>;
 
 impl ClusterView {
-    /// `moving` is the running migration.
+    /// Builds the view of a cluster. `moving` is the running migration, and `reveals` includes the passwords.
     pub(crate) fn of(
         name: &str,
         cluster: &Cluster,
@@ -268,7 +271,7 @@ impl ClusterView {
         reveals: bool,
     ) -> Result<Self, ShardsError> {
         let reveal = reveals.then_some(secrets);
-        // Settings that cannot be opened show in the state of each node.
+        // TLS settings that cannot be decrypted do not fail the view: the error shows in the state of each node.
         let tls = secrets.tls(cluster.sealed_tls.as_ref()).transpose();
         let shards = cluster.shards.iter();
         let mut view = Self {
@@ -311,17 +314,17 @@ impl ShardView {
         })
     }
 
-    /// The slots that it serves, ascending.
+    /// The slots that the shard serves, in ascending order.
     pub fn slots(&self) -> &[SlotRange] {
         self.slot_ranges.as_deref().unwrap_or_default()
     }
 
-    /// How many slots it serves.
+    /// How many slots the shard serves.
     pub fn slot_count(&self) -> u16 {
         self.slots().iter().map(|range| range.count()).sum()
     }
 
-    /// Adds the current state of its nodes.
+    /// Adds the current state of the shard's nodes to the view.
     pub(crate) fn add_status(&mut self, shard: ProbedShard<'_>) {
         let master = shard.master().and_then(|(node, seen)| Some((node, seen.as_ref().ok()?)));
         let sequence = master.map(|(_, probe)| probe.sequence);
@@ -346,7 +349,7 @@ impl ShardView {
 }
 
 impl ProbedShard<'_> {
-    /// Why its master takes no writes although it answers.
+    /// Why the shard's master accepts no writes although it answers.
     pub(crate) fn write_obstacle(self) -> Option<Message> {
         let probe = self.master()?.1.as_ref().ok()?;
         Some(match &probe.write_refusal {

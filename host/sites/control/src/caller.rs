@@ -1,4 +1,4 @@
-//! Sends the request of a hook.
+//! Sends the HTTP request of a hook.
 
 use std::io;
 use std::net::SocketAddr;
@@ -22,26 +22,27 @@ const CONNECT_WITHIN: Duration = Duration::from_secs(3);
 
 /// Calls hooks, at the addresses that this member's configuration allows.
 pub struct HookCaller {
-    /// Made at the first call, unless a file has to be checked: most groups have no hook.
+    /// The HTTP client setup. It is made at the first call, because most groups have no hook, unless a CA file has to
+    /// be checked at start.
     outbound: OnceLock<Result<Outbound, SetupError>>,
     networks: PrivateNetworks,
 }
 
-/// One attempt of a call.
+/// One attempt of a hook's HTTP call.
 pub(crate) struct Attempt {
-    /// The same for all attempts of one call.
+    /// The idempotency key, which is the same for all attempts of one call.
     pub(crate) key: String,
-    /// What is sent unless the hook has a body.
+    /// The JSON body that is sent unless the hook defines its own.
     pub(crate) description: Value,
-    /// The revision at which the step's beginning was stored.
+    /// The fencing token: the store revision at which the start of the step was recorded.
     pub(crate) fence: Revision,
     pub(crate) timeout: Duration,
     pub(crate) credential: Option<Credential>,
 }
 
 impl HookCaller {
-    /// Trusts the system's authorities and those in the file. Hooks with `allow_private` may be in the
-    /// `private_networks`.
+    /// Creates a caller that trusts the system's certificate authorities and those in `extra_ca_file`. Hooks with
+    /// `allow_private` may connect to the `private_networks`.
     pub fn new(
         extra_ca_file: Option<&Path>,
         private_networks: PrivateNetworks,
@@ -53,7 +54,7 @@ impl HookCaller {
         Ok(Self { outbound, networks: private_networks })
     }
 
-    /// Where a call may connect to. It is an error if its URL names another address.
+    /// The addresses that a call may connect to. Fails if the call's URL names an address outside them.
     fn reach(&self, call: &HookCall) -> Result<Reach, SitesError> {
         let reach =
             Reach { family: None, private: call.allow_private, networks: self.networks.clone() };
@@ -71,7 +72,7 @@ impl HookCaller {
         }
     }
 
-    /// Connects to the server of a call, as the call would. It sends nothing, because any request may have effects.
+    /// Tests the TCP connection to the server of a call. It sends nothing, because any request may have side effects.
     pub(crate) async fn connect(&self, call: &HookCall) -> Result<(), SitesError> {
         let (reach, url) = (self.reach(call)?, call.url()?);
         let (host, port) =
@@ -94,7 +95,7 @@ impl HookCaller {
         })
     }
 
-    /// The body of the answer is never read: it might repeat the credential.
+    /// Sends one attempt of a call. The response body is never read, because it might echo the credential.
     pub(crate) async fn send(&self, call: &HookCall, attempt: Attempt) -> Result<(), SitesError> {
         let Attempt { key, mut description, fence, timeout, credential } = attempt;
         let (reach, method) = (self.reach(call)?, call.method()?);

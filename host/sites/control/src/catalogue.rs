@@ -27,17 +27,18 @@ use crate::forecaster;
 use crate::sites::Sites;
 use crate::store::{SPACE, SiteStore};
 
-/// The documents with secrets.
+/// The kinds of documents of this crate that contain encrypted secrets.
 pub const SEALED: [SealedDocuments; 2] =
     [SealedDocuments::of::<SealedCredential>(), SealedDocuments::of::<SealedResource>()];
 
-/// A plan holds a copy of its hooks, and has to fit into one value.
+/// The most documents of one kind, such as hooks. A plan holds a copy of its hooks, and has to fit into one value of
+/// the store.
 const MAX_OF_A_KIND: usize = 100;
 
-/// A kind of named document.
+/// A kind of document that operators create and address by name.
 pub(crate) trait NamedDocument: Document + PartialEq + Send + Sync {
     const KEYS: &'static str;
-    /// Its word in the command line.
+    /// The word for this kind of document in the command line.
     const KIND: &'static str;
 
     fn key(name: &str) -> String {
@@ -45,7 +46,7 @@ pub(crate) trait NamedDocument: Document + PartialEq + Send + Sync {
     }
 }
 
-/// Gives the resources and hooks of a backup their mode in the new group.
+/// Sets the resources and hooks of a backup to watch-only in the new group, if `mode` asks for that.
 pub fn restore_resources_and_hooks(restoration: &mut Restoration, mode: Mode) {
     if mode == Mode::Watch {
         restoration.update(SPACE, SealedResource::KEYS, |it: &mut SealedResource| {
@@ -55,7 +56,7 @@ pub fn restore_resources_and_hooks(restoration: &mut Restoration, mode: Mode) {
     }
 }
 
-/// The mode after a request. `manage` is stored as none, which earlier releases can read.
+/// The mode to store after a request. `manage` is stored as `None`, which earlier releases can read.
 fn stored_mode(requested: Option<Mode>, before: Option<Mode>) -> Option<Mode> {
     requested.or(before).filter(|mode| *mode == Mode::Watch)
 }
@@ -74,7 +75,7 @@ async fn find<D: NamedDocument>(store: &SiteStore, name: &str) -> Result<Stored<
     stored.ok_or_else(|| missing::<D>(name))
 }
 
-/// Stores what `make` returns for the present document, unless that is the same.
+/// Stores the document that `make` builds from the current one. Nothing is written if the two are equal.
 async fn put<D: NamedDocument>(
     store: &SiteStore,
     name: &str,
@@ -117,7 +118,8 @@ async fn delete<D: NamedDocument>(
     store.documents.change(key, &Message::verbatim(name), if_match, delete).await
 }
 
-/// Finds a misspelt site now, and not in the night. Files are checked against their own sites.
+/// Checks that a named site exists, so that a misspelling is found at once and not during an outage. When files are
+/// applied, they are checked against their own sites instead.
 async fn check_site(sites: &Sites, at: &str, site: Option<&str>) -> Result<(), SitesError> {
     let Some(site) = site.filter(|_| !sites.takes_files) else {
         return Ok(());

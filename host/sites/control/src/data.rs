@@ -1,10 +1,10 @@
-//! The clusters' part in moving a site: [`SiteData`] is the port [`Data`](portolan_site_model::Data).
+//! The clusters' part in moving a site: [`SiteData`] implements the interface [`Data`](portolan_site_model::Data).
 //!
-//! `portolan-shards` forecasts and moves one cluster. This module does that for all of them, in the terms of sites.
+//! `portolan-shards` forecasts and moves one cluster. This module does the same for all clusters, in terms of sites.
 //!
 //! * `clusters`: the stored clusters, and where their masters are.
-//! * `forecast`, `moves`: what would happen, and carrying it out.
-//! * `evidence`: what that depends on. `stalls`: how long it keeps shards from taking writes.
+//! * `forecast`: what a scenario would do to the clusters. `moves`: moving their masters.
+//! * `evidence`: what the moves depend on. `stalls`: how long shards accept no writes.
 
 mod clusters;
 mod evidence;

@@ -20,7 +20,8 @@ use crate::resources::{Fleet, states};
 use crate::witness::{Hearing, Witness};
 use crate::{group_evidence, listeners, quorum};
 
-/// Only the leader knows the last probes, the providers' quotas and which members answer, so the others ask it.
+/// The topic on which members ask the leader for a forecast. Only the leader knows the last probes, the providers'
+/// quotas and which members answer.
 pub(crate) const TOPIC: &str = "sites.forecast";
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 
@@ -36,7 +37,8 @@ pub(crate) struct Forecaster {
 }
 
 impl Forecaster {
-    /// The sites of DNS steering and those that nodes and instances name, with what stands there.
+    /// All sites, with their lines, members, nodes and resources. They include the sites of DNS steering and those that
+    /// only nodes or instances name.
     pub(crate) async fn sites(&self) -> Result<Vec<SiteView>, SitesError> {
         let mut sites =
             Vec::from_iter(self.traffic.sites().await?.into_iter().map(|it| SiteView {
@@ -81,7 +83,7 @@ impl Forecaster {
         Ok(sites)
     }
 
-    /// Writes the names in a scenario as their sites do.
+    /// Changes the site names in a scenario to the sites' own capitalisation.
     pub(crate) async fn spell(&self, mut scenario: Scenario) -> Result<Scenario, SitesError> {
         let sites = self.sites().await?;
         for name in scenario.to.iter_mut().chain([&mut scenario.site]) {
@@ -92,7 +94,8 @@ impl Forecaster {
         Ok(scenario)
     }
 
-    /// An error if there is no such site. One that is out of service can return even if nothing is left of it.
+    /// Fails if the scenario's site does not exist. An evacuated site counts as known even if nothing is left of it, so
+    /// that it can return.
     pub(crate) async fn check_known(
         &self,
         scenario: &Scenario,
@@ -104,7 +107,7 @@ impl Forecaster {
         }
     }
 
-    /// An error if no healthy site can take over. No force overrides this.
+    /// Fails if no healthy site can take over. Force does not override this.
     pub(crate) async fn check_successor(&self, scenario: &Scenario) -> Result<(), SitesError> {
         if scenario.change == SiteChange::Return {
             return Ok(());
@@ -113,7 +116,8 @@ impl Forecaster {
         let site = &find(&sites, &scenario.site)?.name;
         let to = scenario.to.as_ref().map(|to| find(&sites, to)).transpose();
         let to = to.map_err(|error| SitesError::invalid("to", error.to_message()))?;
-        // Failed services are risks in the forecast, which an operator may accept.
+        // A site that is up can take over even if some of its services fail: those are risks in the forecast, which an
+        // operator may accept.
         let can_take_over = |it: &SiteView| it.is_healthy || it.is_up_itself;
         if !sites.iter().any(|it| can_take_over(it) && it.name != *site) {
             return Err(SitesError::Conflict(message!(
@@ -131,7 +135,7 @@ impl Forecaster {
         }
     }
 
-    /// The leader's forecast.
+    /// The forecast for one scenario, made by the leader.
     pub(crate) async fn one(
         &self,
         scenario: &Scenario,
@@ -157,7 +161,7 @@ impl Forecaster {
         })
     }
 
-    /// Answers the question of another member.
+    /// Answers another member's request for a forecast.
     pub(crate) async fn answer(&self, question: &[u8]) -> Vec<u8> {
         let answer: Answer = match serde_json::from_slice(question) {
             Ok((scenario, asks_providers)) => {
@@ -168,7 +172,8 @@ impl Forecaster {
         portolan_types::messages::json::answer(&answer)
     }
 
-    /// Stores the sites of the nodes that only their addresses place.
+    /// Stores the site of each node that has no configured site but whose address belongs to one. Returns the address
+    /// book.
     pub(crate) async fn locate(&self) -> Result<AddressBook, SitesError> {
         let book = self.traffic.addresses().await?;
         if self.member.has_feature(Feature::Evidence) {
@@ -184,7 +189,7 @@ impl Forecaster {
         let (_, (_, election_ms)) = self.member.timing();
         let whole = quorum::without(&view, &sites, BTreeSet::new(), election_ms);
         let rest = quorum::without(&view, &sites, quorum::members_at(&sites, site), election_ms);
-        // A planned move stops no member.
+        // A planned move stops no member, so only a loss is forecast with the reduced group.
         let acting = if scenario.change == SiteChange::Loss { &rest } else { &whole };
         let mut data = self.data.forecast(scenario, acting, &book, effort).await?;
         let (shards, assumed) =
@@ -240,7 +245,7 @@ impl Forecaster {
             forecast.unknowable.extend(part.unknowable);
         }
         let mut survivors = forecast.quorum.left.clone();
-        // A plan begins on this member.
+        // For a planned move, this member's trials count too, because the plan begins on this member.
         survivors.extend((scenario.change != SiteChange::Loss).then_some(self.member.id()));
         let mut hearing = self.witness.hear(evidence.needs, &survivors, &answering, effort).await;
         let lost = &forecast.quorum.lost;
@@ -259,7 +264,7 @@ impl Forecaster {
             }
         }
         if !ports.is_empty() {
-            // A lone survivor is tried by the members that would be lost.
+            // If only one member would survive, the members that would be lost test its ports from outside.
             let outside = if survivors.len() > 1 { &survivors } else { &answering };
             let heard = Box::pin(self.witness.hear(ports, outside, outside, effort)).await;
             hearing.dependencies.extend(heard.dependencies);
@@ -282,7 +287,8 @@ impl Forecaster {
         Ok(forecast)
     }
 
-    /// Replaces the word of the members that they answer for a zone by the trials of their servers.
+    /// Replaces the members' own claim that they answer for a zone with trials of their DNS servers. Returns those
+    /// trials.
     fn name_servers(
         &self,
         decided: &mut Vec<Dependency>,
@@ -337,7 +343,8 @@ impl Forecaster {
     }
 }
 
-/// Makes each risk a failed dependency, and each dependency that stands in the way a risk.
+/// Completes a forecast: each risk also becomes a failed dependency, and each dependency that stands in the way also
+/// becomes a risk.
 fn conclude(
     forecast: &mut Forecast,
     leader: MemberId,
@@ -369,7 +376,7 @@ fn conclude(
     forecast.dependencies.sort_by_key(|it| (it.state, it.kind));
 }
 
-/// The effort for a forecast that somebody has asked for.
+/// The effort for a forecast that a user has requested.
 pub(crate) fn effort_of(asks_providers: bool) -> Effort {
     if asks_providers { Effort::Full } else { Effort::Afresh }
 }
@@ -388,7 +395,8 @@ pub(crate) fn find<'a>(sites: &'a [SiteView], name: &str) -> Result<&'a SiteView
     })
 }
 
-/// Why a plan must not go on. What has made another plan fail does not keep that one from being taken back.
+/// Why a plan must not go on, given its forecast. A rollback is stopped only by an unfit site, so that the cause of a
+/// plan's failure does not prevent its rollback.
 pub(crate) fn objection(plan: &Plan, forecast: &Forecast) -> Option<Message> {
     let stops =
         |risk: &&Risk| !plan.force && (plan.rolls_back.is_none() || risk.kind == RiskKind::Unfit);
@@ -397,7 +405,7 @@ pub(crate) fn objection(plan: &Plan, forecast: &Forecast) -> Option<Message> {
     Some(with_others(&sentence(&first.subject, &first.message), risks.count()))
 }
 
-/// A message that names its subject.
+/// Prefixes a message with its subject, unless it already names the subject.
 pub(crate) fn sentence(subject: &Message, message: &Message) -> Message {
     match message.contains(subject.as_str()) {
         true => message.to_owned(),
@@ -405,7 +413,7 @@ pub(crate) fn sentence(subject: &Message, message: &Message) -> Message {
     }
 }
 
-/// One reason that stands for several.
+/// Summarises several reasons as the first one and the count of the others.
 pub(crate) fn with_others(first: &Message, others: usize) -> Message {
     match others {
         0 => first.to_owned(),

@@ -1,4 +1,4 @@
-//! What a recovery needs of the members themselves: a quorum, and the calls of hooks.
+//! What a recovery needs from the members themselves: a quorum, and the ability to call hooks.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,8 @@ use portolan_site_model::{
 };
 use portolan_types::{Message, message};
 
-/// The leader hears them all, which does not show that they hear one another.
+/// The trials that show that the remaining voters reach one another. That the leader reaches them all does not prove
+/// it.
 pub(crate) fn quorum(rest: &QuorumForecast) -> impl Iterator<Item = Need> {
     rest.left.iter().filter(|_| rest.is_kept).map(|id| Need {
         kind: DependencyKind::Quorum,
@@ -18,7 +19,8 @@ pub(crate) fn quorum(rest: &QuorumForecast) -> impl Iterator<Item = Need> {
     })
 }
 
-/// The hooks that the plan for a scenario would call. That for a loss is the site's evacuation. Checks count for both.
+/// The trials for the hooks that a scenario's plan would call. For a loss, those are the hooks of the site's evacuation
+/// and its loss hooks. Check hooks count for every scenario but a return.
 pub(crate) fn hooks(
     all: &[Stored<Hook>],
     scenario: &Scenario,

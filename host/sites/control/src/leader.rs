@@ -1,11 +1,11 @@
 //! The leader's work on sites.
 //!
-//! * `runner` carries the open plan out behind a `fence`, one `step` after another.
+//! * `runner` carries out the open plan one `step` at a time, protected by a `fence` against former leaders.
 //! * `schedule` opens and closes windows.
-//! * `readiness` evaluates whether each site can be lost, and `gauges` shows that.
+//! * `readiness` evaluates whether each site can be lost, and `gauges` exports the result.
 //! * `follow` keeps services and the masters that they follow at one site.
 //! * `losses` calls hooks after the loss of a site.
-//! * `leadership` keeps the lead away from an evacuated site.
+//! * `leadership` keeps the Raft leader away from an evacuated site.
 
 pub(crate) mod fence;
 mod follow;
@@ -29,11 +29,11 @@ use tokio_util::sync::CancellationToken;
 pub(crate) use self::gauges::Gauges;
 use crate::sites::Sites;
 
-/// How long handovers may take to end when this member stops leading. The next leader ends what is left.
+/// How long running handovers may take to end when this member stops leading. The next leader finishes the rest.
 const WIND_UP: Duration = Duration::from_secs(2);
 /// The pause after an error.
 const RETRY: Duration = Duration::from_secs(1);
-/// The longest sleep, so that a step of the wall clock is noticed.
+/// The longest sleep of a worker, so that a jump of the wall clock is noticed.
 const IDLE: Duration = Duration::from_secs(30);
 
 pub(crate) async fn lead(sites: &Sites, term: CancellationToken, worker: Worker) {
@@ -59,7 +59,7 @@ pub(crate) async fn lead(sites: &Sites, term: CancellationToken, worker: Worker)
     sites.gauges.clear();
 }
 
-/// Takes a turn whenever the documents of sites change, and at the time that the last turn has returned.
+/// Runs `turn` whenever the documents of sites change, and at the time that its previous run returned.
 async fn on_change<F>(sites: &Sites, worker: Worker, turn: impl Fn() -> F)
 where
     F: Future<Output = Result<Option<u64>, SitesError>>,
@@ -71,7 +71,8 @@ where
     }
 }
 
-/// Reports the result of a turn, which is when the next one is due in milliseconds since 1970.
+/// Reports a turn's result to the worker, and returns how long to pause. A successful result is the time when the next
+/// turn is due, in milliseconds since 1970.
 fn pause_after(result: Result<Option<u64>, SitesError>, worker: &Worker) -> Duration {
     if !result.as_ref().is_err_and(|it| it.is_lost_race()) {
         worker.report(&result);

@@ -1,18 +1,18 @@
-//! Moves whole sites, traffic and data together, and says beforehand what would happen.
+//! Moves whole sites, traffic and data together, and forecasts what such a move or a site's loss would do.
 //!
-//! It reaches DNS steering and the clusters through the ports of `portolan-site-model`. Requests only change the store,
-//! on any member; the leader acts on what is stored.
+//! This crate reaches DNS steering and the clusters through the interfaces of `portolan-site-model`. Requests, on any
+//! member, only change the store. The leader acts on what is stored.
 //!
 //! * `sites`: [`Sites`] builds and runs the parts.
-//! * `leader`: carries plans out, opens and closes windows, evaluates readiness, and keeps traffic with its data.
-//! * `plans`: [`Plans`] makes plans and takes operators' actions. `progress` has the rules of both sides (pure).
-//! * `forecaster`, `quorum`: join the forecasts of both domains with that of the group.
-//! * `witness`: carries out the trials that prove a forecast, on each member. `group_evidence` has those of the group.
-//! * `stalls`: every voter times how long a plan keeps shards from taking writes.
+//! * `leader`: carries out plans, opens and closes windows, evaluates readiness, and keeps traffic with its data.
+//! * `plans`: [`Plans`] makes plans and applies operators' actions. `progress` is the pure state machine of a plan.
+//! * `forecaster`, `quorum`: combine the forecasts of DNS steering, the clusters and the Raft group.
+//! * `witness`: runs the trials that prove a forecast, on each member. `group_evidence` lists the trials for the group.
+//! * `stalls`: every voter measures how long a plan keeps shards from accepting writes.
 //! * `catalogue`: hooks, their credentials, windows and resources. `caller` sends the requests of hooks.
-//! * [`resources`]: what plugins move with a site.
-//! * `store`: the documents.
-//! * [`traffic`], [`data`]: the two ports, on DNS steering and on the clusters.
+//! * [`resources`]: the things that plugins move along with a site.
+//! * `store`: the stored documents.
+//! * [`traffic`], [`data`]: the implementations of the two interfaces, on DNS steering and on the clusters.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,5 @@
-//! Whether clients can still ask a name server and a Sentinel port. Each is tried from outside, by the other members.
+//! Checks whether clients could still reach a name server and a Sentinel port. Each port is tested from outside, by the
+//! other members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -24,7 +25,8 @@ pub(crate) struct Listeners {
     pub(crate) dns_port: Option<SocketAddr>,
 }
 
-/// The needs of the embedded servers that outlive a site. `addresses` are those of the members that do.
+/// The trials for the embedded DNS servers that would survive a site's loss. `addresses` are those of the surviving
+/// members.
 pub(crate) fn name_servers(
     all: &BTreeMap<MemberId, Listeners>,
     addresses: &BTreeMap<MemberId, String>,
@@ -50,7 +52,8 @@ pub(crate) fn name_server(owner: Option<MemberId>, address: String, zone: &str) 
     }
 }
 
-/// Whether clients of replica sets can still ask for their masters. None if no member has a Sentinel port.
+/// The evidence that clients of replica sets could still ask a Sentinel port for their masters. `None` if no member has
+/// a Sentinel port.
 pub(crate) fn discovery(
     all: &BTreeMap<MemberId, Listeners>,
     lost: &BTreeSet<MemberId>,
@@ -76,7 +79,8 @@ pub(crate) fn discovery(
     Some(Evidence { needs, decided: Vec::from_iter(none_left), unknowable: Vec::new() })
 }
 
-/// A silent server is only a doubt while another one answers, because clients may know that one, too.
+/// Downgrades a failed name server or Sentinel port to unproven if another one answers, because clients may know that
+/// one too.
 pub(crate) fn allow_for_others(tried: &mut [Dependency]) {
     let ports = tried.iter().filter(|it| {
         it.state == Proof::Proven
@@ -101,7 +105,7 @@ pub(crate) fn untriable(address: &str) -> Finding {
     ))
 }
 
-/// Asks a name server for a zone. Without a zone, it only connects.
+/// Queries the name server at `address` for a zone. Without a zone, only a TCP connection is tested.
 pub(crate) async fn try_port(address: &str, zone: Option<&str>) -> Finding {
     let tried = async {
         let Some(zone) = zone else {

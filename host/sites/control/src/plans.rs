@@ -1,4 +1,4 @@
-//! Makes plans, and takes operators' actions on them.
+//! Makes plans, and applies operators' actions to them.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,8 @@ use crate::progress::{Progress, not_possible};
 use crate::store::{PLANS, SPACE, SiteStore, forecast_key, plan_key};
 
 const STEP_TIMEOUT_MS: u64 = 300_000;
-/// Plans that were never applied are counted apart, so that they push no report out.
+/// How many plans that were applied are kept. Proposals that were never applied are counted separately, so that they
+/// displace no report.
 const KEPT_RUNS: usize = 90;
 const KEPT_PROPOSALS: usize = 10;
 const LATEST: usize = 4;
@@ -31,9 +32,9 @@ pub struct Plans {
 /// A plan that is not stored yet.
 pub(crate) struct PlanDraft {
     pub(crate) progress: Progress,
-    /// The revision of the state that it is based on.
+    /// The revision of the sites' state that the draft is based on.
     read: Revision,
-    /// The plan that it undoes.
+    /// The plan that this draft undoes, if any.
     undone: Option<Plan>,
 }
 
@@ -50,7 +51,8 @@ impl Plans {
         Ok(all.into_iter().rev().map(|it| it.document).collect())
     }
 
-    /// The last few plans with the revisions of their last changes, as this member has them. It is cheap enough to be asked all the time.
+    /// The few most recently changed plans with their revisions, from this member's copy of the store. This is cheap
+    /// enough to be polled.
     pub async fn latest(&self) -> Result<Vec<(Plan, Revision)>, SitesError> {
         let state = self.store.member.state(Stale).await?;
         let mut all = Vec::from_iter(state.range(SPACE, PLANS, ""));
@@ -65,8 +67,8 @@ impl Plans {
         Ok(PlanView { plan: self.store.plan(id).await?, forecast: self.store.forecast(id).await? })
     }
 
-    /// Makes a plan and stores it, as proposed or as running. One against the direction of the site's open plan takes
-    /// that back.
+    /// Makes a plan and stores it, as proposed or as running. A plan in the opposite direction of the site's open plan
+    /// rolls that plan back.
     pub async fn create(
         &self,
         site: &str,
@@ -102,8 +104,8 @@ impl Plans {
         self.show(id.await?).await
     }
 
-    /// Takes an action, unless `step` is not the index of the current step. A rollback returns the plan that carries it
-    /// out.
+    /// Applies an operator's action to a plan. Fails if `step` is given and is not the index of the current step. A
+    /// rollback returns the new plan that carries it out.
     pub async fn act(
         &self,
         id: u64,
@@ -149,7 +151,8 @@ impl Plans {
         self.save(Txn::new(), draft).await
     }
 
-    /// Starts the plan that undoes one, if `check` allows it, and returns its id; the same id if there is nothing to undo.
+    /// Starts the plan that undoes the plan `id`, if `check` allows it, and returns the new plan's id. Returns `id`
+    /// itself if there is nothing to undo.
     pub(crate) async fn roll_back(
         &self,
         id: u64,
@@ -183,7 +186,7 @@ impl Plans {
         self.save(Txn::new(), draft).await
     }
 
-    /// The plan that a request leads to now.
+    /// Drafts the plan that a request would lead to in the current state.
     pub(crate) async fn draft(
         &self,
         site: &str,
@@ -210,7 +213,8 @@ impl Plans {
         phases.insert(Phase::Verify);
         let mut hooks = all_hooks(&self.store).await?;
         if let (Direction::Evacuate, Some(out)) = (direction, out) {
-            // What the operator's steps have moved, and no return has touched, is not moved twice.
+            // Leave out the hooks of phases that the evacuation has already run and no return has touched, so that
+            // nothing is moved twice.
             let returned = opposed.as_ref().map(begun_phases).unwrap_or_default();
             hooks.retain(|it| {
                 it.phase == Phase::Verify
@@ -298,7 +302,8 @@ fn request_of(plan: &Plan) -> PlanRequest {
     }
 }
 
-/// Keeps an approval that is sent twice from counting for the next step.
+/// Fails unless the plan is at the `expected` step, so that an approval that is sent twice does not count for the next
+/// step.
 fn check_step(plan: &Plan, expected: Option<usize>) -> Result<(), SitesError> {
     match expected.filter(|it| Some(*it) != plan.current().map(|(index, _)| index)) {
         Some(step) => Err(SitesError::Conflict(message!(

@@ -1,4 +1,4 @@
-//! How a plan goes from state to state, and when a site counts as out of service. Pure.
+//! The state machine of a plan, and the rules for when a site counts as out of service. This module does no I/O.
 //!
 //! One plan is open at a time, and one site is out of service at a time. A phase is recorded before its first step
 //! runs, so a return undoes all that may have happened.
@@ -13,10 +13,10 @@ use portolan_site_model::{
 use portolan_types::{Document, MemberId, Message, message};
 use serde::{Deserialize, Serialize};
 
-/// A report names so many differences, and counts the others.
+/// The most differences that a report names. Further ones are only counted.
 const MAX_DIFFERENCES: usize = 100;
 
-/// What holds for all sites.
+/// The state that all sites share: the newest plan, the open plan, and the evacuated site.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SitesState {
     /// The id of the newest plan.
@@ -32,7 +32,7 @@ impl Document for SitesState {}
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     pub(crate) note: Option<Message>,
-    /// How long the next step waits for resolvers.
+    /// How long the next step must wait for resolvers' caches to expire.
     pub(crate) ttl: Option<Duration>,
     pub(crate) stalls: Vec<Stall>,
     pub(crate) differences: Vec<Message>,
@@ -43,14 +43,14 @@ pub(crate) struct Findings {
 #[derive(Debug)]
 pub(crate) enum StepEnd {
     Done,
-    /// Its plan was paused or taken back.
+    /// The step's plan was paused or rolled back.
     Interrupted,
     Failed(Message),
-    /// It has failed, and its plan goes on because it is forced.
+    /// The step has failed, but its plan goes on because it is forced.
     Passed(Message),
 }
 
-/// A plan and the state, which change together.
+/// A plan and the sites' shared state, which change together.
 pub(crate) struct Progress {
     pub(crate) state: SitesState,
     pub(crate) plan: Plan,
@@ -66,7 +66,7 @@ impl Progress {
         self.plan.record(self.now_ms, text);
     }
 
-    /// An error unless the plan could start now.
+    /// Fails unless the plan could start in the current state.
     pub(crate) fn admit(&self) -> Result<(), SitesError> {
         let (plan, site) = (&self.plan, &self.plan.scenario.site);
         let extends_drain = |out: &Evacuation| {
@@ -103,7 +103,7 @@ impl Progress {
         Err(SitesError::Conflict(refusal))
     }
 
-    /// Starts the plan. `undone` is the one that it undoes.
+    /// Starts the plan. `undone` is the plan that it undoes, if any.
     pub(crate) fn start(
         &mut self,
         by: &Message,
@@ -121,14 +121,14 @@ impl Progress {
         Ok(())
     }
 
-    /// Ends a plan that has changed nothing.
+    /// Ends a plan that has changed nothing, and marks it as refused.
     pub(crate) fn refuse(&mut self, reason: Message) {
         self.record(message!("site-refused", "refused: {reason}"));
         self.plan.reason = Some(reason);
         self.close(PlanState::Refused);
     }
 
-    /// Takes back a plan that has nothing to undo.
+    /// Rolls back a plan that has nothing to undo.
     pub(crate) fn abandon(&mut self, by: &Message) {
         take_back(&mut self.plan, by, self.now_ms);
         self.close(PlanState::RolledBack);
@@ -194,7 +194,7 @@ impl Progress {
         }
     }
 
-    /// Records the end of a step. The plan may have been paused or taken back while it ran.
+    /// Records the end of a step. The plan may have been paused or rolled back while the step ran.
     pub(crate) fn end_step(&mut self, index: usize, end: &StepEnd, findings: &Findings) {
         self.report(findings);
         if let Some((ttl, next)) = findings.ttl.zip(self.plan.steps.get_mut(index + 1)) {
@@ -239,7 +239,7 @@ impl Progress {
         self.state.open_plan == Some(self.plan.id)
     }
 
-    /// Leaves a step behind, and ends the plan after its last one.
+    /// Marks a step as done or skipped, and ends the plan if that was its last step.
     fn pass(&mut self, index: usize, state: StepState, note: Option<Message>) {
         let step = &mut self.plan.steps[index];
         (step.state, step.note, step.ended_ms) = (state, note, Some(self.now_ms));
@@ -265,7 +265,8 @@ impl Progress {
         (step.state, step.note, step.ended_ms) =
             (StepState::Failed, Some(reason.to_owned()), Some(self.now_ms));
         let text = message!("site-has-failed", "{name} has failed: {reason}", name = step.name());
-        // A site that is out of service must not be forgotten there, so such a plan stays open.
+        // A failed check ends the plan only if no site is out of service. Otherwise the plan stays open, so that the
+        // site is not forgotten.
         if step.kind == StepKind::Check && self.state.evacuation.is_none() && self.is_open() {
             return self.refuse(reason.to_owned());
         }
@@ -288,7 +289,7 @@ impl Progress {
         }
     }
 
-    /// Takes an operator's action that concerns no other plan.
+    /// Applies an operator's action that involves no other plan: pause, resume, skip, approve or reject.
     pub(crate) fn act(&mut self, action: PlanAction, by: &Message) -> Result<(), SitesError> {
         use PlanState::{AwaitingApproval, Failed, Paused, Running};
         self.expire_approval();

@@ -1,4 +1,4 @@
-//! What is left of the group without a site. Pure.
+//! Computes what is left of the Raft group without a site. This module does no I/O.
 
 use std::collections::BTreeSet;
 
@@ -6,10 +6,11 @@ use portolan_consensus::GroupView;
 use portolan_site_model::{QuorumForecast, Risk, RiskKind, TrafficSite, is_same_site};
 use portolan_types::{MemberId, Message, message};
 
-/// A member that has not answered the leader for so long is not counted on.
+/// A member that has not answered the leader for this many milliseconds is not counted towards the quorum.
 const SILENT_MS: u64 = 3_000;
 
-/// The members that go with a site. One that several sites name has several uplinks, and outlives each.
+/// The members that would be lost with a site. A member that several sites name has several uplinks, and survives the
+/// loss of each.
 pub(crate) fn members_at(sites: &[TrafficSite], site: &str) -> BTreeSet<MemberId> {
     let (here, elsewhere): (Vec<_>, Vec<_>) =
         sites.iter().partition(|it| is_same_site(&it.name, site));
@@ -17,7 +18,7 @@ pub(crate) fn members_at(sites: &[TrafficSite], site: &str) -> BTreeSet<MemberId
     members.filter(|id| !elsewhere.iter().any(|it| it.members.contains(id))).collect()
 }
 
-/// The members that the leader has lately heard from, and itself.
+/// The leader itself, and the members that it has recently heard from.
 pub(crate) fn answering(view: &GroupView, election_ms: u64) -> BTreeSet<MemberId> {
     let is_recent = |ms| ms <= SILENT_MS.max(election_ms);
     let heard =
@@ -25,7 +26,7 @@ pub(crate) fn answering(view: &GroupView, election_ms: u64) -> BTreeSet<MemberId
     heard.map(|it| it.id).collect()
 }
 
-/// The group in its leader's `view`, without the `lost` members.
+/// Forecasts the quorum of the group, as its leader sees it in `view`, without the `lost` members.
 pub(crate) fn without(
     view: &GroupView,
     sites: &[TrafficSite],

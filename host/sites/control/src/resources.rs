@@ -1,9 +1,12 @@
-//! Site resources at work. A plugin translates; all decisions are made here.
+//! Observes and moves site resources. A plugin only translates to the resource's own API, and all decisions are made
+//! here.
 //!
-//! * [`Fleet`] keeps the plugins bound, on each member. `handle` calls one, and places what it reports.
-//! * [`states`]: what the leader has observed, in the store.
-//! * `forecast`: what a scenario does to each resource. `mover`: one attempt to move one.
-//! * `controller`: the leader observes each resource, and carries out its orders and its rule. `step` does so for a plan.
+//! * [`Fleet`] keeps resources bound to their plugins, on each member. `handle` calls a plugin, and assigns sites to
+//!   the instances that it reports.
+//! * [`states`]: the leader's stored observations.
+//! * `forecast`: what a scenario does to each resource. `mover`: one attempt to move a resource.
+//! * `controller`: the leader observes each resource, and carries out its move orders and its loss rule. `step` moves a
+//!   resource for a plan.
 
 pub(crate) mod controller;
 pub(crate) mod forecast;
@@ -28,7 +31,7 @@ pub(crate) use self::handle::Handle;
 use crate::catalogue::{NamedDocument as _, SealedResource};
 use crate::store::SiteStore;
 
-/// The resources that this member has worked with.
+/// The resources that this member has bound to their plugins.
 pub(crate) struct Fleet {
     plugins: Option<Plugins>,
     known: Mutex<HashMap<String, Known>>,
@@ -36,17 +39,18 @@ pub(crate) struct Fleet {
 
 #[derive(Default)]
 struct Known {
-    /// With the digest of its plugin. Its connections and its cache last until that or the resource changes.
+    /// The bound resource, with the digest of its plugin. Its connections and its cache last until the plugin or the
+    /// resource changes.
     handle: Option<(String, Arc<Handle>)>,
     turn: Arc<Turn>,
 }
 
-/// What outlasts a change of a resource.
+/// The synchronisation state of a resource, which outlasts a change of its definition.
 #[derive(Default)]
 pub(crate) struct Turn {
-    /// Held during an attempt to move it.
+    /// A lock that is held during an attempt to move the resource.
     moving: tokio::sync::Mutex<()>,
-    /// Has the leader observe it at once.
+    /// Notifying this makes the leader observe the resource at once.
     look: Notify,
 }
 
@@ -64,7 +68,7 @@ impl Fleet {
         found.map_err(|reason| SitesError::invalid("plugin", reason))
     }
 
-    /// A resource as this member has it, bound to its plugin. None if there is no such resource.
+    /// A resource from this member's copy of the store, bound to its plugin. `None` if there is no such resource.
     pub(crate) async fn handle(
         &self,
         store: &SiteStore,
@@ -76,7 +80,7 @@ impl Fleet {
             self.known.lock().remove(name);
             return Ok(None);
         };
-        // It may yet arrive, or be repaired.
+        // A missing plugin is a transient error: it may yet be installed or repaired.
         let plugin = self
             .plugin(&stored.document.resource.plugin)
             .await
@@ -95,7 +99,7 @@ impl Fleet {
         Ok(Some(handle))
     }
 
-    /// The same for one that must exist.
+    /// A resource bound to its plugin. Fails if there is no such resource.
     pub(crate) async fn existing(
         &self,
         store: &SiteStore,
@@ -126,7 +130,7 @@ fn gone(name: &str) -> SitesError {
     ))
 }
 
-/// Checks a resource against a version of its plugin. It sends nothing.
+/// Validates a resource against a version of its plugin, and binds it. No network request is sent.
 pub(crate) fn bind(plugin: &Plugin, resource: &SiteResource) -> Result<ResourcePlugin, SitesError> {
     let (asked, is_of_kind) =
         (&plugin.manifest().credentials, plugin.kind() == PluginKind::SiteResource);

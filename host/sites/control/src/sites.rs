@@ -26,42 +26,42 @@ use crate::stalls::{self, OwnWatch};
 use crate::store::{LOSSES, READINESS, SiteStore, StoredReadiness};
 use crate::witness::{self, Memory, Witness};
 
-/// How long the failed run of a window is in the status, unless the window runs again or is changed.
+/// How long the status shows a window's failed run, in milliseconds, unless the window runs again or is changed.
 const FAILED_RUN_MS: u64 = 86_400_000;
 
-/// What [`Sites`] acts through.
+/// The interfaces and settings through which [`Sites`] acts.
 pub struct Ports {
-    /// DNS steering.
+    /// The interface to DNS steering.
     pub traffic: Arc<dyn Traffic>,
-    /// The clusters.
+    /// The interface to the clusters.
     pub data: Arc<dyn Data>,
-    /// The servers of hooks.
+    /// Sends the requests of hooks.
     pub caller: HookCaller,
     /// Where clients reach this member's Sentinel port, if it has one.
     pub sentinel_port: Option<String>,
-    /// Where its embedded DNS server listens, if it has one.
+    /// Where this member's embedded DNS server listens, if it has one.
     pub dns_port: Option<std::net::SocketAddr>,
-    /// The plugins of site resources. Without them, there can be none.
+    /// The plugins of site resources. Without plugins, no resource can be defined.
     pub plugins: Option<Plugins>,
-    /// Has the group trust such a plugin from its first use on.
+    /// Makes the group trust a resource's plugin from its first use on.
     pub adopter: Adopter,
 }
 
-/// Whole sites, on this member.
+/// The service for whole sites on this member: forecasts, plans, hooks, windows and resources.
 pub struct Sites {
-    /// Evacuations and returns.
+    /// The plans for evacuations and returns.
     pub plans: Plans,
     pub(crate) store: SiteStore,
     pub(crate) forecaster: Forecaster,
     pub(crate) watched: OwnWatch,
     pub(crate) gauges: Arc<Gauges>,
     pub(crate) adopter: Adopter,
-    /// Whether the changes come from files of the desired state.
+    /// Whether the changes come from desired-state files.
     pub(crate) takes_files: bool,
 }
 
 impl Sites {
-    /// Sites on top of a member. Nothing moves without [`Sites::run`].
+    /// Creates the service on top of a member. No plan is carried out unless [`Sites::run`] is running.
     pub fn new(
         member: Member,
         ports: Ports,
@@ -96,7 +96,7 @@ impl Sites {
         }))
     }
 
-    /// The same, read and written through another handle.
+    /// A copy of this service that reads and writes the store through the handle `member`.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         let store = SiteStore::new(member.clone());
@@ -118,7 +118,8 @@ impl Sites {
         }
     }
 
-    /// The same for files of the desired state. Those may name sites that do not run yet, and keep windows that are over.
+    /// A copy of this service for applying desired-state files. Those may name sites that do not run yet, and keep
+    /// windows that are over.
     #[must_use]
     pub fn for_files(&self) -> Self {
         Self { takes_files: true, ..self.through(&self.store.member) }
@@ -194,13 +195,14 @@ impl Sites {
         Ok(sites)
     }
 
-    /// One site.
+    /// The site with this name.
     pub async fn show(&self, site: &str) -> Result<SiteView, SitesError> {
         check_name("site", site)?;
         find(&self.list().await?, site).cloned()
     }
 
-    /// What would happen if a site died now, or each in turn. With `asks_providers`, those are tried anew.
+    /// Forecasts the loss of one site, or of each site in turn. With `asks_providers`, the DNS providers are tested
+    /// afresh.
     pub async fn check(
         &self,
         site: Option<&str>,
@@ -218,7 +220,7 @@ impl Sites {
         Ok(forecasts)
     }
 
-    /// What the status reports, as this member has it.
+    /// The sites' part of the status, from this member's copy of the store.
     pub async fn status(&self) -> Result<SitesStatus, SitesError> {
         let (_, state) = self.store.state(Stale).await?;
         let mut status = SitesStatus {
@@ -238,7 +240,7 @@ impl Sites {
             let ScheduledWindow { after_ms, last_plan, .. } = window.document;
             let recent = last_plan
                 .filter(|id| now_ms() < after_ms + FAILED_RUN_MS && state.open_plan != Some(*id));
-            // The plan may have been dropped for newer ones.
+            // The plan may have been deleted to make room for newer plans.
             let run = self.store.plan_if(recent).await.unwrap_or_default();
             status.failed_runs.extend(run.filter(|it| it.reason.is_some()));
         }

@@ -1,4 +1,5 @@
-//! Every voter watches the writes of the shards that a plan moves, so that what it has seen outlasts the leader.
+//! Every voter watches whether the shards that a plan moves accept writes, so that the measurement survives a change of
+//! leader.
 
 use std::time::Duration;
 
@@ -12,22 +13,22 @@ use tokio::sync::watch;
 use crate::quorum::members_at;
 use crate::sites::Sites;
 
-/// The question is empty.
+/// The topic on which the leader asks voters for the stalls that they have seen. The request is empty.
 pub(crate) const TOPIC: &str = "sites.stalls";
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
-/// What one member has seen of a plan.
+/// The write stalls that one member has seen during a plan.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Watched {
     plan: u64,
-    /// Whether it has watched since before anything was moved.
+    /// Whether the member has been watching since before any master was moved.
     is_whole: bool,
     longest: Option<Stall>,
 }
 
 pub(crate) type OwnWatch = watch::Sender<Watched>;
 
-/// Runs until it is dropped.
+/// Watches for write stalls during each plan that moves masters, until the future is dropped.
 pub(crate) async fn watch(sites: &Sites) {
     let mut changes = sites.store.watch();
     loop {
@@ -64,7 +65,7 @@ pub(crate) async fn watch(sites: &Sites) {
     }
 }
 
-/// The open plan, if it moves masters and this member votes.
+/// The open plan, if it moves masters and this member is a voter.
 async fn moving(sites: &Sites) -> Result<Option<Plan>, SitesError> {
     let (store, member) = (&sites.store, &sites.store.member);
     let open = store.state(Stale).await?.1.open_plan;
@@ -74,8 +75,9 @@ async fn moving(sites: &Sites) -> Result<Option<Plan>, SitesError> {
 
 /// The longest stall so far, and whether a member has watched all the time.
 ///
-/// A member that is cut off from a node sees a stall that clients may not have, so the shortest of the whole accounts
-/// counts. One at the site may be cut off together with the old masters, and counts only if there is no other.
+/// A member that is cut off from a node sees a stall that clients may not have, so the shortest stall among the
+/// complete observations counts. A member at the evacuated site may be cut off together with the old masters, so it
+/// counts only if there is no voter elsewhere.
 pub(crate) async fn longest(
     sites: &Sites,
     plan: &Plan,

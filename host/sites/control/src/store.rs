@@ -14,22 +14,23 @@ use crate::progress::{Progress, SitesState};
 
 pub(crate) const SPACE: Space = Space::System;
 const PREFIX: &str = "sites/";
-/// It is written with every change of any plan, so its revision guards them all.
+/// The key of the sites' shared state. It is written with every change of any plan, so its revision guards all plans.
 const STATE: &str = "sites/state";
 pub const PLANS: &str = "sites/plans/";
 pub(crate) const READINESS: &str = "sites/readiness";
-/// Each has a journal below it: `resource/NAME`, or `site/NAME` for the hooks of its losses.
+/// The key prefix of event journals: `resource/NAME` for a resource, and `site/NAME` for a site's loss hooks.
 pub const EVENTS: &str = "sites/events/";
-/// Each site that is down has a record below it, if it has hooks for that.
+/// The key prefix of loss records. Each site that is down has one while any loss hook exists.
 pub(crate) const LOSSES: &str = "sites/losses/";
 pub(crate) const RUNNER: &str = "sites/runner";
 
-/// What a stored forecast keeps at most, so that it fits into one value.
+/// The most services that a stored forecast keeps. With the limits on masters, lines and risks, this makes the forecast
+/// fit into one value.
 const MAX_SERVICES: usize = 5_000;
 const MAX_MASTERS: usize = 2_000;
 const MAX_LINES_OR_RISKS: usize = 500;
 
-/// Whether each site can be lost.
+/// The stored result of whether each site can be lost.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredReadiness {
     pub(crate) sites: Vec<Readiness>,
@@ -71,7 +72,7 @@ impl SiteStore {
         }
     }
 
-    /// An error unless all members know site resources, and hooks outside of plans.
+    /// Fails unless all members support site resources, and hooks that run outside of plans.
     pub(crate) fn check_resources_known(&self, field: &str) -> Result<(), SitesError> {
         match self.member.has_feature(Feature::SiteResources) {
             true => Ok(()),
@@ -82,7 +83,7 @@ impl SiteStore {
         }
     }
 
-    /// An error unless all members would keep to this mode.
+    /// Fails for watch-only mode unless all members support it.
     pub(crate) fn check_mode(&self, mode: Option<Mode>) -> Result<(), SitesError> {
         match mode != Some(Mode::Watch) || self.member.has_feature(Feature::Watching) {
             true => Ok(()),
@@ -99,17 +100,18 @@ impl SiteStore {
         all.into_iter().map(|(name, stored)| Ok((name, stored?))).collect()
     }
 
-    /// Whether evidence may be stored.
+    /// Whether all members can read the evidence in forecasts and reports, so that it may be stored.
     pub(crate) fn keeps_evidence(&self) -> bool {
         self.member.has_feature(Feature::Evidence)
     }
 
-    /// Whether all members visit servers, try one another's ports, and send the credentials of checks. That came with level 4.
+    /// Whether all members can visit servers as clients do, test one another's ports, and send the credentials of
+    /// checks. That needs feature level 4.
     pub(crate) fn has_client_trials(&self) -> bool {
         self.member.has_feature(Feature::Watching)
     }
 
-    /// When the last evacuation of a site that has succeeded without force has ended.
+    /// When a site's last successful, unforced evacuation ended, in milliseconds since 1970.
     pub(crate) async fn last_evacuated_ms(&self, site: &str) -> Option<u64> {
         let plans = self
             .list::<Plan>(PLANS, Consistency::Stale)
@@ -145,7 +147,7 @@ impl SiteStore {
         Txn::new().put(SPACE, forecast_key(id), encode(&forecast))
     }
 
-    /// All changes from now on.
+    /// Watches all further changes to the documents of sites.
     pub(crate) fn watch(&self) -> Watch {
         self.member.watch(SPACE, PREFIX, Revision::LATEST)
     }
@@ -181,7 +183,7 @@ impl SiteStore {
         self.load_or_default(STATE, consistency).await
     }
 
-    /// A plan as this member has it, which is at least as new as a state that was read before.
+    /// A plan from this member's copy of the store. It is at least as new as any state that was read before.
     pub(crate) async fn plan(&self, id: u64) -> Result<Plan, SitesError> {
         let stored = self.documents.load(&plan_key(id), Consistency::Stale).await?;
         stored.map(|it| it.document).ok_or_else(|| {
@@ -192,7 +194,7 @@ impl SiteStore {
         })
     }
 
-    /// The plan with this id, if there is an id.
+    /// The plan with this id, or `None` if no id is given.
     pub(crate) async fn plan_if(&self, id: Option<u64>) -> Result<Option<Plan>, SitesError> {
         match id {
             Some(id) => self.plan(id).await.map(Some),
@@ -216,7 +218,7 @@ impl SiteStore {
         self.commit(txn.put(SPACE, plan_key(progress.plan.id), encode(&progress.plan))).await
     }
 
-    /// As [`Self::update`], for a change that is always possible.
+    /// Like [`Self::update`], for a change that cannot fail.
     pub(crate) async fn change(
         &self,
         id: u64,
@@ -229,7 +231,7 @@ impl SiteStore {
         .await
     }
 
-    /// Changes a plan, again if another change comes first. Returns it with its new revision.
+    /// Changes a plan, and retries after a write conflict. Returns the plan with its new revision.
     pub(crate) async fn update(
         &self,
         id: u64,

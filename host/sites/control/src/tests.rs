@@ -1,4 +1,5 @@
-//! The real store and the leader's real work, with twins of the two domains. `tests/blackbox/sites.rs` has real ones.
+//! Tests with the real store and the leader's real work, but with fakes of DNS steering and the clusters.
+//! `tests/blackbox/sites.rs` uses the real ones.
 
 mod fixture;
 mod hooks;
@@ -67,7 +68,8 @@ impl Stage {
         stage
     }
 
-    /// Drops the leader's work wherever it is, and starts it with nothing but the store.
+    /// Simulates a change of leader: drops the leader's work at any point, and starts it again with nothing but the
+    /// store.
     fn lead_anew(&mut self) {
         self.leader =
             Some(AbortOnDropHandle::new(tokio::spawn(self.sites.clone().run(Default::default()))));
@@ -94,7 +96,7 @@ impl Stage {
         eventually(async || self.sites.store.plan(id).await.ok().filter(&is_so)).await
     }
 
-    /// The plan once it has stopped running, which must be in this state.
+    /// Waits until the plan has stopped running, asserts that it is in this state, and returns it.
     async fn ends(&self, id: u64, state: PlanState) -> Plan {
         let plan = self.until(id, |it| it.state != PlanState::Running).await;
         assert_eq!(plan.state, state, "{plan:#?}");

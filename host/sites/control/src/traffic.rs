@@ -1,10 +1,10 @@
-//! The DNS side of moving a site: [`SiteTraffic`] implements the port `Traffic` on top of steering.
+//! The DNS side of moving a site: [`SiteTraffic`] implements the interface `Traffic` on top of DNS steering.
 //!
 //! * `sites`: the sites and their lines. `followers`: the services that follow clusters.
 //! * `forecast`: what would happen to the `lines`, to services that point to `nodes`, and at the providers.
 //! * `spares`, `visits`, `provider_trial`: the evidence that other sites serve, and that records can be changed.
-//! * `evacuation`: takes a site out of service, and back. Steering's evaluator then moves the lines.
-//! * `verify`: waits until the name servers answer accordingly. `differences`: compares the result with the forecast.
+//! * `evacuation`: takes a site out of service and returns it. Steering's evaluator then moves the lines.
+//! * `verify`: waits until the name servers give the new answers. `differences`: compares the result with the forecast.
 
 mod differences;
 mod evacuation;

@@ -22,24 +22,25 @@ use crate::resources::Fleet;
 use crate::store::SiteStore;
 
 pub(crate) const TOPIC: &str = "sites.trials";
-/// The question is empty.
+/// The topic on which one member tests that it reaches another. The request is empty.
 pub(crate) const PING: &str = "sites.ping";
-/// Longer than any trial takes.
+/// How long a member may take to answer a request for trials. It is longer than any trial takes.
 const ANSWER_WITHIN: Duration = Duration::from_secs(9);
 const PING_WITHIN: Duration = Duration::from_secs(2);
-/// How long the plugin of a resource, or a check, may take.
+/// How long a resource's plugin, or a check hook, may take in a trial.
 const FOREIGN_WITHIN: Duration = Duration::from_secs(7);
-/// How long the trial of a provider or a hook is not repeated, although somebody asks for it.
+/// How long the result of a provider's or a hook's trial is reused even if a user asks for a fresh one.
 const REUSED_IF_ASKED: Duration = Duration::from_secs(2);
-/// How long it is not repeated otherwise, by its outcome.
+/// How long the result of a failed trial is reused by routine forecasts. `REUSED_IF_PROVEN` applies to a successful
+/// one.
 const REUSED_IF_FAILED: Duration = Duration::from_secs(15);
 const REUSED_IF_PROVEN: Duration = Duration::from_secs(600);
 
-/// Trials that are made together.
+/// A group of trials that are run together.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Batch {
     Members,
-    /// Those that bother a server of somebody else's.
+    /// The trials that contact a third party's server, such as a provider or a hook.
     Foreign,
     Checks,
     Visits,
@@ -72,31 +73,31 @@ struct Question {
     effort: Effort,
 }
 
-/// A member's answer.
+/// A member's answer to a request for trials.
 #[derive(Default, Serialize, Deserialize)]
 struct Testimony {
-    /// In the order of the trials.
+    /// The member's findings, in the order of the trials.
     findings: Vec<Finding>,
     #[serde(flatten)]
     listeners: Listeners,
 }
 
-/// What the members have said.
+/// The combined answers of all members that were asked for trials.
 pub(crate) struct Hearing {
     pub(crate) dependencies: Vec<Dependency>,
     pub(crate) unknowable: Vec<Message>,
-    /// Members that have not answered are missing.
+    /// Where each member listens for clients. Members that did not answer are missing.
     pub(crate) listeners: BTreeMap<MemberId, Listeners>,
 }
 
-/// A trial that has bothered a server of somebody else's.
+/// The cached result of a trial that contacted a third party's server.
 struct Remembered {
     at: Instant,
     effort: Effort,
     finding: Finding,
 }
 
-/// This member, as one that tries things.
+/// Runs trials on this member, and asks other members to run them.
 pub(crate) struct Witness {
     pub(crate) store: SiteStore,
     pub(crate) traffic: Arc<dyn Traffic>,
@@ -107,13 +108,14 @@ pub(crate) struct Witness {
     pub(crate) remembered: Memory,
 }
 
-/// Locked while such trials run, so that many questions at once cost one.
+/// The cache of trials that contact third parties. It is locked while such trials run, so that concurrent requests
+/// share one trial.
 #[derive(Default)]
 pub(crate) struct Memory(Mutex<HashMap<Trial, Remembered>>);
 
 impl Witness {
-    /// Has each of the `survivors` try all needs, but for those that this member's trial settles. The `others` only say
-    /// where they listen.
+    /// Has each of the `survivors` run the trials of all needs, except the trials that only this member has to run. The
+    /// `others` only report where they listen.
     pub(crate) async fn hear(
         &self,
         needs: Vec<Need>,
@@ -158,7 +160,7 @@ impl Witness {
         Hearing { dependencies, unknowable, listeners: ports.collect() }
     }
 
-    /// Whether a majority of the voters makes a trial now, and finds that it fails.
+    /// Runs a trial on all voters, and returns whether it fails for a majority of them.
     pub(crate) async fn fails_for_most(&self, trial: Trial) -> bool {
         let voters = self.store.member.voters();
         let asked = voters.iter().map(|id| {
@@ -179,12 +181,12 @@ impl Witness {
         serde_json::from_slice(&answer.await.ok()?).ok()
     }
 
-    /// Answers the question of another member.
+    /// Answers another member's request for trials.
     pub(crate) async fn answer(&self, question: &[u8]) -> Vec<u8> {
         let Ok(question) = serde_json::from_slice::<Question>(question) else {
             return Vec::new();
         };
-        // The trials name what the leader has just stored.
+        // Catch up with the leader first: the trials may refer to documents that it has just stored.
         if !question.trials.is_empty() && self.store.member.state(Linearizable).await.is_err() {
             return Vec::new();
         }
@@ -219,7 +221,7 @@ impl Witness {
             Some(async move { (*trial, effort, self.try_one(trial, effort).await) })
         });
         for (trial, effort, finding) in join_all(Vec::from_iter(due)).await {
-            // Where the quota has no room for a trial, the last one stands.
+            // If the provider's quota had no room for a new trial, keep the last result.
             if finding.age_ms.is_some()
                 || remembered.get(trial).is_none_or(|it| it.finding.age_ms.is_none())
             {
@@ -254,7 +256,7 @@ impl Witness {
                 }
             }
             Trial::Port { owner: Some(owner), address, zone } => {
-                // The loopback of another machine cannot be tried.
+                // A loopback address of another machine cannot be tested.
                 let is_hidden =
                     listeners::is_loopback(address) && !listeners::is_loopback(member.advertise());
                 return match *owner == member.id() || is_hidden {
@@ -270,7 +272,8 @@ impl Witness {
         outcome.map_or_else(|reason| Finding::new(Proof::Failed, reason), |()| Finding::proven())
     }
 
-    /// It fails only if the plugin works, and does not reach the instance.
+    /// Tests whether an instance of a resource answers. The trial fails only if the plugin works but does not reach the
+    /// instance.
     async fn try_resource(&self, name: &str, instance: &str) -> Finding {
         let tried = async {
             self.fleet
@@ -294,7 +297,8 @@ impl Witness {
         }
     }
 
-    /// Why this member cannot call a hook, or why a check fails.
+    /// Tests that this member can connect to a hook's server or, for a check hook, that the check passes. The error
+    /// says why not.
     pub(crate) async fn try_hook(&self, hook: &Hook) -> Result<(), Message> {
         let Some(call) = &hook.call else {
             return Ok(());
@@ -336,7 +340,7 @@ impl Witness {
     }
 }
 
-/// With which effort a trial is made now; none if the `last` one will do.
+/// The effort with which a trial must be run. `None` if the `last` result can be reused.
 fn effort_for(trial: &Trial, asked: Effort, last: Option<&Remembered>) -> Option<Effort> {
     let Some(last) = last else {
         return Some(asked);
@@ -354,7 +358,8 @@ fn effort_for(trial: &Trial, asked: Effort, last: Option<&Remembered>) -> Option
             (age >= REUSED_IF_ASKED || last.effort < asked || !is_proven).then_some(asked)
         }
         _ if is_proven => (age >= REUSED_IF_PROVEN).then_some(asked),
-        // A read would not show that a refused write works again.
+        // Repeat a failed trial with at least its earlier effort: a read would not show that a refused write works
+        // again.
         _ => (age >= REUSED_IF_FAILED).then_some(last.effort.max(asked)),
     }
 }

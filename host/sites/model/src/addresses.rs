@@ -9,7 +9,7 @@ use url::{Host, Url};
 use crate::evidence::{Dependency, DependencyKind, Proof};
 use crate::names::is_same_site;
 
-/// The sites that have each address.
+/// Maps each IP address to the sites that have it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AddressBook(BTreeMap<IpAddr, Vec<String>>);
 
@@ -24,7 +24,8 @@ impl FromIterator<(IpAddr, String)> for AddressBook {
 }
 
 impl AddressBook {
-    /// The site of an address, which may have a port or be in a URL. None for a name, and where several sites have it.
+    /// The site of an address, which may have a port or be part of a URL. `None` for a host name, and if several sites
+    /// have the address.
     pub fn site_of(&self, text: &str) -> Option<&str> {
         match self.0.get(&address_in(text)?)?.as_slice() {
             [site] => Some(site),
@@ -32,18 +33,18 @@ impl AddressBook {
         }
     }
 
-    /// Whether any site has an address.
+    /// Whether any site has this address.
     pub fn has(&self, address: IpAddr) -> bool {
         self.0.contains_key(&address.to_canonical())
     }
 
-    /// Whether such an address is one of a site's, and of no other.
+    /// Whether the address in `text` belongs to this site and to no other.
     pub fn is_at(&self, text: &str, site: &str) -> bool {
         self.site_of(text).is_some_and(|it| is_same_site(it, site))
     }
 
-    /// The doubt about something that is taken to outlive a site, if it has an address of that site. Every machine has
-    /// `localhost`, so that contradicts nobody.
+    /// An unproven dependency if `subject` is assumed to survive the loss of a site but has an address of that site.
+    /// `localhost` is ignored, because every machine has it.
     pub fn contradiction(
         &self,
         subject: &Message,

@@ -12,18 +12,20 @@ use crate::names::{check_line, check_name};
 
 const MAX_VALUE_BYTES: usize = 8_192;
 const MAX_HEADER_BYTES: usize = 64;
-/// The beginnings of headers that frame a request, or that a call sets itself.
+/// The prefixes of header names that a credential cannot use: they frame the request, or a call sets them itself.
 const RESERVED_HEADERS: [&str; 6] =
     ["host", "connection", "content-", "transfer-", "portolan-", "idempotency-key"];
 
-/// A header with a secret. It is set as a whole, so nobody can send a stored value to another server.
+/// An HTTP header with a secret value. A credential is always set as a whole, so a stored value cannot be redirected to
+/// another server.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "HookCredential")]
 pub struct Credential {
-    /// The name by which hooks refer to it.
+    /// The name by which hooks and health checks refer to the credential.
     pub name: String,
-    /// The only server that gets it: `https://db.example.com:8008`. With `checks`, health checks may send it to any site instead.
+    /// The only server that gets the credential, such as `https://db.example.com:8008`. With the value `checks`, health
+    /// checks may send it to any site instead.
     pub origin: String,
     /// The name of the header. If left out, `Authorization`. For checks, `?token` names a query parameter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -37,16 +39,17 @@ pub struct Credential {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "HookCredentialView")]
 pub struct CredentialView {
-    /// Its name.
+    /// The name of the credential.
     pub name: String,
-    /// The only server that gets it.
+    /// The only server that gets the credential, or `checks` for a credential of health checks.
     pub origin: String,
-    /// The name of its header, in lower case.
+    /// The name of the credential's header, in lower case.
     pub header: String,
 }
 
 impl Credential {
-    /// The origin of a credential for health checks. Those dial addresses that operators can change, so they get none of a hook's.
+    /// The `origin` of a credential for health checks. Checks connect to addresses that operators can change, so they
+    /// never get a hook's credential.
     pub const CHECKS: &str = "checks";
 
     /// The query parameter that carries the value, if no header does.
@@ -54,7 +57,7 @@ impl Credential {
         self.header.as_deref().filter(|_| self.origin == Self::CHECKS)?.strip_prefix('?')
     }
 
-    /// The checked name of what carries the value of a credential for checks.
+    /// Validates and returns the name of the header or query parameter that carries a check credential's value.
     fn carrier(&self) -> Result<String, SitesError> {
         let Some(name) = self.parameter() else { return Ok(self.header()?.0.to_string()) };
         for (at, text, most) in
@@ -71,7 +74,7 @@ impl Credential {
         Ok(format!("?{name}"))
     }
 
-    /// Checks the values, and returns all but the secret in their usual spelling.
+    /// Validates the credential, and returns its normalised fields without the secret.
     pub fn check(&self) -> Result<CredentialView, SitesError> {
         check_name("name", &self.name)?;
         if self.origin == Self::CHECKS {

@@ -16,10 +16,10 @@ pub enum SitesError {
     /// There is nothing with this name.
     #[error("{0}")]
     NotFound(Message),
-    /// The present state does not allow it, and waiting does not help.
+    /// The current state does not allow the request, and waiting does not help.
     #[error("{0}")]
     Conflict(Message),
-    /// It may work later without any change.
+    /// A temporary failure: the same request may succeed later.
     #[error("{0}")]
     Unavailable(Message),
     /// The store has refused, does not answer, or holds a document that cannot be read.

@@ -1,7 +1,7 @@
 //! What a recovery depends on, and the evidence for it.
 //!
-//! A forecast names each [`Need`] with the [`Trial`] that would prove it. Members carry the trials out, and their
-//! [`Finding`]s make a [`Dependency`] of each need. What nobody has tried is unproven.
+//! A forecast lists each [`Need`] with the [`Trial`] that would prove it. Members run the trials, and their
+//! [`Finding`]s turn each need into a [`Dependency`]. A need that no member has tried is unproven.
 
 use std::collections::BTreeSet;
 
@@ -16,20 +16,20 @@ use crate::trial::{Finding, Trial};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteDependency")]
 pub struct Dependency {
-    /// Its kind.
+    /// The kind of the dependency.
     pub kind: DependencyKind,
-    /// The shard, site, provider, record or hook.
+    /// The shard, site, provider, record or hook that the dependency is about.
     pub subject: Message,
-    /// Whether it holds.
+    /// Whether the dependency holds.
     pub state: Proof,
-    /// What that state rests on. Left out if there is no evidence.
+    /// The kind of evidence behind `state`. Left out if there is no evidence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rests_on: Option<Grounds>,
     /// What was found, and what to do about it.
     pub message: Message,
-    /// The members that have checked it.
+    /// The members that have checked the dependency.
     pub checked_by: BTreeSet<MemberId>,
-    /// When the oldest of those checks was made. Milliseconds since 1970.
+    /// When the oldest of the members' checks was made, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checked_ms: Option<u64>,
 }
@@ -41,11 +41,11 @@ pub struct Dependency {
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SiteDependencyState")]
 pub enum Proof {
-    /// It was checked, and does not hold.
+    /// The dependency was checked, and does not hold.
     Failed,
-    /// There is no recent evidence for it.
+    /// There is no recent evidence for the dependency.
     Unproven,
-    /// It was checked lately, and holds.
+    /// The dependency was checked recently, and holds.
     Proven,
 }
 
@@ -56,11 +56,11 @@ pub enum Proof {
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SiteDependencyGrounds")]
 pub enum Grounds {
-    /// The operator has said so.
+    /// The operator has stated it, and nothing has verified it.
     Stated,
-    /// It follows from a setting, or from what a server reports.
+    /// The state follows from a setting, or from what a server reports.
     Read,
-    /// A member has tried it.
+    /// A member has tested the dependency.
     Tried,
 }
 
@@ -73,29 +73,29 @@ pub enum Grounds {
 pub enum DependencyKind {
     /// A majority of the voters is left, and they reach one another.
     Quorum,
-    /// Nothing that is said to be elsewhere has an address of the site.
+    /// Nothing that is configured to be at another site has an address of this site.
     Placement,
     /// Checks notice that the site is down.
     Detection,
     /// Another site serves the application.
     Spare,
-    /// The survivors can change the records.
+    /// The surviving members can change the DNS records at the provider.
     Provider,
-    /// A name server is left.
+    /// A name server still answers for the zone.
     NameServers,
-    /// No fixed record leads to the site.
+    /// No fixed DNS record points to the site.
     Records,
     /// The quotas of the store and the providers have room for the changes.
     Quota,
     /// A replica is made the master, and takes writes.
     Failover,
-    /// That replica has the data and a live link.
+    /// The replica that would take over has its master's data and a live link.
     Replication,
-    /// It is its master's equal.
+    /// The replica that would take over has the same settings, users, modules, release and capacity as its master.
     Equality,
-    /// The survivors can command the nodes.
+    /// The surviving members can send the commands of a failover to the nodes.
     Commands,
-    /// Clients can still ask for the master.
+    /// Clients can still ask a Sentinel port for the master.
     Discovery,
     /// A hook can be called.
     Hook,
@@ -108,7 +108,8 @@ pub enum DependencyKind {
 }
 
 impl Dependency {
-    /// One that the leader decides from its state. The forecast adds who has checked it, and when.
+    /// Creates a dependency that the leader decides from its own state, without a trial. The forecast later adds who
+    /// has checked it, and when.
     pub fn new(
         kind: DependencyKind,
         subject: impl Into<Message>,
@@ -126,13 +127,13 @@ impl Dependency {
         }
     }
 
-    /// The same on other grounds.
+    /// This dependency with other grounds.
     #[must_use]
     pub fn resting_on(self, grounds: Grounds) -> Self {
         Self { rests_on: Some(grounds), ..self }
     }
 
-    /// The same as a risk, unless it is proven. Risks have only the kinds that clients of 0.2.0 know.
+    /// This dependency as a risk, unless it is proven. Risks use only the kinds that clients of 0.2.0 know.
     pub fn risk(&self) -> Option<Risk> {
         use DependencyKind as Kind;
         let kind = match (self.state, self.kind) {
@@ -169,12 +170,12 @@ impl From<&Risk> for Dependency {
     }
 }
 
-/// A domain's part of the evidence.
+/// The evidence that one part of Portolan, such as DNS steering or the clusters, contributes to a forecast.
 #[derive(Debug, Clone, Default)]
 pub struct Evidence {
-    /// What the leader's state decides.
+    /// The dependencies that the leader decides from its own state.
     pub decided: Vec<Dependency>,
-    /// What members have to try.
+    /// The dependencies that members have to prove by trials.
     pub needs: Vec<Need>,
     /// What Portolan cannot know.
     pub unknowable: Vec<Message>,
@@ -191,8 +192,8 @@ pub struct Need {
 }
 
 impl Need {
-    /// What follows from the findings of all members that should have tried it. The worst of them counts.
-    /// If all have abstained, the error says what cannot be known.
+    /// Combines the findings of all members that should have tried this need into a dependency. The worst finding
+    /// counts. If all members have abstained, the error says what cannot be known.
     pub fn judge<'a>(
         self,
         findings: impl Iterator<Item = (MemberId, &'a Finding)> + Clone,
@@ -207,7 +208,8 @@ impl Need {
         let worst = findings.clone().min_by_key(|(_, it)| it.state);
         let is_disputed =
             findings.clone().any(|(_, it)| Some(it.state) != worst.map(|it| it.1.state));
-        // Clients may well reach a spare that one member does not.
+        // If members disagree on a trial of what clients see, it is only unproven: clients may well reach a spare that
+        // one member does not.
         let is_about_clients = matches!(
             self.trial,
             Trial::Check(_) | Trial::Unchecked { .. } | Trial::Visit(_) | Trial::Port { .. }

@@ -18,13 +18,13 @@ use crate::resource_state::Instance;
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum SiteChange {
-    /// Its addresses, nodes and members stop answering, all at once.
+    /// The site's addresses, nodes and members stop answering, all at once.
     Loss,
-    /// Its lines and masters are moved away.
+    /// The site's lines and masters are moved away.
     Evacuation,
-    /// Its lines are moved away, and its masters stay.
+    /// The site's lines are moved away, and its masters stay.
     Drain,
-    /// It gets back what it has given away.
+    /// The site gets back the lines and masters that were moved away.
     Return,
 }
 
@@ -42,9 +42,9 @@ impl SiteChange {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteScenario")]
 pub struct Scenario {
-    /// The site.
+    /// The name of the site that the scenario is about.
     pub site: String,
-    /// What happens to it.
+    /// What happens to the site.
     pub change: SiteChange,
     /// The site that should take over. If left out, the next by priority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -55,12 +55,12 @@ pub struct Scenario {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteForecast")]
 pub struct Forecast {
-    /// What is assumed.
+    /// The scenario that the forecast assumes.
     pub scenario: Scenario,
-    /// When it was made. Milliseconds since 1970.
+    /// When the forecast was made, in milliseconds since 1970.
     pub at_ms: u64,
-    /// What would not recover, or not move. The scenario is safe if there is nothing. For a loss, each unproven dependency
-    /// is here as `unknown`; a plan goes on in spite of those.
+    /// What would not recover, or not move. The scenario is safe if this list is empty. For a loss, each unproven
+    /// dependency is listed with the kind `unknown`. Unproven dependencies do not stop a plan.
     pub risks: Vec<Risk>,
     /// The lines that move.
     pub lines: Vec<LineMove>,
@@ -69,12 +69,13 @@ pub struct Forecast {
     /// The site resources that get another active instance.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub resources: Vec<ResourceMove>,
-    /// The group without the site's members; for a return, with them.
+    /// The state of the Raft group without the site's members or, for a return, with them.
     pub quorum: QuorumForecast,
-    /// All that it depends on: what has failed, what is unproven, and what is proven, in this order.
+    /// Everything that the scenario depends on: first the failed dependencies, then the unproven ones, then the proven
+    /// ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dependencies: Vec<Dependency>,
-    /// What it also depends on, and Portolan cannot know.
+    /// Further things that the scenario depends on, but that Portolan cannot know.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unknowable: Vec<Message>,
     /// For a loss: when the site was last evacuated without force, as far as the kept plans show. Milliseconds since 1970.
@@ -94,27 +95,27 @@ impl Forecast {
 /// A line that moves in the same way for some services of a zone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LineMove {
-    /// The zone.
+    /// The DNS zone of the services.
     pub zone: String,
-    /// The line.
+    /// The ISP line that moves.
     pub line: String,
-    /// `A`, `AAAA` or both.
+    /// The record types that move: `A`, `AAAA` or both.
     pub types: Vec<String>,
-    /// The sites that serve it now.
+    /// The sites that serve the line before the move.
     pub from: Vec<String>,
-    /// The sites that serve it afterwards.
+    /// The sites that serve the line after the move.
     pub to: Vec<String>,
-    /// The number of services.
+    /// The number of services whose line moves.
     pub count: usize,
-    /// Their names. A very large plan keeps only the first ones.
+    /// The names of the services. A very large plan keeps only the first ones.
     pub services: Vec<String>,
     /// How long it takes until the site counts as down; 0 for a planned move.
     pub detection_ms: u64,
-    /// How long the provider has lately taken from a change until its servers answered with it. Left out until that
-    /// was measured.
+    /// How long the provider has recently taken from a change until its servers answered with it. Left out until that
+    /// has been measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider_ms: Option<u64>,
-    /// How long resolvers keep the old answer after that.
+    /// How long resolvers keep the old answer after the provider's servers have the new one.
     pub ttl_ms: u64,
 }
 
@@ -128,20 +129,21 @@ impl LineMove {
 /// A shard that gets another master.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MasterMove {
-    /// Its cluster, as `namespace/name`.
+    /// The shard's cluster, as `namespace/name`.
     pub cluster: ClusterName,
-    /// Its index.
+    /// The shard's index in its cluster.
     pub shard: usize,
-    /// The address of its master.
+    /// The address of the shard's current master.
     pub from: String,
     /// The address of the replica that takes over.
     pub to: String,
-    /// The site of that replica.
+    /// The site of the replica that takes over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to_site: Option<String>,
-    /// How much that replica lacks now. A loss of the site loses it; a planned move waits for it.
+    /// How far the replica that takes over is currently behind, in `lag_unit`. A loss of the site loses this data, and
+    /// a planned move waits for it.
     pub lag: u64,
-    /// `writes` for Kvrocks, `bytes` for Redis and Valkey.
+    /// The unit of `lag`: `writes` for Kvrocks, `bytes` for Redis and Valkey.
     pub lag_unit: String,
     /// How long it takes until the master is replaced; 0 for a planned move.
     pub detection_ms: u64,
@@ -155,15 +157,15 @@ pub struct ResourceMove {
     pub resource: String,
     /// The instance that is active now.
     pub from: Instance,
-    /// The one that takes over. After a loss, the resource's own manager may choose another.
+    /// The instance that takes over. After a loss, the resource's own manager may choose another.
     pub to: Instance,
-    /// Whether that may lack acknowledged writes afterwards.
+    /// Whether the instance that takes over may lack acknowledged writes.
     pub may_lose_data: bool,
     /// How long it takes until the lost instance is replaced; 0 for a planned move.
     pub detection_ms: u64,
 }
 
-/// What is left of the group.
+/// What is left of the Raft group in a scenario.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct QuorumForecast {
     /// Whether a majority of the voters is left.
@@ -172,11 +174,11 @@ pub struct QuorumForecast {
     pub voters: usize,
     /// The voters that answer now, and are not lost.
     pub left: BTreeSet<MemberId>,
-    /// The members that go with the site, learners included.
+    /// The members that are lost with the site, learners included.
     pub lost: BTreeSet<MemberId>,
-    /// The voters that no site names. They are taken to be elsewhere.
+    /// The voters that belong to no site. They are assumed to be elsewhere.
     pub unplaced: BTreeSet<MemberId>,
-    /// How long the election takes at most if the leader goes with the site, and 0 otherwise.
+    /// The longest time that an election takes if the leader is lost with the site, and 0 otherwise.
     pub election_ms: u64,
 }
 
@@ -184,9 +186,9 @@ pub struct QuorumForecast {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteRisk")]
 pub struct Risk {
-    /// Its kind.
+    /// The kind of the risk.
     pub kind: RiskKind,
-    /// The service, shard, provider or site.
+    /// The service, shard, provider or site that is at risk.
     pub subject: Message,
     /// What would happen, and what to do about it.
     #[serde(flatten, with = "message_with_id")]
@@ -195,7 +197,7 @@ pub struct Risk {
 }
 
 impl Risk {
-    /// A risk.
+    /// Creates a risk of this kind for `subject`.
     pub fn new(kind: RiskKind, subject: impl Into<Message>, message: impl Into<Message>) -> Self {
         Self { kind, subject: subject.into(), message: message.into() }
     }
@@ -216,17 +218,18 @@ pub enum RiskKind {
     Undetected,
     /// A provider cannot be written to: its credentials are refused, or its plugin does not run.
     Provider,
-    /// What is left of a provider's quota, or of the store's, is too small for the changes.
+    /// The remaining quota of a provider, or of the store, is too small for the changes.
     Quota,
     /// All copies of a shard are at the site.
     NoCopy,
-    /// A shard has a copy elsewhere, and that would not become its master.
+    /// A shard has a replica at another site, but that replica would not become its master.
     NoFailover,
-    /// A shard has a master afterwards, and that refuses writes.
+    /// A shard would have a master afterwards, but that master would refuse writes.
     NoWrites,
     /// A service that follows a cluster would be served away from its masters.
     AwayFromData,
-    /// The site or the replica that should take over is not fit to, a hook cannot be called, or an objective is missed.
+    /// The site or the replica that should take over is not fit to do so, a hook cannot be called, or a recovery
+    /// objective is missed.
     Unfit,
     /// Something is unproven, or cannot be read.
     Unknown,

@@ -1,4 +1,4 @@
-//! Steps of the operator's own.
+//! Hooks: steps that an operator adds to the plans of sites.
 
 use std::time::Duration;
 
@@ -19,16 +19,16 @@ const MAX_QUESTION_BYTES: usize = 500;
 const METHODS: [&str; 5] = ["POST", "PUT", "PATCH", "DELETE", "GET"];
 const HOUR_MS: u64 = 3_600_000;
 
-/// On which side of its phase a hook runs.
+/// Whether a hook runs before or after its phase.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "HookMoment")]
 pub enum Moment {
-    /// Before its first step.
+    /// Before the first step of the phase.
     Before,
-    /// After its last step.
+    /// After the last step of the phase.
     After,
 }
 
@@ -37,32 +37,32 @@ pub enum Moment {
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "HookOccasion")]
 pub enum Occasion {
-    /// In evacuations.
+    /// The hook runs in evacuations.
     Evacuate,
-    /// In returns.
+    /// The hook runs in returns.
     Return,
-    /// Once after the unplanned loss of a site: `after` its `traffic` or its `data` has left.
+    /// The hook runs once after the unplanned loss of a site, `after` the site's `traffic` or its `data` has left.
     Loss,
-    /// For each forecast, which depends on its success. It is a `GET`, `before` the phase that needs it.
+    /// The hook runs for each forecast, which depends on its success. It is a `GET`, `before` the phase that needs it.
     Check,
 }
 
-/// A step of the operator's own: an HTTP call, or an approval by a person.
+/// A step that an operator adds to plans: an HTTP call, or an approval by a person.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "SiteHook")]
 pub struct Hook {
-    /// Its name. Hooks at the same place run in the order of their names.
+    /// The name of the hook. Hooks at the same point of a plan run in the order of their names.
     pub name: String,
-    /// The site whose plans have it. If left out, all.
+    /// The site whose plans include the hook. If left out, the plans of all sites do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<String>,
-    /// When it runs. If left out, in evacuations and in returns.
+    /// When the hook runs. If left out, in evacuations and in returns.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on: Option<Occasion>,
-    /// Before its phase, or after it.
+    /// Whether the hook runs before or after its phase.
     pub when: Moment,
-    /// Its phase.
+    /// The phase of the plan that the hook belongs to.
     pub phase: Phase,
     /// The request to send. Give this or `approval`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -70,12 +70,12 @@ pub struct Hook {
     /// What a person is asked to confirm, in at most 500 bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approval: Option<String>,
-    /// The deadline of each attempt of a call: 30 s if left out, an hour at most. That of an approval: a day if left
-    /// out, a week at most.
+    /// The time limit, in milliseconds. For each attempt of a call: 30 s if left out, and an hour at most. For an
+    /// approval: a day if left out, and a week at most.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
-    /// Whether Portolan may call it. Checks and approvals run in either mode. If a request leaves this out, it stays as it is.
-    /// From feature level 4.
+    /// Whether Portolan may call the hook. Checks and approvals run in either mode. If a request leaves this out, the
+    /// mode is unchanged. Needs feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<Mode>,
 }
@@ -86,7 +86,7 @@ impl Document for Hook {}
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HookCall {
-    /// Where it goes. Readers of plans see it, so secrets belong in `credential`.
+    /// The URL of the request. Anyone who can read plans sees it, so secrets belong in `credential`.
     pub url: String,
     /// `POST` (if left out), `PUT`, `PATCH`, `DELETE` or `GET`. A check is always a `GET`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -100,13 +100,14 @@ pub struct HookCall {
     /// Whether the host may have a private address.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_private: bool,
-    /// How often it is tried while there is no answer, or the status is 408, 429 or from 500 on: 1 to 10. If left out, 3.
+    /// How many times the call is tried while there is no answer, or the status is 408, 429, or 500 and above: 1 to 10.
+    /// If left out, 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attempts: Option<u32>,
 }
 
 impl Hook {
-    /// An error if Portolan may not call the hook.
+    /// Fails if the hook is watch-only, so that Portolan may not call it.
     pub fn check_managed(&self) -> Result<(), SitesError> {
         match self.mode.unwrap_or_default() {
             Mode::Manage => Ok(()),
@@ -118,7 +119,7 @@ impl Hook {
         }
     }
 
-    /// Checks the values.
+    /// Validates the hook's fields.
     pub fn check(&self) -> Result<(), SitesError> {
         check_name("name", &self.name)?;
         self.site.iter().try_for_each(|site| check_name("site", site))?;
@@ -176,19 +177,19 @@ impl Hook {
         Err(SitesError::invalid(at, message))
     }
 
-    /// Whether it runs outside of plans.
+    /// Whether the hook runs outside of plans: after a loss, or as a check.
     pub fn is_outside_plans(&self) -> bool {
         matches!(self.on, Some(Occasion::Loss | Occasion::Check))
     }
 
-    /// Whether it runs for a site on this occasion.
+    /// Whether the hook runs for a site on this occasion.
     pub fn runs_on(&self, site: &str, occasion: Occasion) -> bool {
         let is_of_plans = matches!(occasion, Occasion::Evacuate | Occasion::Return);
         self.site.as_deref().is_none_or(|own| is_same_site(own, site))
             && self.on.map_or(is_of_plans, |on| on == occasion)
     }
 
-    /// The deadline of an attempt, or of the approval.
+    /// The time limit of one attempt of the call, or of the approval.
     pub fn timeout(&self) -> Duration {
         let default_ms = if self.call.is_some() { 30_000 } else { 24 * HOUR_MS };
         Duration::from_millis(self.timeout_ms.unwrap_or(default_ms))
@@ -198,7 +199,7 @@ impl Hook {
         if self.call.is_some() { StepKind::Call } else { StepKind::Approval }
     }
 
-    /// Whether the plans of a site in this direction have it.
+    /// Whether the hook is part of a site's plans in this direction.
     pub fn runs_for(&self, site: &str, direction: Direction) -> bool {
         self.runs_on(
             site,
@@ -211,12 +212,12 @@ impl Hook {
 }
 
 impl HookCall {
-    /// Its URL.
+    /// Parses and validates the call's URL.
     pub fn url(&self) -> Result<Url, SitesError> {
         parse_url("call.url", &self.url)
     }
 
-    /// Its method.
+    /// Parses and validates the call's HTTP method.
     pub fn method(&self) -> Result<http::Method, SitesError> {
         let name = self.method.as_deref().unwrap_or(METHODS[0]);
         let known = METHODS.iter().find(|it| it.eq_ignore_ascii_case(name));
@@ -255,7 +256,7 @@ impl HookCall {
     }
 }
 
-/// Errors do not repeat the text, which may have a password.
+/// Parses an HTTP or HTTPS URL without credentials. Errors do not repeat the text, because it may contain a password.
 pub(crate) fn parse_url(at: &str, text: &str) -> Result<Url, SitesError> {
     check_line(at, text, MAX_URL_BYTES)?;
     let url = Url::parse(text).ok().filter(|it| matches!(it.scheme(), "http" | "https"));

@@ -1,10 +1,11 @@
-//! What is said and stored about whole sites. Nothing here does I/O.
+//! The data types of whole sites, as the API shows them and the store keeps them. Nothing here does I/O.
 //!
 //! * `forecast`: what happens if a site dies, is evacuated, or returns.
-//! * `evidence`, `trial`: what that depends on, and how it is proven. `addresses`: what stands at a site.
+//! * `evidence`, `trial`: what a forecast depends on, and how that is proven. `addresses`: which site an address
+//!   belongs to.
 //! * `plan`, `step`: an evacuation or a return, and how far it has come.
-//! * `hook`, `credential`, `window`: the operator's own steps, and schedules.
-//! * `resource`, `resource_state`: what a plugin moves with its site, and what is known of it.
+//! * `hook`, `credential`: steps that an operator adds to plans, and their secrets. `window`: schedules.
+//! * `resource`, `resource_state`: something that a plugin moves with its site, and its observed state.
 //! * `ports`: what `portolan-sites` needs from DNS steering ([`Traffic`]) and from the clusters ([`Data`]).
 //!
 //! Names of sites are compared without regard to case, with [`is_same_site`].

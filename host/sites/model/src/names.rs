@@ -8,12 +8,13 @@ use crate::error::SitesError;
 
 const MAX_NAME_BYTES: usize = 64;
 
-/// Whether two names mean one site. DNS steering allows no two that differ in case alone.
+/// Whether two names denote the same site, ignoring case. DNS steering allows no two sites whose names differ only in
+/// case.
 pub fn is_same_site(one: &str, other: &str) -> bool {
     one.eq_ignore_ascii_case(other)
 }
 
-/// Checks the name of a site, a hook, a credential or a window. `at` is its field.
+/// Validates the name of a site, a hook, a credential or a window. `at` is the request field, for the error.
 pub fn check_name(at: &str, name: &str) -> Result<(), SitesError> {
     let is_plain = name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it));
     if is_plain && name.len() <= MAX_NAME_BYTES && name.bytes().any(|it| it != b'.') {
@@ -28,7 +29,7 @@ pub fn check_name(at: &str, name: &str) -> Result<(), SitesError> {
     ))
 }
 
-/// Checks a text of one line.
+/// Validates that a text is one non-empty line of at most `max_bytes`.
 pub(crate) fn check_line(at: &str, text: &str, max_bytes: usize) -> Result<(), SitesError> {
     if text.trim().is_empty() || text.len() > max_bytes || text.contains(char::is_control) {
         return Err(SitesError::invalid(

@@ -10,7 +10,7 @@ use crate::names::{check_name, check_range, is_same_site};
 use crate::ports::ClusterName;
 use crate::step::{Step, StepState};
 
-/// A timeline that grows beyond this loses entries from its middle.
+/// The most entries in a plan's timeline. Beyond that, entries are dropped from its middle.
 const MAX_TIMELINE: usize = 500;
 
 /// Whether a site leaves service or comes back.
@@ -20,22 +20,22 @@ const MAX_TIMELINE: usize = 500;
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SiteDirection")]
 pub enum Direction {
-    /// It leaves.
+    /// The site leaves service.
     Evacuate,
-    /// It comes back.
+    /// The site comes back into service.
     Return,
 }
 
-/// What moves first.
+/// Whether a plan moves a site's DNS lines or its masters first.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SiteOrder")]
 pub enum Order {
-    /// The lines, and then the masters.
+    /// The DNS lines move first, and then the masters.
     TrafficFirst,
-    /// The masters, and then the lines.
+    /// The masters move first, and then the DNS lines.
     DataFirst,
 }
 
@@ -55,16 +55,18 @@ impl Order {
 #[serde(default, deny_unknown_fields)]
 #[schemars(rename = "SitePlanRequest")]
 pub struct PlanRequest {
-    /// The site that takes over. If left out, each line and shard goes to its next by priority. Not for a return.
+    /// The site that takes over. If left out, each line and shard goes to its next site by priority. Not allowed for a
+    /// return.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
-    /// What moves first. If left out, `traffic-first`; for a return, the reverse of its evacuation.
+    /// Whether the lines or the masters move first. If left out, `traffic-first`, or for a return the reverse of its
+    /// evacuation's order.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub order: Option<Order>,
     /// Moves only the lines: masters and leadership stay. Not for a return.
     pub traffic_only: bool,
-    /// Goes on in spite of risks, leaves what cannot move where it is, and passes hooks that cannot be called. It never gives
-    /// up a write.
+    /// Goes on in spite of risks, leaves in place whatever cannot move, and skips hooks that cannot be called. Even a
+    /// forced plan never gives up a write.
     pub force: bool,
     /// How long each of Portolan's own steps may take: a second to a day. If left out, five minutes.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -74,7 +76,7 @@ pub struct PlanRequest {
 }
 
 impl PlanRequest {
-    /// Checks the values.
+    /// Validates the request for this site and direction.
     pub fn check(&self, site: &str, direction: Direction) -> Result<(), SitesError> {
         check_name("site", site)?;
         if let Some(to) = &self.to {
@@ -107,21 +109,21 @@ impl PlanRequest {
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SitePlanState")]
 pub enum PlanState {
-    /// It waits to be applied.
+    /// The plan waits to be applied.
     Proposed,
-    /// The leader is carrying it out.
+    /// The leader is carrying out the plan.
     Running,
-    /// A person must approve its next step.
+    /// A person must approve the plan's next step.
     AwaitingApproval,
-    /// An operator has paused it.
+    /// An operator has paused the plan.
     Paused,
-    /// A step has failed. The plan can be resumed or taken back.
+    /// A step has failed. The plan can be resumed or rolled back.
     Failed,
     /// All steps are done.
     Done,
-    /// It has changed nothing: its check has failed, or its window was missed.
+    /// The plan has ended without changing anything: its check has failed, or its window was missed.
     Refused,
-    /// It was given up, and `undone_by` undoes what it had done.
+    /// The plan was rolled back. The plan in `undone_by` undoes what it had done.
     RolledBack,
 }
 
@@ -134,17 +136,17 @@ pub enum PlanState {
 pub enum PlanAction {
     /// Starts a proposed plan.
     Apply,
-    /// Stops it once the handovers and the call that are under way have ended.
+    /// Pauses a plan once the running handovers and hook calls have ended.
     Pause,
     /// Continues a paused plan, or tries its failed step again.
     Resume,
     /// Continues a failed plan after its failed step. Steps that move something cannot be skipped.
     Skip,
-    /// Gives the approval that it waits for.
+    /// Gives the approval that a plan is waiting for.
     Approve,
-    /// Denies that approval, which fails the step.
+    /// Denies the approval that a plan is waiting for, which fails the step.
     Reject,
-    /// Takes it back, with a plan in the other direction.
+    /// Rolls a plan back, with a new plan in the other direction.
     Rollback,
 }
 
@@ -152,39 +154,39 @@ pub enum PlanAction {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SitePlan")]
 pub struct Plan {
-    /// Its number.
+    /// The number of the plan.
     pub id: u64,
     /// The site, and what happens to it.
     #[serde(flatten)]
     pub scenario: Scenario,
-    /// What moves first.
+    /// Whether the lines or the masters move first.
     pub order: Order,
-    /// Whether it goes on in spite of risks.
+    /// Whether the plan goes on in spite of risks.
     pub force: bool,
     /// How long each of Portolan's own steps may take.
     pub step_timeout_ms: u64,
-    /// How far it has come.
+    /// How far the plan has come.
     pub state: PlanState,
-    /// Why it has failed or was refused.
+    /// Why the plan has failed or was refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<Message>,
-    /// When it was made. Milliseconds since 1970.
+    /// When the plan was made, in milliseconds since 1970.
     pub created_ms: u64,
-    /// The window that has started it.
+    /// The scheduled window that started the plan.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<String>,
-    /// Whether it is a drill, which is taken back as soon as it fails.
+    /// Whether the plan is a drill, which is rolled back as soon as it fails.
     pub is_drill: bool,
     /// When the site returns by itself. Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub return_at_ms: Option<u64>,
-    /// The id of the unfinished plan that this one takes back.
+    /// The id of the unfinished plan that this one rolls back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rolls_back: Option<u64>,
     /// The id of the plan that undoes this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undone_by: Option<u64>,
-    /// Its steps, in order.
+    /// The plan's steps, in order.
     pub steps: Vec<Step>,
     /// What has happened so far.
     pub report: Report,
@@ -204,7 +206,7 @@ impl Plan {
         steps.find(|(_, it)| !matches!(it.state, StepState::Done | StepState::Skipped))
     }
 
-    /// Adds to the timeline.
+    /// Adds an entry to the plan's timeline.
     pub fn record(&mut self, at_ms: u64, text: Message) {
         let timeline = &mut self.report.timeline;
         if timeline.len() >= MAX_TIMELINE {
@@ -214,7 +216,7 @@ impl Plan {
     }
 }
 
-/// What a run has done.
+/// The report of what a plan has done.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SitePlanReport")]
 pub struct Report {
@@ -223,7 +225,7 @@ pub struct Report {
     /// The longest time for which a shard or a resource took no writes. Left out if none was measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub longest_stall: Option<Stall>,
-    /// What has turned out otherwise than the forecast said.
+    /// Where the outcome differs from the forecast.
     pub differences: Vec<Message>,
     /// What the plan has relied on without evidence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -233,9 +235,9 @@ pub struct Report {
 /// Something that has happened to a plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TimelineEntry {
-    /// When. Milliseconds since 1970.
+    /// When the event happened, in milliseconds since 1970.
     pub at_ms: u64,
-    /// What.
+    /// What happened.
     pub text: Message,
 }
 
@@ -243,11 +245,11 @@ pub struct TimelineEntry {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "WriteStall")]
 pub struct Stall {
-    /// Its cluster, as `namespace/name`. A resource has its name here, without a slash.
+    /// The shard's cluster, as `namespace/name`. For a resource, this is the resource's name, without a slash.
     pub cluster: ClusterName,
-    /// Its index.
+    /// The shard's index in its cluster.
     pub shard: usize,
-    /// From the order to stop the old master until the new one had taken over, or for as long as probes found no master
-    /// that takes writes.
+    /// The length of the stall: from the order to stop the old master until the new one had taken over, or for as long
+    /// as probes found no master that accepts writes.
     pub duration_ms: u64,
 }

@@ -1,4 +1,4 @@
-//! Something that a plugin moves with its site, as an operator sets it.
+//! The definition of a site resource: something that a plugin moves along with its site.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -15,62 +15,65 @@ use crate::error::SitesError;
 use crate::names::{check_line, check_name};
 use crate::resource_state::ResourceState;
 
-/// Stands for a secret. In a request, it keeps the stored one.
+/// The placeholder for a secret. In a request, it keeps the stored secret.
 pub const SET: &str = "set";
-/// The most credentials, hosts, placed instances, and resources to wait for.
+/// The most entries in each of a resource's `credentials`, `hosts`, `placement` and `after`.
 const MAX_ITEMS: usize = 64;
-/// The most bytes of the settings as JSON, of one secret, and of one text in PEM.
+/// The size limit, in bytes, of the settings as JSON, of each secret, and of each PEM text.
 const MAX_BYTES: usize = 16 << 10;
 const MAX_INSTANCE_BYTES: usize = 128;
 
-/// A plugin with its settings, credentials and granted hosts, for something that is active at one site.
+/// Something that is active at one site and that a plugin can move, such as a database. It names the plugin, with its
+/// settings, credentials and granted hosts.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SiteResource {
-    /// Its name.
+    /// The name of the resource.
     pub name: String,
-    /// The name of a plugin of the world `site-resource`.
+    /// The name of a plugin that implements the WIT world `site-resource`.
     pub plugin: String,
     /// The settings, as the plugin's manifest describes them, in at most 16 KiB.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub settings: Map<String, Value>,
-    /// The credentials, by their names in the manifest. Answers have `set` for each, which keeps the stored one.
+    /// The credentials, by their names in the plugin's manifest. Responses show `set` for each value, and `set` in a
+    /// request keeps the stored value.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(with = "BTreeMap<String, String>")]
     pub credentials: BTreeMap<String, Zeroizing<String>>,
     /// The hosts that the plugin may reach.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<HostGrant>,
-    /// What happens after the unplanned loss of its active instance.
+    /// What happens after the unplanned loss of the resource's active instance.
     #[serde(default)]
     pub on_loss: LossRule,
-    /// Whether Portolan may move it, or only watches it. If a request leaves this out, it stays as it is. From feature level 4.
+    /// Whether Portolan may move the resource, or only watches it. If a request leaves this out, the mode is unchanged.
+    /// Needs feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<Mode>,
     /// The resources that a plan moves before this one.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub after: BTreeSet<String>,
-    /// By the name of an instance: its site and address, in place of those that the plugin reports.
+    /// The site and the address of instances, by instance name. They override those that the plugin reports.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub placement: BTreeMap<String, InstancePlace>,
-    /// The proxy for all of its requests.
+    /// The proxy for all requests of the plugin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxy: Option<Proxy>,
     /// `USER:PASSWORD` for the proxy. It is a secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub proxy_login: Option<Zeroizing<String>>,
-    /// The only certificate authorities that it trusts for its hosts, in PEM.
+    /// The only certificate authorities that are trusted for the resource's hosts, in PEM.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
-    /// The certificate that it shows to its hosts, in PEM.
+    /// The client certificate that is presented to the resource's hosts, in PEM.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_certificate: Option<String>,
-    /// The private key of that certificate, in PEM. It is a secret.
+    /// The private key of the client certificate, in PEM. It is a secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub client_key: Option<Zeroizing<String>>,
-    /// Its own limits for each call of the plugin.
+    /// The resource's own limits for each call of the plugin.
     #[serde(default, skip_serializing_if = "BindingLimits::is_empty")]
     pub limits: BindingLimits,
 }
@@ -80,24 +83,24 @@ pub struct SiteResource {
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SiteResourceLossRule")]
 pub enum LossRule {
-    /// The resource's own manager replaces it, and Portolan follows.
+    /// The resource's own manager replaces the lost instance, and Portolan follows its choice.
     #[default]
     Follow,
     /// Portolan raises a trouble, and waits for a person to order a move.
     Ask,
-    /// Portolan moves it, if the plugin can fence the lost instance.
+    /// Portolan moves the resource, if the plugin can fence the lost instance.
     Automatic,
 }
 
-/// Where an instance stands.
+/// The site and the address of an instance.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "SiteResourcePlace")]
 pub struct InstancePlace {
-    /// Its site.
+    /// The site of the instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<String>,
-    /// The address that records hold while it is active.
+    /// The address that DNS records hold while the instance is active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<IpAddr>,
 }
@@ -106,9 +109,9 @@ pub struct InstancePlace {
 #[derive(Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteResourceView")]
 pub struct ResourceView {
-    /// What an operator has set.
+    /// The resource as an operator has defined it, without its secrets.
     pub resource: SiteResource,
-    /// What is known of it.
+    /// The state of the resource, as the leader has last observed it.
     pub state: ResourceState,
 }
 
@@ -123,7 +126,7 @@ impl std::fmt::Debug for ResourceView {
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "SiteResourceMoveRequest")]
 pub struct MoveRequest {
-    /// The name of an instance, or of a site, whose best instance is taken.
+    /// The name of the instance to make active, or of a site whose best instance is chosen.
     pub to: String,
     /// Goes on although data may be lost, and although the former instance may not be fenced.
     #[serde(default)]
@@ -131,14 +134,14 @@ pub struct MoveRequest {
 }
 
 impl MoveRequest {
-    /// Checks the values.
+    /// Validates the request's fields.
     pub fn check(&self) -> Result<(), SitesError> {
         check_line("to", &self.to, MAX_INSTANCE_BYTES)
     }
 }
 
 impl SiteResource {
-    /// An error if Portolan only watches the resource.
+    /// Fails if Portolan only watches the resource.
     pub fn check_managed(&self) -> Result<(), SitesError> {
         match self.mode.unwrap_or_default() {
             Mode::Manage => Ok(()),
@@ -150,7 +153,7 @@ impl SiteResource {
         }
     }
 
-    /// Checks what does not depend on the plugin's manifest.
+    /// Validates the fields that do not depend on the plugin's manifest.
     pub fn check(&self) -> Result<(), SitesError> {
         check_name("name", &self.name)?;
         check_name("plugin", &self.plugin)?;
@@ -200,7 +203,7 @@ impl SiteResource {
         })
     }
 
-    /// Its secrets, each with the path of its field.
+    /// The resource's secrets, each with the path of its field.
     pub fn secrets(&mut self) -> impl Iterator<Item = (String, &mut Zeroizing<String>)> {
         let named =
             self.credentials.iter_mut().map(|(name, it)| (format!("credentials.{name}"), it));
@@ -208,7 +211,7 @@ impl SiteResource {
         named.chain(others.into_iter().filter_map(|(at, it)| Some((at.to_owned(), it.as_mut()?))))
     }
 
-    /// What the sandbox binds its plugin to.
+    /// The hosts, credentials and settings with which the sandbox binds the resource's plugin.
     pub fn grants(&self) -> Grants {
         let secret = |it: &Zeroizing<String>| it.as_str().into();
         Grants {
@@ -234,7 +237,8 @@ impl SiteResource {
     }
 }
 
-/// The names of the resources in the order in which they move: each after those that it names, and otherwise by name.
+/// The names of the resources in the order in which they move: each comes after the resources in its `after`, and
+/// otherwise they are ordered by name.
 ///
 /// # Errors
 /// The names of those that wait for one another.

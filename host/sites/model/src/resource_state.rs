@@ -1,4 +1,4 @@
-//! What is known of a site resource, and how an observation changes that. Pure.
+//! The observed state of a site resource, and how an observation changes it. This module does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -10,21 +10,23 @@ use serde::{Deserialize, Serialize};
 use crate::names::is_same_site;
 use crate::resource::LossRule;
 
-/// A resource is down once no instance has been active for so long. A switchover by its own manager takes some seconds.
+/// A resource counts as down once no instance has been active for this many milliseconds. A switchover by its own
+/// manager takes some seconds.
 const DOWN_AFTER_MS: u64 = 5_000;
-/// The same after Portolan has asked for a move.
+/// After Portolan has asked for a move, a resource counts as down only once no instance has been active for this many
+/// milliseconds.
 const MOVE_TAKES_MS: u64 = 30_000;
 
-/// What an instance is.
+/// The role of an instance of a resource.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SiteResourceRole")]
 pub enum InstanceRole {
-    /// It serves.
+    /// The instance serves clients.
     Active,
-    /// It answers, and does not serve.
+    /// The instance answers, but does not serve clients.
     Standby,
-    /// It does not answer, or is neither of the two.
+    /// The instance does not answer, or is neither active nor a standby.
     #[default]
     Unknown,
 }
@@ -33,23 +35,23 @@ pub enum InstanceRole {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteResourceInstance")]
 pub struct Instance {
-    /// Its name, as the plugin has it.
+    /// The name of the instance, as the plugin reports it.
     pub name: String,
-    /// Its site, if that is known.
+    /// The site of the instance, if that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<String>,
-    /// The address that records may hold: that in the resource's `placement`, or else the plugin's if it is that of a site
-    /// or of a granted host.
+    /// The address that DNS records may hold. It is the address in the resource's `placement`, or else the one that the
+    /// plugin reports, provided that it belongs to a site or a granted host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<IpAddr>,
-    /// What it is.
+    /// Whether the instance is active or a standby.
     pub role: InstanceRole,
-    /// Whether it does what its role asks.
+    /// Whether the instance works as its role requires.
     pub is_healthy: bool,
-    /// How far it was behind, in bytes. It is stored at most twice a minute.
+    /// How far the instance was behind, in bytes. The value is stored at most twice a minute.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<u64>,
-    /// What is wrong with it, in the plugin's words.
+    /// What is wrong with the instance, in the plugin's words.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub note: String,
 }
@@ -67,12 +69,12 @@ impl Instance {
         }
     }
 
-    /// Whether it stands at this site.
+    /// Whether the instance is at this site.
     pub fn is_at(&self, site: &str) -> bool {
         self.site.as_deref().is_some_and(|it| is_same_site(it, site))
     }
 
-    /// Its name, with its site if that is known.
+    /// The instance's name, with its site if that is known.
     pub fn label(&self) -> Message {
         match &self.site {
             Some(site) => message!("site-instance-at", "{name} at {site}", name = self.name),
@@ -86,16 +88,16 @@ impl Instance {
 pub struct SiteInstance {
     /// The name of the resource.
     pub resource: String,
-    /// The instance.
+    /// The state of the instance.
     pub instance: Instance,
 }
 
-/// What the leader has last observed of a resource, and what it has to do.
+/// What the leader has last observed of a resource, and any move that is ordered.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "SiteResourceState")]
 pub struct ResourceState {
-    /// Its instances. Empty until it was observed.
+    /// The resource's instances. Empty until the resource has been observed.
     pub instances: Vec<Instance>,
     /// The instance that was last seen as the only active one. Records point to it, even while none is active.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -103,43 +105,44 @@ pub struct ResourceState {
     /// Since when no instance is active. Milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub inactive_since_ms: Option<u64>,
-    /// Why the plugin cannot observe it. All else is older then.
+    /// Why the plugin cannot observe the resource. The other fields then show an earlier observation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Message>,
     /// When an observation was last stored. Milliseconds since 1970.
     pub observed_ms: u64,
-    /// The move that an operator or its rule has ordered, until that has ended.
+    /// The move that an operator or the loss rule has ordered, until that move has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub order: Option<MoveOrder>,
-    /// Why the last such move has failed, or why its rule orders none.
+    /// Why the last ordered move has failed, or why the loss rule orders none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<Message>,
-    /// Set if the last such move may have lost data: how far its target was behind.
+    /// Set if the last ordered move may have lost data. It says how far the move's target was behind.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loss: Option<Message>,
-    /// When the plugin was last asked to move it. Milliseconds since 1970.
+    /// When the plugin was last asked to move the resource, in milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub moved_ms: Option<u64>,
     /// When another instance was last seen to become active. Milliseconds since 1970. From feature level 4.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub switched_ms: Option<u64>,
-    /// Where the return of an evacuated site takes it.
+    /// The instance to which the resource moves back when its evacuated site returns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub home: Option<Home>,
 }
 
 impl Document for ResourceState {}
 
-/// A move that is not part of a plan.
+/// An order to move a resource outside of a plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteResourceOrder")]
 pub struct MoveOrder {
-    /// The name of an instance or of a site. If left out, the rule `automatic` has ordered it, and any instance will do.
+    /// The name of the target instance or site. If left out, the loss rule `automatic` has given the order, and any
+    /// instance will do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
-    /// Whether it goes on in spite of all that the plugin has found.
+    /// Whether the move goes ahead in spite of any problem that the plugin has found.
     pub force: bool,
-    /// When it was given. Milliseconds since 1970.
+    /// When the order was given, in milliseconds since 1970.
     pub at_ms: u64,
 }
 
@@ -147,19 +150,19 @@ pub struct MoveOrder {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteResourceHome")]
 pub struct Home {
-    /// The site.
+    /// The evacuated site.
     pub site: String,
-    /// The instance.
+    /// The name of the instance that was active there.
     pub instance: String,
 }
 
-/// What has happened to a resource, or after the loss of a site.
+/// The kind of an event about a resource, or about the hooks after a site's loss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SiteEvent {
     /// Another instance is active, after a move that Portolan has asked for.
     Moved,
-    /// Another instance is active, without one.
+    /// Another instance is active, although Portolan has not asked for a move.
     Failover,
     /// An instance has failed or recovered.
     Health,
@@ -177,14 +180,14 @@ impl std::fmt::Display for SiteEvent {
     }
 }
 
-/// The hooks that have run since a site is down.
+/// The loss hooks that have run since a site went down.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LossRecord {
-    /// Since when it is down. Milliseconds since 1970.
+    /// Since when the site is down, in milliseconds since 1970.
     pub since_ms: u64,
-    /// The names of those that are not called again.
+    /// The names of the hooks that are not called again for this loss.
     pub called: BTreeSet<String>,
-    /// Why some of them have failed.
+    /// Why hooks have failed, by hook name.
     pub failed: BTreeMap<String, Message>,
 }
 
@@ -194,7 +197,7 @@ impl Document for LossRecord {}
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Alarm {
     pub text: Message,
-    /// Milliseconds since 1970, if that is stored.
+    /// Since when the problem exists, in milliseconds since 1970, if that is stored.
     pub since_ms: Option<u64>,
 }
 
@@ -209,12 +212,12 @@ impl ResourceState {
         self.instance(self.active.as_deref()?)
     }
 
-    /// The instances that say that they are active.
+    /// The instances that report being active.
     pub fn claimants(&self) -> impl Iterator<Item = &Instance> {
         self.instances.iter().filter(|it| it.role == InstanceRole::Active)
     }
 
-    /// The only instance that is active now.
+    /// The active instance, if there is exactly one.
     pub fn sole_active(&self) -> Option<&Instance> {
         self.claimants().next().filter(|_| self.claimants().count() == 1)
     }
@@ -227,13 +230,14 @@ impl ResourceState {
         all
     }
 
-    /// Whether Portolan has asked for a move so lately that it explains what happens now. A move that has ended explains nothing.
+    /// Whether a move that Portolan has recently asked for is still in progress, and so explains the current state. A
+    /// move that has ended explains nothing.
     pub fn is_moving(&self, now_ms: u64) -> bool {
         self.moved_ms
             .is_some_and(|it| age_ms(it, now_ms) < MOVE_TAKES_MS && self.switched_ms < Some(it))
     }
 
-    /// The same after an observation.
+    /// This state, updated with an observation.
     #[must_use]
     pub fn observed(&self, observation: Result<Vec<Instance>, Message>, now_ms: u64) -> Self {
         let mut after = Self { observed_ms: now_ms, error: None, ..self.clone() };
@@ -242,7 +246,7 @@ impl ResourceState {
             Err(error) => return Self { error: Some(error), ..after },
         }
         let is_inactive = after.claimants().next().is_none();
-        // After the clock was set back, the wait before a promotion begins anew.
+        // If the clock was set back, restart the wait before an automatic promotion.
         after.inactive_since_ms =
             is_inactive.then(|| self.inactive_since_ms.unwrap_or(now_ms).min(now_ms));
         if let Some(active) = after.sole_active().map(|it| it.name.clone()) {
@@ -311,7 +315,7 @@ impl ResourceState {
         events
     }
 
-    /// That no instance is active, if that has lasted.
+    /// The alarm that no instance is active, once that has lasted long enough.
     pub fn outage(&self, name: &str, rule: LossRule, now_ms: u64) -> Option<Alarm> {
         let since_ms = self.inactive_since_ms?;
         let was_asked_for = self.is_moving(since_ms) && self.moved_ms <= Some(since_ms);
@@ -345,7 +349,8 @@ impl ResourceState {
         })
     }
 
-    /// What else is wrong. The instances at an `evacuated` site may be switched off.
+    /// The alarm for any problem other than an outage. Unhealthy instances at an `evacuated` site are ignored, because
+    /// they may be switched off.
     pub fn defect(&self, name: &str, evacuated: Option<&str>) -> Option<Alarm> {
         let is_expected = |it: &Instance| evacuated.is_some_and(|site| it.is_at(site));
         let sick = self.instances.iter().find(|it| !it.is_healthy && !is_expected(it));

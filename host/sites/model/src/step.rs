@@ -9,20 +9,20 @@ use serde::{Deserialize, Serialize};
 use crate::hook::{Hook, Moment};
 use crate::plan::{Direction, Order};
 
-/// A part of a plan. Hooks run before and after each.
+/// A phase of a plan. Hooks can run before and after each phase.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SitePhase")]
 pub enum Phase {
-    /// The lines move.
+    /// The DNS lines move.
     Traffic,
     /// The masters and the site resources move.
     Data,
     /// The group's leadership leaves the site.
     Leadership,
-    /// Names must resolve, and shards take writes.
+    /// The plan checks that names resolve and that shards accept writes.
     Verify,
 }
 
@@ -33,23 +33,24 @@ pub enum Phase {
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SiteStepKind")]
 pub enum StepKind {
-    /// Makes the forecast again, and stops at a risk.
+    /// Makes the forecast again, and stops the plan if there is a risk.
     Check,
-    /// Gives the lines their new owners.
+    /// Moves the DNS lines to their new sites.
     MoveLines,
-    /// Waits until the name servers give the new answers. In the phase `data`, those of services that follow clusters.
+    /// Waits until the name servers give the new answers. In the phase `data`, it waits for the answers of services
+    /// that follow clusters.
     VerifyAnswers,
     /// Waits until resolvers have dropped the old answers.
     WaitTtl,
     /// Hands the masters over.
     MoveMasters,
-    /// Has a voter elsewhere lead the group.
+    /// Transfers Raft leadership to a voter at another site.
     MoveLeadership,
-    /// Asks for the names, runs the checks at their new sites, and tries a write at each shard.
+    /// Queries the DNS names, runs the health checks at their new sites, and tests a write at each shard.
     Verify,
     /// Sends the request of a hook.
     Call,
-    /// Waits for a person.
+    /// Waits for a person's approval.
     Approval,
     /// Has the plugin of a site resource make another instance active, and waits until that is observed.
     MoveResource,
@@ -62,15 +63,15 @@ pub enum StepKind {
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "SiteStepState")]
 pub enum StepState {
-    /// It has not begun, or was interrupted.
+    /// The step has not begun, or was interrupted.
     Pending,
-    /// It is under way.
+    /// The step is running.
     Running,
-    /// It has succeeded.
+    /// The step has succeeded.
     Done,
-    /// It has failed.
+    /// The step has failed.
     Failed,
-    /// An operator has skipped it, or a forced plan has.
+    /// The step was skipped by an operator, or by a forced plan.
     Skipped,
 }
 
@@ -78,31 +79,31 @@ pub enum StepState {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteStep")]
 pub struct Step {
-    /// What it does.
+    /// What the step does.
     pub kind: StepKind,
-    /// Its phase. The check has none.
+    /// The phase that the step belongs to. The initial check has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<Phase>,
     /// The hook of a call or an approval, as it was when the plan was made.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hook: Option<Hook>,
-    /// The name of the resource that it moves.
+    /// The name of the resource that the step moves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource: Option<String>,
-    /// How far it has come.
+    /// How far the step has come.
     pub state: StepState,
-    /// How often it was begun.
+    /// How many times the step was begun.
     pub attempts: u32,
-    /// When it first began. Milliseconds since 1970.
+    /// When the step first began, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_ms: Option<u64>,
-    /// When it ended. Milliseconds since 1970.
+    /// When the step ended, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended_ms: Option<u64>,
     /// When the wait for a TTL or an approval ends. Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<u64>,
-    /// What it waits for, why it has failed, or what it has found.
+    /// What the step is waiting for, why it has failed, or what it has found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<Message>,
 }
@@ -123,7 +124,7 @@ impl Step {
         }
     }
 
-    /// Its name in the timeline: that of its hook, or its kind and its resource.
+    /// The step's name in the timeline: its hook's name, or its kind and its resource.
     pub fn name(&self) -> String {
         match (&self.hook, &self.resource) {
             (Some(hook), _) => hook.name.clone(),
@@ -133,7 +134,8 @@ impl Step {
     }
 }
 
-/// The steps of a plan with these phases. Hooks at the same place, and resources, are in the order in which they are given.
+/// The steps of a plan with these phases. Resources, and hooks at the same point of the plan, keep the order in which
+/// they are given.
 pub fn steps(
     site: &str,
     direction: Direction,

@@ -1,4 +1,4 @@
-//! What members try for a forecast, and what they find.
+//! The trials that members run for a forecast, and their findings.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 use crate::evidence::{Grounds, Proof};
 use crate::ports::ClusterName;
 
-/// Something that a member tries.
+/// A test that a member runs to prove a dependency of a forecast.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Trial {
-    /// It asks another member.
+    /// Pings another member.
     Member(MemberId),
-    /// It connects to the server of a hook, and sends no request unless the hook is a check.
+    /// Connects to the server of a hook. No request is sent unless the hook is a check.
     Hook {
         /// The hook's name.
         name: String,
@@ -23,97 +23,97 @@ pub enum Trial {
         #[serde(default)]
         is_check: bool,
     },
-    /// It reads a name at a provider, and may write another.
+    /// Reads a name at a DNS provider, and may write a trial record.
     Provider {
         binding: String,
         revision: u64,
-        /// One of its zones.
+        /// One of the provider's zones.
         zone: String,
-        /// The name of a service there.
+        /// The name of a service in that zone.
         name: String,
     },
-    /// It has the plugin of a site resource observe it, and looks whether an instance answers.
+    /// Has the plugin observe a site resource, and checks that an instance answers.
     Resource {
         /// The resource's name.
         name: String,
         revision: u64,
         instance: String,
     },
-    /// It runs the health check with this id.
+    /// Runs the health check with this id.
     Check(String),
-    /// It runs the check of one site at an address of another, which has none.
+    /// Runs one site's health check against an address of another site, which has no check.
     Unchecked {
         /// The site without a check.
         site: String,
         address: IpAddr,
-        /// The site whose check is run, if one has a check that can be.
+        /// The site whose check is borrowed, if any site has a suitable one.
         like: Option<String>,
     },
-    /// It visits a spare and the active server, and compares them.
+    /// Visits a spare and the active server, and compares them.
     Visit(ServerPair),
-    /// It asks a name server for a zone, or connects to a Sentinel port.
+    /// Queries a name server for a zone, or connects to a Sentinel port.
     Port {
-        /// The member that listens there, and may not vouch for itself.
+        /// The member that listens on the port. Its own trial does not count.
         owner: Option<MemberId>,
         address: String,
         zone: Option<String>,
     },
-    /// It finds out whether the disk of a replica has room.
+    /// Tests whether the disk of a replica has room.
     Disk {
         cluster: ClusterName,
         /// The address of the replica.
         node: String,
     },
-    /// It rehearses a failover.
+    /// Rehearses the commands of a failover on the nodes.
     Commands {
         cluster: ClusterName,
         /// The addresses of the nodes.
         nodes: Vec<String>,
-        /// Whether it would have to begin that by itself.
+        /// Whether the member would have to start the failover automatically.
         is_automatic: bool,
     },
-    /// It looks whether a replica gets its master's writes.
+    /// Checks that a replica receives its master's writes.
     Link {
         cluster: ClusterName,
         /// The address of the replica.
         node: String,
     },
-    /// It compares a replica with its master.
+    /// Compares a replica with its master.
     Equality {
         cluster: ClusterName,
         /// The address of the replica.
         node: String,
-        /// Whether that was the master before, so that only a lack of room speaks against it.
+        /// Whether the replica was the master before the evacuation. If so, only a lack of room counts against it.
         is_returning: bool,
     },
 }
 
-/// A spare, and the server whose place it would take for some names.
+/// A spare server, and the active server that it would replace for some DNS names.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ServerPair {
     /// The sites of the active server and of the spare.
     pub sites: [String; 2],
-    /// Their addresses, in the same order.
+    /// The addresses of the active server and of the spare.
     pub addresses: [IpAddr; 2],
-    /// The port that their check connects to.
+    /// The port that the health checks of both servers connect to.
     pub port: Option<u16>,
-    /// Whether that check uses TLS, if it is one of HTTP.
+    /// Whether the health check uses TLS. `None` unless it is an HTTP check.
     pub is_secure: Option<bool>,
     pub hosts: BTreeSet<String>,
 }
 
 impl Trial {
-    /// Whether members below feature level 4 do not know it.
+    /// Whether the trial is unknown to members below feature level 4.
     pub fn is_of_level_4(&self) -> bool {
         matches!(self, Self::Visit(_) | Self::Port { .. })
     }
 
-    /// Whether its outcome is the same from any member, so that the leader's is enough.
+    /// Whether the trial's outcome is the same from any member, so that only the leader has to run it.
     pub fn is_for_leader(&self) -> bool {
         matches!(self, Self::Link { .. } | Self::Equality { .. } | Self::Disk { .. })
     }
 
-    /// The cluster that it is about.
+    /// The cluster that the trial is about, if any.
     pub fn cluster(&self) -> Option<&str> {
         match self {
             Self::Commands { cluster, .. }
@@ -125,63 +125,63 @@ impl Trial {
     }
 }
 
-/// How much is tried for a forecast.
+/// How thoroughly the dependencies of a forecast are tested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Effort {
-    /// Only that for which there is no recent evidence.
+    /// Tests only the dependencies that have no recent evidence.
     Routine,
-    /// All but providers, as far as that is quick.
+    /// Tests all dependencies afresh except DNS providers, as far as that is quick.
     Afresh,
-    /// Providers, too, and with a write.
+    /// Tests DNS providers too, including a write.
     Full,
 }
 
 /// The outcome of a trial at one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// What it shows.
+    /// Whether the trial has proven its need, has failed, or has shown neither.
     pub state: Proof,
-    /// What was found, as a sentence. A proof may leave that to the claim of its need.
+    /// What was found, as a sentence. A successful trial may leave this empty, and the claim of its need is then shown.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub reason: Message,
-    /// How long ago it was tried; none if it was not.
+    /// How long ago the trial was run. `None` if it was not run.
     pub age_ms: Option<u64>,
-    /// Left out if it is what trials of its kind rest on.
+    /// The grounds of the finding. Left out if they are the usual ones for this kind of trial.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rests_on: Option<Grounds>,
-    /// Whether the member has no way to tell.
+    /// Whether the member abstains because it has no way to run the trial.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub abstains: bool,
 }
 
 impl Finding {
-    /// Of a trial that has just succeeded.
+    /// The finding of a trial that has just succeeded.
     pub fn proven() -> Self {
         Self::new(Proof::Proven, Message::default())
     }
 
-    /// Of a trial that has just ended.
+    /// The finding of a trial that has just ended.
     pub fn new(state: Proof, reason: Message) -> Self {
         Self { state, reason, age_ms: Some(0), rests_on: None, abstains: false }
     }
 
-    /// Of a trial that could not be made.
+    /// The finding of a trial that could not be run.
     pub fn untried(reason: impl Into<Message>) -> Self {
         Self { age_ms: None, ..Self::new(Proof::Unproven, reason.into()) }
     }
 
-    /// Of a member that has no way to tell. `what` continues the words "Portolan cannot know".
+    /// The finding of a member that has no way to run the trial. `what` continues the words "Portolan cannot know".
     pub fn unknowable(what: Message) -> Self {
         Self { abstains: true, ..Self::untried(what) }
     }
 
-    /// Of a trial that holds only because the operator accepts what it has found.
+    /// The finding of a trial that passes only because the operator has accepted the differences that it found.
     pub fn accepted(what: Message) -> Self {
         Self { rests_on: Some(Grounds::Stated), ..Self::new(Proof::Proven, what) }
     }
 
-    /// The same, found so long ago.
+    /// This finding, made older by `age_ms`.
     #[must_use]
     pub fn aged(self, age_ms: u64) -> Self {
         Self { age_ms: self.age_ms.map(|it| it + age_ms), ..self }

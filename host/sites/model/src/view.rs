@@ -13,33 +13,33 @@ use crate::resource_state::{Alarm, LossRecord, SiteInstance};
 use crate::step::Phase;
 use crate::window::Window;
 
-/// A site, with all that stands there.
+/// A site, with its lines, nodes, resources and members.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "WholeSite")]
 pub struct SiteView {
-    /// Its code in DNS steering, or the site that nodes name.
+    /// The site's code in DNS steering, or the site name that nodes have.
     pub name: String,
-    /// Whether it is up, and no operator has drained it or forced it down.
+    /// Whether the site is up, and no operator has drained it or forced it down.
     pub is_healthy: bool,
-    /// See [`TrafficSite::is_up_itself`](crate::TrafficSite::is_up_itself).
+    /// Whether the site passes its own check, as in [`TrafficSite::is_up_itself`](crate::TrafficSite::is_up_itself).
     #[serde(skip)]
     pub is_up_itself: bool,
-    /// The lines that it serves now.
+    /// The lines that the site currently serves.
     pub lines: Vec<ServedLine>,
-    /// The masters and replicas there.
+    /// The masters and replicas at the site.
     pub nodes: Vec<SiteNode>,
-    /// The instances of site resources there.
+    /// The instances of site resources at the site.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub resources: Vec<SiteInstance>,
-    /// The members there.
+    /// The members at the site.
     pub members: BTreeSet<MemberId>,
-    /// Whether it can be lost, as last evaluated.
+    /// Whether the site can be lost safely, as last evaluated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub readiness: Option<Readiness>,
-    /// Set while it is out of service.
+    /// Set while the site is out of service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evacuation: Option<Evacuation>,
-    /// The id of its plan that has begun and not ended.
+    /// The id of the site's plan that has begun and not ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<u64>,
 }
@@ -48,60 +48,60 @@ pub struct SiteView {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteServedLine")]
 pub struct ServedLine {
-    /// The line.
+    /// The code of the ISP line.
     pub line: String,
-    /// For how many services.
+    /// For how many services the site serves the line.
     pub services: usize,
 }
 
 /// A node at a site.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SiteNode {
-    /// Its cluster, as `namespace/name`.
+    /// The node's cluster, as `namespace/name`.
     pub cluster: ClusterName,
-    /// The index of its shard.
+    /// The index of the node's shard.
     pub shard: usize,
-    /// Its address.
+    /// The node's address.
     pub addr: String,
-    /// Whether it is its shard's master.
+    /// Whether the node is its shard's master.
     pub is_master: bool,
-    /// Whether it answers.
+    /// Whether the node answers.
     pub is_up: bool,
-    /// Whether it is out of service.
+    /// Whether the node is out of service.
     pub is_drained: bool,
 }
 
-/// Whether a site can be lost.
+/// Whether a site can be lost safely.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteReadiness")]
 pub struct Readiness {
-    /// The site.
+    /// The name of the site.
     pub site: String,
     /// The number of things that would not recover, or are not proven to.
     pub count: usize,
-    /// The first ten of them.
+    /// The first ten risks.
     pub risks: Vec<Risk>,
-    /// Since when the site has been safe, or has not. Milliseconds since 1970.
+    /// Since when the site has been safe, or at risk, in milliseconds since 1970.
     pub since_ms: u64,
 }
 
-/// That a site is out of service, from the start of its evacuation to the end of its return.
+/// The record that a site is out of service, from the start of its evacuation to the end of its return.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Evacuation {
-    /// The site.
+    /// The evacuated site.
     pub site: String,
     /// The site that was named to take over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
-    /// The id of the plan that took it out.
+    /// The id of the plan that took the site out of service.
     pub plan: u64,
-    /// The order of that plan.
+    /// Whether the evacuation moved the lines or the masters first.
     pub order: Order,
     /// The phases that have begun. A return undoes these.
     pub phases: BTreeSet<Phase>,
-    /// Whether that plan is done, and no return has begun. Outages of what has left the site are expected then.
+    /// Whether the evacuation is done and no return has begun. Outages of what has left the site are then expected.
     pub is_complete: bool,
-    /// Since when. Milliseconds since 1970.
+    /// Since when the site is out of service, in milliseconds since 1970.
     pub since_ms: u64,
 }
 
@@ -109,23 +109,23 @@ pub struct Evacuation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SitePlanView")]
 pub struct PlanView {
-    /// The plan.
+    /// The plan, with its steps and its report.
     #[serde(flatten)]
     pub plan: Plan,
-    /// What it is expected to do. Left out if it was refused before that was known.
+    /// What the plan is expected to do. Left out if the plan was refused before a forecast was made.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forecast: Option<Forecast>,
 }
 
-/// A window with its runs.
+/// A scheduled window, with its next and its last run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WindowView {
-    /// The window.
+    /// The window as the operator has defined it.
     pub window: Window,
-    /// When it opens next. Milliseconds since 1970.
+    /// When the window opens next, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_ms: Option<u64>,
-    /// The id of the plan of its last run.
+    /// The id of the plan of the window's last run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_plan: Option<u64>,
 }
@@ -137,7 +137,7 @@ pub struct SitesStatus {
     pub at_risk: Vec<Readiness>,
     /// The site that is out of service.
     pub evacuation: Option<Evacuation>,
-    /// The members that stand at that site alone.
+    /// The members that belong only to the evacuated site.
     pub evacuated_members: BTreeSet<MemberId>,
     /// The plan that has begun and not ended.
     pub plan: Option<Plan>,
@@ -145,7 +145,7 @@ pub struct SitesStatus {
     pub failed_runs: Vec<Plan>,
     /// The resources that have no active instance, by name.
     pub down_resources: Vec<(String, Alarm)>,
-    /// Those with which something else is wrong.
+    /// The resources that have a problem other than an outage, by name.
     pub degraded_resources: Vec<(String, Alarm)>,
     /// The hooks that have run for the sites that are down.
     pub losses: Vec<(String, LossRecord)>,

@@ -1,4 +1,4 @@
-//! When a site is taken out of service by itself.
+//! Scheduled windows, in which a site is taken out of service automatically.
 
 use std::iter::successors;
 
@@ -37,34 +37,34 @@ pub enum WindowAction {
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "SiteWindow")]
 pub struct Window {
-    /// Its name.
+    /// The name of the window.
     pub name: String,
-    /// The site.
+    /// The site that the window takes out of service.
     pub site: String,
-    /// What it does.
+    /// What the window does to the site.
     pub action: WindowAction,
     /// The site that takes over. If left out, the next by priority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
-    /// What moves first. If left out, `traffic-first`.
+    /// Whether the lines or the masters move first. If left out, `traffic-first`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub order: Option<Order>,
-    /// When it opens once: `2031-03-09 02:00`. Give this or `cron`.
+    /// The time of a window that opens once, such as `2031-03-09 02:00`. Give this or `cron`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
-    /// When it opens again and again, in cron's five fields: `0 2 * * SUN`.
+    /// The schedule of a window that repeats, in cron's five fields, such as `0 2 * * SUN`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cron: Option<String>,
-    /// The IANA name of the time zone of either: `Asia/Shanghai`.
+    /// The IANA name of the time zone of `at` or `cron`, such as `Asia/Shanghai`.
     pub time_zone: String,
-    /// How long after its opening the site returns: a second to 31 days. If left out, a drill returns at once, and
-    /// anything else waits for an operator.
+    /// How long after the window opens the site returns: a second to 31 days. If left out, a drill returns at once, and
+    /// an evacuation or a drain waits for an operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duration_ms: Option<u64>,
 }
 
 impl Window {
-    /// Checks the values.
+    /// Validates the window's fields.
     pub fn check(&self) -> Result<(), SitesError> {
         check_name("name", &self.name)?;
         self.request().check(&self.site, Direction::Evacuate)?;
@@ -83,7 +83,7 @@ impl Window {
         check_range("duration_ms", self.duration_ms, 1_000..=MAX_DURATION_MS)
     }
 
-    /// The evacuation that it starts.
+    /// The request for the evacuation that the window starts.
     pub fn request(&self) -> PlanRequest {
         PlanRequest {
             to: self.to.clone(),
@@ -94,7 +94,7 @@ impl Window {
         }
     }
 
-    /// When it first opens after a time, if ever. Both are milliseconds since 1970.
+    /// When the window first opens after `after_ms`, if ever. Both times are in milliseconds since 1970.
     pub fn next_after(&self, after_ms: u64) -> Result<Option<u64>, SitesError> {
         let zone: Tz = self.time_zone.parse().map_err(|_| {
             SitesError::invalid(
@@ -111,7 +111,8 @@ impl Window {
                 let cron = parse_cron(cron)?;
                 let after = DateTime::from_timestamp((after_ms / 1_000).cast_signed(), 0);
                 let next = |time: &DateTime<Tz>| cron.find_next_occurrence(time, false).ok();
-                // In the hour that clocks repeat, the next time of day may lie in its first pass.
+                // In the hour that repeats when clocks go back, the next match may lie in the first pass and so in the
+                // past. Skip such matches.
                 let times = successors(after.map(|it| it.with_timezone(&zone)), next);
                 times.take(MOST_REPEATED_MINUTES).find(|it| Some(it.to_utc()) > after)
             }
@@ -127,7 +128,7 @@ impl Window {
     }
 }
 
-/// Of a time that the clocks show twice, the first.
+/// Parses a local time in a time zone. Of a time that occurs twice when clocks go back, the first is taken.
 fn local_time(text: &str, zone: Tz) -> Result<DateTime<Tz>, SitesError> {
     check_line("at", text, MAX_TEXT_BYTES)?;
     let text = text.trim().replace('T', " ");

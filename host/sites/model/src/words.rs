@@ -1,4 +1,4 @@
-//! Kinds and states have the same word in sentences as in JSON.
+//! Displays kinds and states with the same word as in JSON.
 
 use std::fmt;
 

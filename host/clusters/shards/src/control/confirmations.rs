@@ -1,4 +1,4 @@
-//! Confirms that a node is silent while its probe is still waiting. Asked one after the other, each of these questions
+//! Confirms that a node is silent, in parallel with its pending probe. Run one after the other, each of these checks
 //! would add its timeout to the outage.
 
 use std::collections::BTreeMap;
@@ -14,17 +14,19 @@ use crate::nodes::{Nodes, has_timed_out};
 use crate::options::ShardsOptions;
 use crate::probed::ProbeResult;
 
-/// Questions that are under way, by node. The answer is whether the node is silent.
+/// The running check of each node. A check returns whether the node is silent.
 type Asked = BTreeMap<NodeId, AbortOnDropHandle<bool>>;
 
-/// The number of misses after which a node's next probe has the last one beside it. None if probes do not overlap: one
-/// must have failed first, and an operator who lets them pause does not want them closer together.
+/// After how many missed probes a node's last two probes before failover run overlapped. `None` if probes never
+/// overlap: at least one probe must have failed first, and if the options leave a pause between probes, that pause is
+/// respected.
 fn overlaps_after(options: &ShardsOptions) -> Option<u32> {
     let are_back_to_back = options.probe_timeout() >= options.probe_interval().mul_f64(RECHECK);
     options.failover_after.checked_sub(2).filter(|misses| *misses > 0 && are_back_to_back)
 }
 
-/// The masters that are down if they stay silent in this round, and for which that matters.
+/// The masters that count as down if they miss this round's probe. Masters without replicas in a sharded cluster are
+/// left out.
 pub(super) fn masters_in_doubt<'a>(
     cluster: &'a Cluster,
     options: &ShardsOptions,
@@ -37,16 +39,17 @@ pub(super) fn masters_in_doubt<'a>(
     })
 }
 
-/// The confirmations of one round.
+/// The extra checks of silent nodes that run in parallel with one round of probes.
 pub(super) struct Confirmations {
-    /// The last of the probes that a node may miss. It begins halfway through the one before, on a new connection.
+    /// For each node, the last probe that it may miss before it counts as down. That probe starts halfway through the
+    /// regular one, on a new connection.
     last_probes: Asked,
-    /// Whether the addresses of masters accept connections.
+    /// Connection attempts that test whether the address of each master in doubt accepts connections.
     dials: Mutex<Asked>,
 }
 
 impl Confirmations {
-    /// Begins them, together with the probes of the round.
+    /// Starts the extra probes and connection attempts, at the same time as the round's regular probes.
     pub(super) fn begin(
         nodes: &Nodes,
         cluster: &Cluster,
@@ -75,7 +78,8 @@ impl Confirmations {
         Self { last_probes: last_probes.collect(), dials: Mutex::new(dials.collect()) }
     }
 
-    /// The nodes that have missed two probes in this round: the one in `seen`, and the one beside it.
+    /// The nodes that have missed two probes in this round: the regular probe in `seen` and the overlapping extra
+    /// probe.
     pub(super) async fn missed_twice(
         &mut self,
         cluster: &Cluster,
@@ -93,7 +97,7 @@ impl Confirmations {
         missed
     }
 
-    /// Whether the address of a master accepts no connection; none if that was not tried.
+    /// Whether the address of a master accepts no connection. `None` if no connection was attempted.
     pub(super) async fn is_silent(&self, master: &NodeId) -> Option<bool> {
         let dial = self.dials.lock().remove(master)?;
         dial.await.ok()
@@ -105,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn probes_overlap_only_after_a_miss_and_if_they_follow_one_another_anyway() {
+    fn probes_overlap_only_after_a_miss_and_when_they_run_back_to_back() {
         let after = |failover_after, probe_interval_ms| {
             overlaps_after(&ShardsOptions {
                 failover_after,

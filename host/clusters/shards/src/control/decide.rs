@@ -1,23 +1,26 @@
 //! Decides what to do for all shards of a cluster at once. It is a pure function of the stored cluster, what a round
 //! has observed, and what the leader remembers: no I/O, no clock, no randomness.
 //!
-//! **The rules:** while a living node holds an acknowledged write, nothing destroys its last copy. Where asynchronous
-//! replication loses writes, an event counts them. Without evidence that clients gain by a change, nothing is changed.
+//! **The rules:** no action destroys the last copy of an acknowledged write while a live node holds it. When
+//! asynchronous replication loses writes, an event counts them. Nothing changes without evidence that clients gain from
+//! the change.
 //!
-//! First, `authority` says whether another controller decides for the cluster. Then, for each shard, in this order:
-//! 1. `shortfall`: what the last successor has turned out to lack.
-//! 2. `follow`: a master that the nodes have chosen themselves is the master. `promoted` is its twin for replica sets.
-//!    `appointment`: a successor that does not take over is passed over.
-//! 3. `deposed`: what a former master has to give up. `data`: which nodes have the shard's data.
-//! 4. `restart`: whether a master that was restarted still has its data. `latecomer`: the same, once a silent replica answers.
-//! 5. `handover`: a fenced master is replaced, or gets its slots back.
-//! 6. `failover`: a master that is down or refuses writes is replaced, unless there is an `objection`.
-//! 7. `outage`: which nodes clients should avoid.
+//! First, `authority` decides whether another controller is in charge of the cluster. Then these steps run for each
+//! shard, in order:
+//! 1. `shortfall` reports the writes that the last promoted replica turned out to lack.
+//! 2. `follow` accepts a master that the nodes have elected themselves, and `promoted` does the same for replica sets.
+//!    `appointment` reverts a failover whose successor does not take over.
+//! 3. `deposed` counts the writes that a former master loses. `data` decides which nodes have the shard's data.
+//! 4. `restart` checks whether a restarted master still has its data. `latecomer` repeats that check when a silent
+//!    replica answers again.
+//! 5. `handover` replaces a fenced master, or gives it its slots back.
+//! 6. `failover` replaces a master that is down or refuses writes, unless there is an `objection`.
+//! 7. `outage` decides which nodes clients should avoid.
 //!
-//! Last, each node gets one `state`. The tables in `treatment` say what a node in that state gets, and `repair` picks the next
-//! command for it.
+//! Last, each node is assigned one `state`. The tables in `treatment` define how a node in each state is treated, and
+//! `repair` picks the next command for the node.
 //!
-//! `watch` takes the place of all this in a cluster that is only watched.
+//! In a cluster that is only watched, `watch` runs instead of the regular decision steps.
 
 mod appointment;
 mod authority;
@@ -57,20 +60,21 @@ use crate::model::{Cluster, Node, Rival};
 use crate::options::ShardsOptions;
 use crate::probed::ProbedShard;
 
-/// All that a decision depends on.
+/// Everything that the decision of one round depends on.
 pub(super) struct RoundInputs<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) observation: &'a RoundProbes,
     pub(super) health: &'a ProbeHistory,
-    /// With the cluster's own settings.
+    /// The options, with the cluster's own settings applied.
     pub(super) options: &'a ShardsOptions,
-    /// Whether all members can read handovers and losses.
+    /// Whether all members run a version that can read stored handovers and losses.
     pub(super) is_upgraded: bool,
-    /// Whether all members know a stored shortfall, and replicas that are still to be compared.
+    /// Whether all members run a version that can read a stored shortfall and the marks of replicas that await a log
+    /// comparison.
     pub(super) is_at_level_3: bool,
     /// Whether to compare the full topology of nodes that have the right version.
     pub(super) compares: bool,
-    /// The nodes at which the last comparison of topologies has found other content.
+    /// The nodes whose topology differed from the stored one at the last full comparison.
     pub(super) differing: &'a [Message],
 }
 
@@ -91,7 +95,7 @@ impl RoundInputs<'_> {
             || self.health.has_failed_takeover(&replica.id)
     }
 
-    /// Whether a replica of a shard cannot answer because it is being held.
+    /// Whether a command to hold one of the shard's replicas is still pending, so that the replica cannot answer.
     fn is_holding(&self, shard: ProbedShard<'_>) -> bool {
         let pending = &self.observation.holds.pending;
         shard.replicas().any(|(node, _)| pending.contains(&node.id))
@@ -101,7 +105,7 @@ impl RoundInputs<'_> {
 /// One part of the decision for a shard.
 type Step = fn(&RoundInputs<'_>, ProbedShard<'_>, &mut RoundPlan);
 
-/// What to do.
+/// The result of a round's decision: what to store, report and send to the nodes.
 #[derive(Debug)]
 pub(super) struct RoundPlan {
     /// The cluster to store, before anything else is done.
@@ -110,19 +114,20 @@ pub(super) struct RoundPlan {
     pub(super) events: Vec<NewEvent>,
     /// Problems to report once, however many rounds they last.
     pub(super) notices: Vec<NewEvent>,
-    /// Why masters that are down or refuse writes stay, by the index of their shard.
+    /// Why each master that is down or refuses writes is not replaced, with the index of its shard.
     pub(super) refusals: Vec<(usize, Message)>,
-    /// Masters whose process is new, and whose data counts from now on.
+    /// Masters with a new process whose data is trusted from this round on.
     pub(super) trusted: Vec<(NodeId, DataReading)>,
-    /// Masters that may have less than their replicas, now or when they return.
+    /// Masters that may have less data than their replicas, at present or when they return.
     pub(super) suspects: Vec<NodeId>,
     /// Masters that were restarted, and whose replicas cannot be compared with them yet.
     unchecked: Vec<NodeId>,
-    /// Replicas that somebody else has promoted, and that stay so until it is known whether their master is down.
+    /// Replicas that were promoted outside Portolan. They are not demoted until it is known whether their master is
+    /// down.
     undecided: Vec<NodeId>,
     /// Replicas that were chosen as masters, and have not taken over.
     failed_successors: Vec<NodeId>,
-    /// Replicas whose full copy may be one of a master that had lost data.
+    /// Replicas whose full copy may have come from a master that had lost data.
     spoilt_copies: Vec<NodeId>,
     pub(super) repairs: Vec<(Node, Repair)>,
     /// Whether a shard is changing its master, so that the next rounds should come quickly.
@@ -148,7 +153,7 @@ impl RoundPlan {
         }
     }
 
-    /// Takes steps for a shard, until one gives it a new master.
+    /// Runs the decision steps for a shard in order, and stops once a step gives the shard a new master.
     fn take(&mut self, steps: &[Step], inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) {
         for step in steps {
             if !self.has_new_master(shard) {
@@ -157,7 +162,8 @@ impl RoundPlan {
         }
     }
 
-    /// Notes for the next rounds whose data counts, and whose may be lost.
+    /// Records the plan's findings in the probe history: trusted and suspect masters, spoilt copies and failed
+    /// takeovers.
     pub(super) fn record_in(&self, health: &mut ProbeHistory) {
         for (master, reading) in &self.trusted {
             health.trust(master, reading.clone());
@@ -173,7 +179,8 @@ impl RoundPlan {
         }
     }
 
-    /// Keeps the repairs that are right although the cluster could not be stored. No restraint waits for the store.
+    /// After the cluster could not be stored, keeps only the repairs that are still safe. Holds and fences are always
+    /// kept: they do not depend on the store.
     pub(super) fn fall_back(&mut self, stored: &Cluster) {
         let is_same = self.cluster.version == stored.version;
         self.trusted.clear();

@@ -28,12 +28,14 @@ use crate::probed::ProbeResult;
 
 /// A connection is replaced after this long, before a firewall forgets it without telling either end.
 const RENEW: Duration = Duration::from_secs(60);
-/// After a living master has closed so many connections, the next one waits for the next round.
+/// How many times a watcher connects to a live master that keeps closing the connection. After that it ends, and the
+/// next round starts a new watcher.
 const CLOSES: u32 = 4;
-/// How often the leader looks whether a master is back, and for how long. After that, the master has been replaced.
+/// How often the leader checks whether an exited master is back, and for how long. By the end of that time the master
+/// has been replaced.
 const RETURN: (Duration, Duration) = (Duration::from_millis(2), Duration::from_secs(5));
 
-/// One task for each master that has replicas. Dropping this ends all of them.
+/// One watcher task for each master that has replicas. Dropping this value ends all the tasks.
 pub(super) struct ExitWatchers {
     context: Context,
     watchers: BTreeMap<NodeId, Watcher>,
@@ -52,9 +54,10 @@ struct Context {
     nodes: Nodes,
     cluster_ref: ClusterRef,
     holder: ReplicaHolds,
-    /// Rings when a master has ended, and again when its replicas are held.
+    /// Wakes the rounds when a master has exited, and again when its replicas are held.
     wake_up: Arc<Notify>,
-    /// The holds and fences after an exit. They outlast their watcher, which ends when its master is replaced.
+    /// The tasks that hold replicas and fence the master after an exit. They outlive their watcher, which ends when its
+    /// master is replaced.
     reactions: Arc<Mutex<JoinSet<()>>>,
 }
 
@@ -93,7 +96,8 @@ impl ExitWatchers {
         }
     }
 
-    /// Starts a watcher for each master that answers and has none, and has those fenced that were replaced while down.
+    /// Starts a watcher for each master that answers and has no watcher. Orders the early fence for masters that were
+    /// replaced while down.
     pub(super) async fn watch(
         &mut self,
         cluster: &Cluster,
@@ -107,7 +111,8 @@ impl ExitWatchers {
                     .remove(&node.id)
                     .filter(|it| it.addr == node.addr && !it.task.is_finished());
                 let watcher = match (node.role, seen) {
-                    // A fence that has not arrived by the time of an answer would hit the node too late.
+                    // Replace a watcher whose fence was ordered: the master answers again, so a fence that is still
+                    // under way would arrive too late.
                     (Role::Master, Ok(probe)) => watcher
                         .filter(|it| it.process == probe.process && !it.order.initialized())
                         .or_else(|| {
@@ -190,7 +195,8 @@ impl Context {
                 return;
             };
             cluster = stored.document;
-            // A server also closes connections that are idle or too many, and all when its role changes.
+            // A closed connection does not prove an exit. A server also closes idle or excess connections, and all
+            // connections when its role changes.
             if !self.nodes.probe(&cluster, &master).await.is_ok_and(|now| now.process == process) {
                 let mut reactions = self.reactions.lock();
                 while reactions.try_join_next().is_some() {}
@@ -210,7 +216,8 @@ impl Context {
         }
     }
 
-    /// Returns true when the master has closed the connection, and false when it has got its early fence.
+    /// Waits on an idle connection to the master. Returns true when the master has closed the connection, and false
+    /// after an early fence was ordered.
     async fn until_closed(
         &self,
         cluster: &Cluster,
@@ -224,14 +231,15 @@ impl Context {
             let closed = async {
                 match (&connection, self.nodes.reach(cluster, master)) {
                     (Some(connection), _) => connection.closed().await,
-                    // Without a login, a connection still shows the end of the process.
+                    // Even a connection without a login closes when the process exits.
                     (None, Ok((engine, access))) => engine.wait_for_close(&access).await,
                     (None, Err(_)) => pending().await,
                 }
             };
             let renewed = async {
                 sleep(RENEW).await;
-                // A stalled master takes no new connection. The old one stays, and so does one that carries a fence.
+                // A stalled master accepts no new connection, so the old connection is kept. So is a connection that
+                // carries a fence.
                 let renewed = connect().await.ok().flatten();
                 if order.initialized() { pending().await } else { renewed }
             };
@@ -277,12 +285,13 @@ async fn react_to_exit(
     let replicas =
         shard.into_iter().flat_map(|shard| &shard.nodes).filter(|it| it.role == Role::Slave);
     let replicas = Vec::from_iter(replicas);
-    // The next round tries again where a hold fails, and reports that.
+    // If a hold fails, the next round retries it and reports the failure.
     let held = async {
         join_all(replicas.into_iter().map(|node| holder.hold(&cluster, node))).await;
         wake_up.notify_one();
     };
-    // Without this fence, new writes may hide a loss, or be given up for it.
+    // Fence the master as soon as it is back. Otherwise its new writes could hide a data loss, or be lost in the
+    // failover.
     let fenced = async {
         let mut checked_at = None;
         while let Err(NodeError::Unreachable(_) | NodeError::Loading) =

@@ -1,7 +1,8 @@
-//! What the rounds would do if a site were lost now.
+//! Predicts what the rounds would do if a site were lost.
 //!
-//! [`decide`] gets the last probes, changed as the loss would change them, round after round until it has nothing more
-//! to store. Only what the nodes do by themselves is modelled here: their elections, and when they refuse writes.
+//! The forecast changes the last probes as the site's loss would, and runs [`decide`] on them round after round until
+//! nothing more changes. This module models only what the nodes do by themselves: their elections, and when they refuse
+//! writes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,23 +24,25 @@ use crate::patience::Patience;
 use crate::probed::{ProbeResult, ProbedShard};
 use crate::survey::Survey;
 
-/// More probes before a failover change its time, and not its outcome.
+/// The forecast caps `failover_after` at this value. More probes before a failover change its time but not its outcome.
 const MAX_FAILOVER_AFTER: u32 = 3;
-/// A failover settles within half as many rounds. A master elsewhere that refuses writes may never.
+/// The most rounds that a forecast runs. A failover settles within half as many, but a master at another site that
+/// refuses writes may never settle.
 const MAX_ROUNDS: u32 = 12;
 
 /// The loss of a site with all its nodes and members.
 #[derive(Debug, Clone, Copy)]
 pub struct SiteLoss<'a> {
     pub site: &'a str,
-    /// The voters that are left, all of which miss its nodes.
+    /// The votes of the remaining voters, all of which find the lost site's nodes down.
     pub votes: DownVotes,
-    /// How long the group has no leader.
+    /// How long the Raft group has no leader after the loss.
     pub election: Duration,
 }
 
 impl SiteLoss<'_> {
-    /// The shards that lose their master, or take no writes afterwards. `readings` are those of silent masters.
+    /// Forecasts which shards lose their master or accept no writes after the site is lost. `readings` are the stored
+    /// readings of masters that do not answer.
     pub(crate) fn forecast(
         self,
         before: Survey<'_>,
@@ -62,7 +65,7 @@ impl SiteLoss<'_> {
     }
 }
 
-/// A cluster after the loss.
+/// The simulated state of a cluster after the loss of a site.
 struct Aftermath<'a> {
     loss: SiteLoss<'a>,
     before: Survey<'a>,
@@ -71,7 +74,7 @@ struct Aftermath<'a> {
     seen: Vec<ProbeResult>,
     health: ProbeHistory,
     now: Instant,
-    /// Those of the last round.
+    /// Why the last round refused a failover, for each shard index.
     refusals: Vec<(usize, Message)>,
 }
 
@@ -123,13 +126,13 @@ impl<'a> Aftermath<'a> {
         }
     }
 
-    /// Returns whether the cluster or a node has changed.
+    /// Simulates one round. Returns whether the cluster or a node has changed.
     fn round(&mut self, options: &ShardsOptions, moving: &[Job]) -> bool {
         self.now += options.probe_interval();
         self.health.record_probes(&self.cluster, &self.seen, |_| false, options, self.now);
         let evidence = self.cluster.shards.iter().map(|shard| Evidence {
             votes: shard.master().filter(|it| self.health.is_down(&it.id)).map(|_| self.loss.votes),
-            // Objections that end by themselves are not waited for.
+            // Treat the lost master's process as ended, which skips the objections that expire by themselves.
             has_ended: self.loss.takes_master_of(shard),
             ..Evidence::default()
         });
@@ -163,7 +166,7 @@ impl<'a> Aftermath<'a> {
         has_changed
     }
 
-    /// Has a node answer as it does with the current topology.
+    /// Simulates a push: changes the node's probe to what the node reports once it has the current topology.
     fn push(&mut self, node: &Node) {
         let cluster = &self.cluster;
         self.health.record_push(&node.id, cluster.version);
@@ -187,7 +190,8 @@ impl<'a> Aftermath<'a> {
         (serving().count(), serving().filter(|it| matches!(it.master(), Some((_, Ok(_))))).count())
     }
 
-    /// A majority of the masters of Redis or Valkey replaces the others, whatever Portolan decides.
+    /// Simulates the elections of a Redis or Valkey cluster: a surviving majority of masters replaces the lost ones,
+    /// whatever Portolan decides.
     fn hold_elections(&mut self) {
         let (all, alive) = self.masters();
         if !self.cluster.uses_gossip() || alive <= all / 2 {
@@ -202,12 +206,12 @@ impl<'a> Aftermath<'a> {
             Some((shard.index, node.id.clone()))
         });
         for (index, id) in elected.collect::<Vec<_>>() {
-            // It fails only for a node of another shard.
+            // `promote` fails only for a node of another shard.
             let _ = self.cluster.promote(index, &id, None);
         }
     }
 
-    /// Why the masters that are left answer `CLUSTERDOWN`.
+    /// Why the surviving masters would answer `CLUSTERDOWN`, if they would.
     fn why_cluster_is_down(&self) -> Option<Message> {
         let (all, alive) = self.masters();
         let mut shards = self.cluster.shards.iter();
@@ -246,7 +250,8 @@ impl<'a> Aftermath<'a> {
         let successor = lost.map(|lost| {
             let had = self.health.reading(&lost.id).map_or(0, |it| it.sequence);
             let had = was.copies().map(|(_, it)| it.sequence).fold(had, u64::max);
-            // A node marks another as failed once a ping, sent within half of its timeout, is as old as the timeout.
+            // A node marks a peer as failed when a ping stays unanswered for the node timeout. The ping is sent within
+            // half a timeout, which makes 1.5 timeouts in all.
             let objects_ms = match self.before.settings_of(&master.id).node_timeout_ms {
                 0 => (heard_for_s(probe, false) + 1) * 1_000,
                 timeout_ms => u64::from(timeout_ms) * 3 / 2,
@@ -311,8 +316,9 @@ impl<'a> Aftermath<'a> {
         )
     }
 
-    /// The slowest case: the site falls silent without closing a connection, so that each probe and each vote waits
-    /// until its time is up, and the replicas vouch for their master for as long as `objection`.
+    /// The time until a failover in the slowest case, in milliseconds. The site falls silent without closing
+    /// connections, so every probe and vote runs into its timeout, and the replicas object to the failover for the
+    /// duration `objection`.
     fn detection_ms(&self, objection: Duration) -> u64 {
         let (interval, timeout) = (self.options.probe_interval(), self.options.probe_timeout());
         let vote = timeout + WAY;
@@ -321,7 +327,7 @@ impl<'a> Aftermath<'a> {
         let misses = misses.max(Patience::of(self.options, &self.cluster.settings).silent);
         let probed = self.loss.election + interval + misses + vote;
         let unopposed = objection + interval.max(timeout + vote);
-        // The decision is then stored, and pushed.
+        // Add the time to store the decision and push it to the nodes.
         u64::try_from((probed.max(unopposed) + WAY).as_millis()).unwrap_or(u64::MAX)
     }
 }
@@ -338,7 +344,7 @@ mod tests {
     const STAYS: (bool, Option<ObstacleKind>) = (false, Some(NoFailover));
     const REFUSES: (bool, Option<ObstacleKind>) = (false, Some(NoWrites));
 
-    /// Shards of Redis with a master and a replica each. A letter is the site of a node.
+    /// A Redis cluster whose shards have a master and a replica each. Each letter of `sites` is the site of one node.
     fn placed(mode: ClusterMode, sites: &str) -> Cluster {
         let mut cluster =
             Cluster { engine: EngineKind::Redis, mode, ..cluster(sites.len() / 2, 2) };
@@ -349,7 +355,8 @@ mod tests {
         cluster
     }
 
-    /// Whether each affected shard gets a successor without the site `a`, and its obstacle.
+    /// Forecasts the loss of the site `a`. Returns, for each affected shard, whether it gets a successor and the kind
+    /// of its obstacle.
     fn without_a(
         cluster: &Cluster,
         settings: FailoverSettings,
@@ -389,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_leader_lowers_min_replicas_and_only_its_own() {
+    fn min_replicas_is_lowered_only_with_a_quorum_and_only_if_portolan_set_it() {
         let [master_lost, mut replica_lost] =
             ["ab", "ba"].map(|it| placed(ClusterMode::ReplicaSet, it));
         let none = FailoverSettings::default();

@@ -17,14 +17,14 @@ use crate::model::{Cluster, Node, Shard};
 /// The share of the interval after which a node that has missed a probe is probed again.
 pub(super) const RECHECK: f64 = 0.7;
 
-/// For so long after a replica has failed to take over, others are preferred.
+/// For this long after a replica has failed to take over, other replicas are preferred.
 const FAILURE_COUNTS: Duration = Duration::from_secs(30);
 
-/// Rounds in a row in which a condition held. Rounds that follow one another quickly count once.
+/// Counts the consecutive rounds in which a condition held. Rounds in quick succession count as one.
 #[derive(Debug, Clone, Copy, Default)]
 struct Streak {
     count: u32,
-    /// When the first one began, and the last one that counted.
+    /// When the first round of the streak began, and when the last counted round did.
     times: Option<(Instant, Instant)>,
 }
 
@@ -47,50 +47,55 @@ impl Streak {
 
 #[derive(Default)]
 struct NodeHealth {
-    /// Probes without an answer.
+    /// The consecutive probes that the node has not answered.
     misses: Streak,
     is_down: bool,
-    /// Whether its address has accepted a connection during these misses. A stalled server stops doing that once its queue
-    /// of connections is full.
+    /// Whether the node's address has accepted a connection during the current run of missed probes. A stalled server
+    /// stops accepting once its listen queue is full.
     has_accepted: bool,
-    /// As a replica: probes in which it lacked many keys of its master, or its history.
+    /// The consecutive probes in which the node, as a replica, lacked many of its master's keys or had another history.
     unlike_master: Streak,
-    /// When its last resynchronisation was complete.
+    /// When the node's last resynchronisation completed.
     resynced_at: Option<Instant>,
-    /// As a master: probes in which it refused writes, and in which it was well.
+    /// The consecutive probes in which the node, as a master, refused writes. `stable` counts those in which it was
+    /// healthy.
     refusals: Streak,
     stable: Streak,
-    /// Probes in which it was chosen as the master of a replica set, and was none yet.
+    /// The consecutive probes in which the node was the chosen master of a replica set but had not taken the role yet.
     appointed: Streak,
-    /// When its appointment as the master was last taken back.
+    /// When the node last failed to take over, so that its promotion was reverted.
     failed_at: Option<Instant>,
-    /// Whether it was a replica at its last answer.
+    /// Whether the node was a replica at its last answer.
     was_replica: bool,
-    /// Whether this leader has seen it as the master, and nothing but refused connections since.
+    /// Whether this leader has seen the node as the master, and has since seen only refused connections. The node then
+    /// cannot have accepted writes in between.
     has_only_ended: bool,
-    /// Its last answer as the master, and the slots that it had then.
+    /// The node's last reading as the master, and its shard's slots at that time.
     as_master: Option<(DataReading, SlotSet)>,
-    /// As a replica: the last answer before its restart, until it has another position.
+    /// A replica's last reading before its restart. It is kept until the replica has a replication position of its own
+    /// again.
     before_restart: Option<DataReading>,
-    /// Whether the position in its last reading is that from before its restart, which the server itself has forgotten.
+    /// Whether the replication position in the node's last reading was restored from before its restart, because the
+    /// server has forgotten it.
     has_restored_position: bool,
-    /// As a replica: probes in which it did not follow a master that was well.
+    /// The consecutive probes in which the node, as a replica, was not linked although its master was healthy.
     apart: Streak,
-    /// Its last answer. A master that was restarted keeps the one before, until its data is checked.
+    /// The node's last reading. A restarted master keeps its earlier reading until its data is checked.
     reading: Option<DataReading>,
-    /// When the round began that took that reading.
+    /// The start of the round that took the node's last reading.
     read_at: Option<Instant>,
-    /// As a master: whether its process may have ended since that answer.
+    /// Whether the node is a master whose process may have ended since its last reading.
     is_suspect: bool,
-    /// The sequence number in the answer before that.
+    /// The node's sequence number in its second-to-last reading.
     before: Option<u64>,
-    /// When its sequence number was last seen to change.
+    /// When the node's sequence number was last seen to change.
     written_at: Option<Instant>,
-    /// The slots of its shard at its last answer, and whether they were the same at the one before.
+    /// The slots of the node's shard at its last answer, and whether they were the same at the previous answer.
     slots: (SlotSet, bool),
-    /// The last version that was pushed to it successfully.
+    /// The last topology version that was pushed to the node successfully.
     pushed_version: u64,
-    /// When its last resynchronisation began, with the engine's mark unless it has failed.
+    /// When the node's last resynchronisation began, and the mark by which the engine recognises its completion. The
+    /// mark is `None` if the attempt failed.
     resync: Option<(Instant, Option<u64>)>,
 }
 
@@ -109,7 +114,7 @@ pub(super) struct ProbeHistory {
     /// When each handover was first seen, by the id of its shard and its version.
     handovers: HashMap<(u64, u64), Instant>,
     events: Vec<NewEvent>,
-    /// What was already reported, so that it is not repeated with every probe.
+    /// The problems that were already reported, so that they are not repeated with every probe.
     reported: HashSet<Message>,
     /// When the last round began.
     now: Instant,
@@ -126,22 +131,24 @@ impl ProbeHistory {
         }
     }
 
-    /// Whether an answer comes from the process whose data is known. A master that was restarted may have less.
+    /// Whether a probe comes from the same process as the node's last reading. A restarted master may have less data,
+    /// so it is not trusted until it is checked.
     pub(super) fn is_trusted(&self, id: &NodeId, probe: &Probe) -> bool {
         self.reading(id).is_some_and(|known| known.process == probe.process)
     }
 
-    /// Records the data of a master that was checked, or what a previous leader has stored.
+    /// Records the reading of a master that was checked, or a reading that a previous leader stored.
     pub(super) fn trust(&mut self, id: &NodeId, reading: DataReading) {
         if self.reading(id).is_some() {
-            // A full copy from before a master's restart may have writes that it has lost.
+            // Forget running resynchronisations: a full copy from before the master's restart may contain writes that
+            // the master has lost.
             self.nodes.values_mut().for_each(|node| node.resync = None);
         }
         let health = self.nodes.entry(id.clone()).or_default();
         (health.reading, health.before) = (Some(reading), None);
     }
 
-    /// Records that a master may have lost data. That holds until it answers with data that is trusted.
+    /// Marks a master as having possibly lost data. The mark stays until the master answers with trusted data.
     pub(super) fn suspect(&mut self, id: &NodeId) {
         self.nodes.entry(id.clone()).or_default().is_suspect = true;
     }
@@ -229,12 +236,12 @@ impl ProbeHistory {
         self.of(id, |node| node.unlike_master.count)
     }
 
-    /// How long ago this leader has seen a resynchronisation of a node complete.
+    /// How long ago this leader saw a node's last resynchronisation complete.
     pub(super) fn since_resynced(&self, id: &NodeId) -> Option<Duration> {
         self.of(id, |node| node.resynced_at.map(|at| self.now - at))
     }
 
-    /// Whether a shard had slots at the last reading of its master that it no longer has.
+    /// Whether a shard has lost slots since the last reading of its master. `slots` are the shard's current slots.
     pub(super) fn had_other_slots(&self, id: &NodeId, slots: &SlotSet) -> bool {
         self.of(id, |node| !node.slots.0.without(slots).is_empty())
     }
@@ -244,7 +251,7 @@ impl ProbeHistory {
         self.of(id, |node| node.refusals.count)
     }
 
-    /// The number of probes in a row in which a master has been well.
+    /// The number of probes in a row in which a master has been healthy and accepted writes.
     pub(super) fn stability(&self, id: &NodeId) -> u32 {
         self.of(id, |node| node.stable.count)
     }
@@ -254,7 +261,7 @@ impl ProbeHistory {
         self.of(id, |node| node.apart.count)
     }
 
-    /// How long a node's sequence number has stood still.
+    /// How long a node's sequence number has not changed.
     pub(super) fn idle(&self, id: &NodeId) -> Duration {
         self.of(id, |node| node.written_at.map_or(Duration::ZERO, |at| self.now - at))
     }
@@ -264,13 +271,13 @@ impl ProbeHistory {
         self.of(id, |node| node.before)
     }
 
-    /// A master's sequence number in the answer before the last, if no slots have arrived since. A replica that has
-    /// reached it has the keys of all slots.
+    /// The sequence number that a replica must reach to count as synced: its master's at the second-to-last probe.
+    /// `None` if the shard's slots have changed since, because the replica could then lack keys of the new slots.
     pub(super) fn goal(&self, id: &NodeId) -> Option<u64> {
         self.of(id, |node| node.before.filter(|_| node.slots.1))
     }
 
-    /// How long this leader has seen a handover of a shard.
+    /// How long ago this leader first saw a shard's handover.
     pub(super) fn handover_age(&self, shard: u64, version: u64) -> Duration {
         let since = self.handovers.get(&(shard, version));
         since.map_or(Duration::ZERO, |since| self.now - *since)
@@ -286,17 +293,18 @@ impl ProbeHistory {
         self.nodes.entry(id.clone()).or_default().pushed_version = version;
     }
 
-    /// How long ago a node's resynchronisation began, and its mark unless it has failed.
+    /// How long ago a node's resynchronisation began, and the engine's completion mark. The mark is `None` if the
+    /// attempt failed.
     pub(super) fn resync(&self, id: &NodeId) -> Option<(Duration, Option<u64>)> {
         self.of(id, |node| node.resync.map(|(at, mark)| (self.now - at, mark)))
     }
 
-    /// Records that a node's resynchronisation has begun, or failed to.
+    /// Records that a node's resynchronisation has begun, or, without a `mark`, that it failed to begin.
     pub(super) fn resync_began(&mut self, id: &NodeId, mark: Option<u64>) {
         self.nodes.entry(id.clone()).or_default().resync = Some((self.now, mark));
     }
 
-    /// Has the resynchronisation of a node begin again.
+    /// Forgets a node's running resynchronisation, so that a later round starts it again.
     pub(super) fn forget_resync(&mut self, id: &NodeId) {
         self.nodes.entry(id.clone()).or_default().resync = None;
     }
@@ -329,7 +337,7 @@ impl ProbeHistory {
 
     pub(super) fn restore_events(&mut self, events: Vec<NewEvent>) {
         self.events.splice(0..0, events);
-        // An outage of the store must not fill the memory.
+        // Cap the unsent events, so that an outage of the store does not fill the memory.
         self.events.truncate(1_000);
     }
 }

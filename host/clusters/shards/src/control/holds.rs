@@ -12,25 +12,26 @@ use crate::model::{Cluster, Node};
 use crate::nodes::{DesiredTopology, Nodes};
 use crate::probed::ProbeResult;
 
-/// The replicas that this leader holds. A node does not show its hold while it is linked, or once it is a master.
+/// The restraints that this leader has imposed. They must be remembered, because a probe does not show a hold while the
+/// replica is linked or once it is a master.
 #[derive(Debug, Clone, Default)]
 pub(super) struct HoldState {
     /// The replicas whose hold is requested and not confirmed yet. Kvrocks answers nothing for up to a second
     /// meanwhile.
     pub(super) pending: BTreeSet<NodeId>,
     pub(super) held: BTreeSet<NodeId>,
-    /// Masters that take no writes until their data is checked, with the version of their topology.
+    /// The masters that are fenced until their data is checked, each with the topology version at which it was fenced.
     pub(super) fenced: BTreeMap<NodeId, u64>,
-    /// Masters that send no copy of their data, with their process.
+    /// The masters that withhold full copies from their replicas, each with its process id.
     pub(super) withholding: BTreeMap<NodeId, Option<String>>,
 }
 
-/// Holds and releases replicas. Clones share what is known.
+/// Holds and releases replicas. Clones share the same state.
 #[derive(Clone)]
 pub(super) struct ReplicaHolds {
     nodes: Nodes,
     holds: Arc<Mutex<HoldState>>,
-    /// The nodes whose restraints are all in `holds`.
+    /// The nodes that were asked for their restraints, so that `holds` lists all of them.
     recalled: Arc<Mutex<BTreeSet<NodeId>>>,
     /// When the last hold of each replica was requested.
     held_at: Arc<Mutex<BTreeMap<NodeId, Instant>>>,
@@ -66,13 +67,15 @@ impl ReplicaHolds {
         join_all(Vec::from_iter(asked)).await;
     }
 
-    /// Has all nodes asked again, because their restraints were lifted outside the rounds.
+    /// Forgets all restraints, so that every node is asked for them again. Used after restraints were lifted outside
+    /// the rounds.
     pub(super) fn forget_all(&self) {
         *self.holds.lock() = HoldState::default();
         self.recalled.lock().clear();
     }
 
-    /// A command whose answer is lost may have been carried out.
+    /// Marks a node's restraints as unknown after a failed command: a command whose answer is lost may have been
+    /// carried out.
     fn doubt(&self, node: &Node) {
         self.recalled.lock().remove(&node.id);
     }
@@ -92,7 +95,7 @@ impl ReplicaHolds {
     }
 
     pub(super) async fn fence(&self, cluster: &Cluster, node: &Node) -> Result<(), NodeError> {
-        // The note comes first: a fence whose answer is lost must be lifted, too.
+        // Record the fence before sending it: a fence whose answer is lost must also be lifted later.
         self.holds.lock().fenced.insert(node.id.clone(), cluster.version);
         self.nodes.door(cluster).fence(node).await
     }
@@ -118,7 +121,8 @@ impl ReplicaHolds {
         self.holds.lock().fenced.retain(|_, at| *at >= version);
     }
 
-    /// Releases a replica whose master was well at `probed_at`. A later hold stays, because that master has ended since.
+    /// Releases a replica whose master was healthy at `probed_at`. A hold that was requested after that time stays,
+    /// because it means that the master has exited since.
     pub(super) async fn release(
         &self,
         desired: &DesiredTopology,

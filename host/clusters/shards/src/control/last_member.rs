@@ -1,5 +1,5 @@
-//! Lifts the precautions at all servers when the last member stops in order. A held replica would otherwise never follow its
-//! master again. That member may have no quorum, so it goes by its own copy of the store.
+//! Lifts the precautions on all nodes when the last member shuts down cleanly. Otherwise a held replica would never
+//! follow its master again. The last member may have no quorum, so it reads its local copy of the store.
 
 use std::time::Duration;
 
@@ -14,7 +14,8 @@ use crate::names::ClusterRef;
 use crate::nodes::DesiredTopology;
 use crate::shards::Shards;
 
-/// Asks a member whether it goes on running. Members that stop together all lift the precautions, which does no harm.
+/// The request that asks a member whether it keeps running. Members that stop at the same time all lift the
+/// precautions, which is harmless.
 const STAYS: &str = "shards/stays";
 /// How long the servers may delay the shutdown.
 const PATIENCE: Duration = Duration::from_secs(4);
@@ -29,7 +30,7 @@ pub(super) fn answer(member: &Member, shutdown: &CancellationToken) {
 
 pub(super) async fn lift_precautions(member: &Member, shards: &Shards) {
     let cluster_refs = shards.store.cluster_refs().await.unwrap_or_default();
-    // Members of earlier releases do not know the question.
+    // Members of earlier releases do not know the `STAYS` request, so this needs feature level 4.
     if cluster_refs.is_empty() || !shards.store.is_at_level_4() || !is_last(member).await {
         return;
     }

@@ -31,7 +31,7 @@ use crate::store::ClusterStore;
 const LOOK_AGAIN: Duration = Duration::from_millis(300);
 /// How long a migration that cannot start lets others go first, in milliseconds.
 const POSTPONE_MS: u64 = 1_000;
-/// What to do about a migration that takes very long.
+/// The advice that is shown for a migration that takes very long.
 fn slow() -> Message {
     message!(
         "cluster-source-still-sending",
@@ -41,14 +41,14 @@ fn slow() -> Message {
     )
 }
 
-/// The id of a migration, and when its attempt began.
+/// Identifies an attempt by the id of its migration and its start time.
 type AttemptId = (u64, Option<u64>);
 
-/// The result of a step.
+/// The result of one step of a migration.
 #[derive(Default)]
 struct StepResult {
     events: Vec<NewEvent>,
-    /// The cluster after the step, if it is written.
+    /// The cluster after the step, if it must be stored.
     cluster: Option<Cluster>,
     /// Whether the nodes need the new topology. If slots move one by one, the nodes already know it.
     needs_push: bool,
@@ -60,9 +60,11 @@ pub(super) struct Migrator<'a> {
     store: &'a ClusterStore,
     nodes: &'a Nodes,
     cluster_ref: &'a ClusterRef,
-    /// The attempt whose target has not said what has arrived, and since when.
+    /// The attempt whose target has not yet reported whether the slots arrived, and since when the leader has been
+    /// waiting.
     unanswered: Mutex<Option<(AttemptId, Instant)>>,
-    /// A revision of the cluster at which no node has a setting to be restored.
+    /// A revision of the cluster at which no node needed its topology persistence restored. While the cluster stays at
+    /// that revision, the check is skipped.
     restored_at: Mutex<Option<Revision>>,
 }
 
@@ -81,11 +83,12 @@ impl<'a> Migrator<'a> {
         }
     }
 
-    /// Works on a cluster's migrations until `ended`.
+    /// Runs a cluster's migrations until `ended` is cancelled.
     pub(super) async fn run(&self, ended: &CancellationToken, worker: Worker) {
         let mut turn = 0;
         while !ended.is_cancelled() {
-            // No pause after a lost race: slots may have arrived, and wait for their topology.
+            // Retry at once after a write conflict in the store: slots may have arrived and be waiting for their
+            // topology.
             let stepped = until_settled(|| Box::pin(self.step(turn, &worker))).await;
             worker.report(&stepped);
             if let Ok(true) = stepped {
@@ -96,8 +99,8 @@ impl<'a> Migrator<'a> {
         }
     }
 
-    /// Does one step, and returns whether the next one may follow at once. If some migrations are slow,
-    /// several take turns.
+    /// Runs one step of a migration, and returns whether the next step may follow at once. If several migrations are
+    /// due, `turn` picks one in rotation.
     async fn step(&self, turn: usize, worker: &Worker) -> Result<bool, ShardsError> {
         let (cluster_ref, now_ms) = (self.cluster_ref, self.store.group.now_ms());
         let key = keys::migrations(cluster_ref);
@@ -118,7 +121,8 @@ impl<'a> Migrator<'a> {
         let Some(cluster) = self.store.here(cluster_ref).await? else {
             return Ok(false);
         };
-        // A restored cluster may be watched with the open migrations of its old group.
+        // Run no migration in a watched cluster. A cluster restored from a backup may be watched and still list the
+        // open migrations of its old group.
         if cluster.document.is_watched {
             *self.restored_at.lock() = revision;
             return Ok(false);
@@ -137,8 +141,8 @@ impl<'a> Migrator<'a> {
         let forgotten = self.was_forgotten(&cluster.document, &job, &next).await;
         let demoted = self.demoted_sender(&cluster.document, &job, &next).await;
         let is_known = self.has_known_end(&cluster.document, &job, &next).await;
-        // A Kvrocks source that has sent slots redirects their clients, and deletes their keys when it is fenced. Only a new
-        // version in which it owns them ends that.
+        // A Kvrocks source that has sent slots redirects their clients, and deletes their keys when it is fenced. After
+        // an abandoned attempt, only a new topology version in which the source owns the slots stops that.
         let is_abandoned = !is_known
             && !cluster.document.uses_gossip()
             && matches!(
@@ -198,7 +202,8 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
         NextStep::Start { source, was_there, persists, receiver } => {
             let mut started = cluster.clone();
             started.change_node(&source, |node| node.is_volatile |= persists);
-            // Even if it is unchanged, so that of this and a requested failover only one is committed.
+            // Store the cluster even if it is unchanged, so that this start and a concurrent requested failover cannot
+            // both commit.
             outcome.cluster = Some(started);
             (entry.started_at_ms, entry.reason) =
                 (Some(now_ms), entry.reason.take().filter(|_| entry.attempts > 0));

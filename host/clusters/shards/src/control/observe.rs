@@ -1,5 +1,5 @@
-//! Gathers what a round decides on. Beyond the probes, nodes and voters are asked only about shards that are in doubt,
-//! and about all of those at once.
+//! Gathers the evidence on which a round decides. Beyond the probes, nodes and voters are asked only about shards that
+//! are in doubt, and about all such shards concurrently.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,15 +26,17 @@ use crate::options::ShardsOptions;
 use crate::patience::Patience;
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// How long the keys of a restarted master are compared at most. Its clients may be waiting meanwhile.
+/// The time limit for comparing the keys of a restarted master with its replicas'. The master's clients may be waiting
+/// meanwhile.
 const KEY_COMPARISON: Duration = Duration::from_secs(2);
 /// How long a replica may take to report its sequence number just before it takes over.
 const LAST_LOOK: Duration = Duration::from_millis(200);
-/// How often, and how many times, replicas are looked at in the last second for which they vouch for their master.
+/// The interval and the number of extra probes of Kvrocks replicas during the last second in which they count as
+/// hearing their master.
 const LOOK_AGAIN: (Duration, u32) = (Duration::from_millis(100), 10);
 /// How long the logs of a replica and its restarted master may take to be compared.
 pub(crate) const COMPARE: Duration = Duration::from_secs(3);
-/// How many writes before the end of the shorter log the comparison begins, if the master has lost some.
+/// If the master has lost writes, the log comparison starts this many writes before the end of the shorter log.
 const OVERLAP: u64 = 1_000;
 
 /// What one round has found out about a cluster.
@@ -42,7 +44,7 @@ const OVERLAP: u64 = 1_000;
 pub(super) struct RoundProbes {
     /// The probes, in the order of [`Cluster::nodes`].
     pub(super) seen: Vec<ProbeResult>,
-    /// What else is known, by the index of the shard.
+    /// The further evidence about each shard, by shard index.
     pub(super) evidence: Vec<Evidence>,
     /// The migrations that are under way.
     pub(super) moving: Vec<Job>,
@@ -56,13 +58,13 @@ pub(super) struct RoundProbes {
 /// What is known about a shard beyond its probes.
 #[derive(Debug, Default)]
 pub(super) struct Evidence {
-    /// Whether the shard has changed its master or its slots while it was probed, so that the probes may be outdated.
+    /// Whether the shard's master or slots changed while it was probed, so that the probes may be outdated.
     pub(super) is_outdated: bool,
-    /// Whether nothing listens at the address of its master.
+    /// Whether nothing listens at the address of the shard's master.
     pub(super) has_ended: bool,
-    /// Whether that address accepts no connection either, if the master is down.
+    /// Whether the master is down and connection attempts to its address also go unanswered.
     pub(super) is_silent: bool,
-    /// Whether the address has accepted a connection although the master is down.
+    /// Whether the master's address has accepted a connection although the master is down.
     pub(super) has_accepted: bool,
     /// For how long a master that is down has certainly not answered.
     pub(super) silence: Duration,
@@ -70,23 +72,26 @@ pub(super) struct Evidence {
     pub(super) is_site_lost: bool,
     /// Whether a master that is down may still be busy with a batch of a migration.
     pub(super) is_moving_keys: bool,
-    /// Whether a Kvrocks master that refuses writes may have sent or got slots that do not have their new owner yet.
+    /// Whether a Kvrocks master that refuses writes may have sent or received slots whose change of owner is not stored
+    /// yet.
     pub(super) awaits_new_owners: bool,
     /// Whether a silent master does not answer the pings of other nodes either.
     pub(super) is_silent_for_peers: bool,
-    /// Why replicas of a replica set could not take over, if its master is in doubt.
+    /// For each replica of a replica set whose master is in doubt, why it could not take over. Replicas that could are
+    /// not listed.
     pub(super) blockers: BTreeMap<NodeId, Message>,
-    /// What a master that was restarted has done since.
+    /// Counts of the commands that a restarted master has executed since its start.
     pub(super) since_start: Option<SinceStart>,
-    /// What became of each replica's keys at that master, if its new writes keep it from proving its data.
+    /// The comparison of each replica's keys with those of the restarted master. It is made only if the master's new
+    /// writes keep it from proving its data.
     pub(super) compared_keys: BTreeMap<NodeId, ComparedReplica>,
-    /// Whether that comparison waits for a replica that is about to answer.
+    /// Whether the comparison of keys is waiting for a replica that is about to answer.
     pub(super) is_comparison_due: bool,
-    /// The votes against a master that is down.
+    /// The voters' verdicts on a master that the leader finds down.
     pub(super) votes: Option<DownVotes>,
-    /// What its nodes report about themselves and the others.
+    /// The gossip view of each node of the shard: what it reports about itself and its peers.
     pub(super) views: BTreeMap<NodeId, Vec<Peer>>,
-    /// How the histories of replicas compare with that of a master that was restarted; none if the logs cannot tell.
+    /// How each replica's log compares with that of its restarted master. `None` if the logs are inconclusive.
     pub(super) comparisons: BTreeMap<NodeId, Option<LogComparison>>,
     /// The replicas whose resynchronisation is complete.
     pub(super) resynced: BTreeSet<NodeId>,
@@ -98,7 +103,7 @@ impl Evidence {
     }
 }
 
-/// Asks the questions that the probes of a round leave open.
+/// Gathers the evidence that a round needs beyond its probes.
 #[derive(Clone, Copy)]
 pub(super) struct Observer<'a> {
     pub(super) nodes: &'a Nodes,
@@ -109,12 +114,12 @@ pub(super) struct Observer<'a> {
     pub(super) options: &'a ShardsOptions,
     pub(super) vote_requests: &'a VoteRequests,
     pub(super) confirmations: &'a Confirmations,
-    /// The nodes that do not answer their peers, once a shard has needed to know that.
+    /// The nodes that do not answer their peers' pings. Filled in when the first shard needs it.
     pub(super) unanswered: &'a OnceCell<BTreeSet<NodeId>>,
 }
 
 impl Observer<'_> {
-    /// The evidence for each shard. `seen` gets the latest answers of replicas whose master is down.
+    /// Gathers the evidence for each shard. Also updates `seen` with fresh probes of the replicas whose master is down.
     pub(super) async fn gather(self, seen: &mut [ProbeResult]) -> Vec<Evidence> {
         let shards: Vec<ProbedShard<'_>> = self.cluster.probed(seen).collect();
         let found = join_all(shards.into_iter().map(|shard| self.about(shard))).await;
@@ -134,13 +139,14 @@ impl Observer<'_> {
             return (evidence, latest);
         };
         let has_replica = shard.answering().next().is_some();
-        // The Sentinel port tells clients of a master that is down, even if nothing can replace it.
+        // In a replica set, a master counts as down even if no replica can replace it, because the Sentinel port
+        // reports that to clients.
         let is_down =
             self.health.is_down(&master.id) && (has_replica || !self.cluster.mode.is_sharded());
         let restarted = seen.as_ref().ok().filter(|it| !self.health.is_trusted(&master.id, it));
         let is_contested = shard.replicas().any(|(_, seen)| is_master(seen));
         let refuses = self.health.refusals(&master.id) > 0;
-        // An address at which nothing listens says so at once.
+        // An address at which nothing listens refuses at once, so a timeout does not suggest an exit.
         let is_absent =
             seen.as_ref().is_err_and(|error| error.is_absence()) && !has_timed_out(seen);
         let engine = self.nodes.engine(self.cluster);
@@ -178,7 +184,8 @@ impl Observer<'_> {
         }
         if is_down {
             latest = self.last_look(shard).await;
-            // The round that first finds the master down reports that without a delay.
+            // Skip the extra probes in the round that first finds the master down, so that the outage is reported
+            // without delay.
             let was_down = self.health.misses(&master.id) > self.options.failover_after;
             for _ in (0..LOOK_AGAIN.1).filter(|_| was_down && has_timed_out(seen)) {
                 if !latest.iter().any(|(_, it)| is_about_to_lose(it, evidence.is_silent)) {
@@ -194,12 +201,14 @@ impl Observer<'_> {
             let known =
                 self.health.reading(&master.id).map(|known| known.sequence).or(taken_over_at);
             let from = |_: &Node, replica: &Probe| match (known, replica.is_linked) {
-                // A replica that was linked again for a moment has new writes on top of the lost ones.
+                // Start before the end of the shorter log: a replica that was briefly linked again has new writes on
+                // top of the lost ones.
                 (Some(known), _) if known > probe.sequence => {
                     Some(probe.sequence.min(replica.sequence).saturating_sub(OVERLAP))
                 }
-                // Without an earlier reading, nothing says that the master was restarted, unless a replica has lost its link.
-                // A replica that is linked again may be far beyond the point at which the master was restarted.
+                // Compare a linked replica from the master's earlier reading, because it may be far beyond the point of
+                // the restart. Without such a reading, only a replica that has lost its link suggests a restart and is
+                // compared.
                 (known, true) => known,
                 (_, false) => Some(u64::MAX),
             };
@@ -212,7 +221,8 @@ impl Observer<'_> {
         (evidence, latest)
     }
 
-    /// Asks a restarted master of Redis or Valkey what it has done since, and compares its keys if nothing else can tell.
+    /// Asks a restarted Redis or Valkey master which commands it has executed since its start, and compares its keys
+    /// with the replicas' if no other evidence can show a loss.
     async fn examine_restart(self, shard: ProbedShard<'_>, evidence: &mut Evidence) -> Option<()> {
         let (master, seen) = shard.master()?;
         let probe = seen.as_ref().ok()?;
@@ -234,7 +244,7 @@ impl Observer<'_> {
         let parted = shard.answering().filter(|(_, it)| !it.is_linked);
         let compared = Vec::from_iter(parted.map(|(node, theirs)| async {
             let (_, replica) = self.nodes.reach(self.cluster, node).ok()?;
-            // The replica could copy its master during the comparison.
+            // Hold the replica, or it could copy its master during the comparison.
             if !theirs.is_held && theirs.role == Role::Slave && node.has_synced {
                 let _ = self.holder.hold(self.cluster, node).await;
             }
@@ -245,7 +255,7 @@ impl Observer<'_> {
             Some((node.id.clone(), ComparedReplica { keys, replayed: replayed.ok() }))
         }));
         let compared = join_all(compared).await;
-        // The writes during the comparison explain differences, too.
+        // Count the master's writes again: writes during the comparison also explain differences.
         evidence.since_start = Some(count().await.ok()?);
         evidence.compared_keys = compared.into_iter().flatten().collect();
         Some(())
@@ -256,7 +266,8 @@ impl Observer<'_> {
         !matches!(timeout(self.options.probe_timeout(), asked).await, Ok(Ok(None)))
     }
 
-    /// Whether the checks of the master's site call it down, or all nodes there are silent and have several machines.
+    /// Whether the master's site is lost: all nodes there are silent, and either they span several hosts or the site's
+    /// health checks report it down.
     async fn is_site_lost(self, master: &Node) -> bool {
         let Some(site) = master.site() else {
             return false;
@@ -271,7 +282,8 @@ impl Observer<'_> {
     }
 
     async fn is_silent(self, master: &Node, seen: &ProbeResult, silence: Duration) -> bool {
-        // An attempt from before the end of the patience says nothing about a cut that has ended just in time.
+        // Dial again if the patience ran out during this round: the earlier attempt would miss a network cut that ended
+        // just in time.
         let patience = Patience::of(self.options, &self.cluster.settings).silent;
         let has_just_ended = self.health.silence(&master.id) < patience && silence >= patience;
         if has_timed_out(seen)
@@ -283,7 +295,8 @@ impl Observer<'_> {
         self.nodes.engine(self.cluster).is_silent(&master.addr).await
     }
 
-    /// Only a replica set needs a new connection for a failover.
+    /// Why each answering replica could not take over, if the master is in doubt. Only replica sets are checked,
+    /// because only there a failover needs a new connection.
     async fn blockers(
         self,
         shard: ProbedShard<'_>,
@@ -363,8 +376,8 @@ impl Observer<'_> {
     }
 }
 
-/// Whether a Kvrocks replica stops vouching for its master within a second, unless a ping arrives. The next round would
-/// notice that only after another probe of the master has timed out.
+/// Whether a Kvrocks replica will stop counting as hearing its master within a second, unless a ping arrives. The next
+/// round would notice that only after another probe of the master has timed out.
 fn is_about_to_lose(replica: &Probe, is_silent: bool) -> bool {
     let is_last_second = replica.last_contact_s == Some(heard_for_s(replica, is_silent));
     replica.lineage.is_none() && replica.is_linked && is_last_second

@@ -1,5 +1,5 @@
-//! Finds the nodes of a Redis or Valkey cluster that leave the pings of other nodes unanswered. That shows long before
-//! `cluster-node-timeout` that it is not only the members that have lost a machine.
+//! Finds the nodes of a Redis or Valkey cluster that do not answer the pings of other nodes. This shows, long before
+//! `cluster-node-timeout`, that a machine is unreachable for its peers too and not only for the members.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,10 +14,11 @@ use crate::nodes::Nodes;
 
 /// A ping that is under way for this long counts as unanswered. It is more than a round trip between continents.
 const ROUND_TRIP: Duration = Duration::from_millis(400);
-/// How many nodes are asked. Each pings one other node a second, and prefers those that it has not heard of.
+/// The most nodes that are asked for their pending pings. Each node pings one other node a second, and prefers nodes
+/// that it has not heard from lately.
 const WITNESSES: usize = 16;
 
-/// The nodes that some other node has pinged in vain.
+/// The nodes that have left a ping of another node unanswered.
 pub(super) async fn unanswered(
     nodes: &Nodes,
     cluster: &Cluster,
@@ -28,7 +29,7 @@ pub(super) async fn unanswered(
     let mut asked = vec![];
     for witness in witnesses {
         asked.push(async move {
-            // The times are of the witness's clock, so only a second look tells their age.
+            // Ping times come from the witness's clock, so a ping's age is measured by reading the list twice.
             let before = nodes.peers(cluster, witness).await;
             let pinged = before.into_iter().filter_map(|it| Some((it.id, it.pinged_ms?)));
             let pinged = BTreeSet::from_iter(pinged);

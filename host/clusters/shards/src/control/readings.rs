@@ -20,15 +20,17 @@ use crate::names::ClusterRef;
 use crate::nodes::{Nodes, log_mark};
 use crate::store::ClusterStore;
 
-/// How often they are stored, if anything was written. A new process or history is stored at once.
+/// How often the readings are stored if the masters have accepted writes. A new process or replication history is
+/// stored at once.
 const EVERY: Duration = Duration::from_secs(10);
-/// How often they are stored if the masters seem to have sent only pings. Otherwise each idle cluster of Redis or Valkey
-/// would cost the group a write in each interval.
+/// How often the readings are stored if the masters seem to have sent only pings. Otherwise each idle Redis or Valkey
+/// cluster would cost a Raft write in every interval.
 const EVERY_IF_IDLE: Duration = Duration::from_secs(300);
 
-/// How many histories of a shard are kept.
+/// How many history identifiers (replication ids or log marks) are kept for each shard.
 const HISTORIES: usize = 16;
-/// How often a write in the log of Kvrocks is noted, if there are new ones. The log keeps it for three hours by default.
+/// How often a Kvrocks master's latest log entry is recorded as a mark, if there are new writes. By default the log
+/// keeps an entry for three hours.
 const MARK_EVERY: Duration = Duration::from_secs(300);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,11 +41,11 @@ pub(crate) struct Readings {
     processes: BTreeMap<NodeId, String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     lineages: BTreeMap<NodeId, Lineage>,
-    /// What identifies the data of each shard, by its id, the oldest first: replication ids, or marks in the log of Kvrocks.
-    /// From feature level 4.
+    /// The identifiers of each shard's data, by shard id and oldest first: replication ids, or marks in the Kvrocks
+    /// log. Stored from feature level 4.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     histories: BTreeMap<u64, Vec<String>>,
-    /// Some keys of a replica set, sealed with the cluster key. From feature level 4.
+    /// A sample of a replica set's keys, encrypted with the cluster key. Stored from feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) sealed_sample: Option<String>,
 }
@@ -76,7 +78,8 @@ impl Readings {
         self.histories.get(&shard).map_or(&[], Vec::as_slice)
     }
 
-    /// See [`unchecked`].
+    /// The reason to wait if a master was restarted and its data is not checked yet. [`unchecked`] loads the readings
+    /// and calls this.
     pub(super) fn unchecked(&self, master: &Node, probe: &Probe) -> Option<Message> {
         let is_another = self.processes.get(&master.id)? != probe.process.as_ref()?;
         is_another.then(|| {
@@ -88,7 +91,7 @@ impl Readings {
         })
     }
 
-    /// Whether both are of the same processes and histories.
+    /// Whether these readings and the `earlier` ones have the same processes, histories and key sample.
     fn continues(&self, earlier: &Self) -> bool {
         let (ours, theirs) = (self.lineages.values(), earlier.lineages.values());
         self.processes == earlier.processes
@@ -97,7 +100,7 @@ impl Readings {
             && ours.map(|it| &it.id).eq(theirs.map(|it| &it.id))
     }
 
-    /// Whether these should replace `earlier` ones of this `age`.
+    /// Whether these readings should be stored in place of the `earlier` ones, which are `age` old.
     fn are_due(&self, earlier: &Self, age: Duration) -> bool {
         let interval = match self.is_idle_since(earlier, age) {
             true => EVERY_IF_IDLE,
@@ -106,7 +109,8 @@ impl Readings {
         self != earlier && (age >= interval || !self.continues(earlier))
     }
 
-    /// Whether each master counts the same keys and writes, and has advanced by whole pings: one a second at most.
+    /// Whether all masters were idle since the `earlier` readings: their key and write counts are unchanged, and their
+    /// offsets advanced only by whole pings, at most one a second.
     fn is_idle_since(&self, earlier: &Self, age: Duration) -> bool {
         let has_only_pinged = |(id, sequence): (&NodeId, &u64)| {
             let bytes = earlier.masters.get(id).and_then(|it| sequence.checked_sub(*it));
@@ -137,15 +141,15 @@ pub(crate) async fn unchecked(
     Readings::load(store, cluster_ref).await.unchecked(master, probe)
 }
 
-/// What was stored last, and when.
+/// The readings that were stored last, and when they were stored.
 #[derive(Default)]
 pub(super) struct StoredReadings {
     readings: Readings,
     at: Option<Instant>,
     /// The histories of each shard, whether or not they are stored yet.
     histories: BTreeMap<u64, Vec<String>>,
-    /// When the log of each shard may be asked for its next mark, the process that was asked last, and the sequence
-    /// number of the mark if it has answered.
+    /// For each shard: when its log may next be asked for a mark, the process that was asked last, and the sequence
+    /// number of the mark if that process answered.
     marked: BTreeMap<u64, (Instant, Option<String>, Option<u64>)>,
     sampler: Sampler,
 }
@@ -209,7 +213,7 @@ impl StoredReadings {
         }
     }
 
-    /// Stores the masters' readings, if it is time and anything has changed.
+    /// Stores the masters' readings if they are due and have changed.
     pub(super) async fn update(
         &mut self,
         nodes: &Nodes,
@@ -220,7 +224,8 @@ impl StoredReadings {
         let (store, cluster) = (&nodes.store, &stored.document);
         if store.is_at_level_4() {
             self.note_histories(nodes, cluster, health).await;
-            // The user of a watched cluster needs no right to read keys.
+            // Take no key sample in a watched cluster, so that Portolan's database user there needs no right to read
+            // keys.
             if !cluster.is_watched {
                 self.sampler.renew(nodes, cluster, health).await;
             }
@@ -231,7 +236,8 @@ impl StoredReadings {
             ..Readings::default()
         };
         let is_upgraded = store.is_upgraded();
-        // A replaced master of Redis or Valkey stays until it is seen as a replica, so that any leader notices its restart.
+        // Keep the reading of a replaced Redis or Valkey master until it is seen as a replica, so that any leader
+        // notices its restart.
         let awaits_demotion = |node: &Node| {
             cluster.engine == EngineKind::Redis && !node.has_synced && !health.was_replica(&node.id)
         };
@@ -256,11 +262,11 @@ impl StoredReadings {
         if !readings.are_due(&self.readings, age) {
             return;
         }
-        // Stored only while the cluster exists: nobody would delete it afterwards.
+        // The guard stores the readings only while the cluster exists: nothing would delete them afterwards.
         let change = Txn::new()
             .guard(Space::Shards, keys::cluster(cluster_ref), stored.modified)
             .put(Space::Shards, keys::sequences(cluster_ref), encode(&readings));
-        // If the cluster changes at this moment, the next round stores them.
+        // If the cluster has just changed, the commit fails and the next round stores the readings.
         if store.commit(change).await.is_ok() {
             (self.readings, self.at) = (readings, Some(Instant::now()));
         }
@@ -291,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_are_stored_sooner_than_pings() {
+    fn readings_are_stored_sooner_after_writes_than_after_pings() {
         let is_due = |sequence, unsaved, age| {
             readings(sequence, Some(unsaved)).are_due(&readings(100, Some(0)), age)
         };

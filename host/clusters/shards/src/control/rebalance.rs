@@ -1,4 +1,4 @@
-//! Balances clusters that have automatic balancing.
+//! Balances the clusters for which automatic balancing is switched on.
 
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ use crate::plans::PlanRequest;
 use crate::policy::PolicyFailure;
 use crate::shards::Shards;
 
-/// How often to check whether a cluster is due.
+/// How often to check whether a cluster is due for balancing.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// Balances a cluster whenever it is due, until `ended`.
+/// Balances a cluster whenever it is due, until `ended` is cancelled.
 pub(super) async fn run(
     shards: &Shards,
     cluster_ref: &ClusterRef,
@@ -28,7 +28,7 @@ pub(super) async fn run(
     while !ended.is_cancelled() {
         let mut result = Box::pin(balance_once(shards, cluster_ref)).await;
         if let Err(error) = result {
-            // The event tells why. The worker fails only if even that cannot be stored.
+            // Report the error as an event. The worker counts as failed only if the event cannot be stored.
             let text = message!(
                 "cluster-could-not-balanced",
                 "the cluster could not be balanced: {error}"
@@ -56,14 +56,14 @@ async fn balance_once(shards: &Shards, cluster_ref: &ClusterRef) -> Result<(), S
     }
     let (_, queue) = shards.store.queue(cluster_ref).await?;
     if queue.current(u64::MAX).is_some() {
-        // A plan would count slots twice that are still moving or queued.
+        // Make no plan while migrations are running or queued: it would count their slots twice.
         return Ok(());
     }
     let (policy, settings) = (automatic.policy, automatic.settings);
     let binding = cluster_ref.to_string();
     let valid = shards.balancer.policies.validate(&policy, &binding, &settings).await;
     if matches!(valid, Err(PolicyFailure::Compiling(_))) {
-        // The cluster stays due.
+        // The policy is still compiling. The cluster stays due, so the next check tries again.
         return Ok(());
     }
     plans.automatic_at_ms = now;

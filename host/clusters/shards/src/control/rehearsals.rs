@@ -1,4 +1,5 @@
-//! Every voter rehearses the failovers of all clusters, since any of them may have to lead one.
+//! Every voter rehearses the failovers of all clusters, because any voter may become the leader that has to carry one
+//! out.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -12,14 +13,16 @@ use crate::names::ClusterRef;
 use crate::nodes::Blocker;
 use crate::shards::Shards;
 
-/// The question is empty, and the answer has all that the member has found.
+/// The topic on which members ask each other for their rehearsal findings. The request is empty, and the answer lists
+/// all blockers that the member has found.
 const TOPIC: &str = "shards/blockers";
-/// How often a member looks for clusters that are due, and asks the others.
+/// How often a member checks which clusters are due for a rehearsal, and asks the other members for their findings.
 const LOOK_AGAIN: Duration = Duration::from_secs(2);
-/// The time between two rehearsals of a cluster in probe intervals: after one that has found nothing, and otherwise.
+/// The time between two rehearsals of a cluster, in probe intervals: first after a rehearsal that found no blocker,
+/// then after one that did.
 const EVERY: (u32, u32) = (10, 3);
 const LONGEST_INTERVAL: Duration = Duration::from_secs(60);
-/// With many nodes, the interval is at least this much for each of them.
+/// The rehearsal interval is at least this long times the total number of nodes, which limits the load with many nodes.
 const PER_NODE: Duration = Duration::from_millis(20);
 /// How many clusters are rehearsed at a time.
 const AT_ONCE: usize = 16;
@@ -31,7 +34,7 @@ struct Rehearsed {
     blockers: Vec<Blocker>,
 }
 
-/// Runs until it is dropped.
+/// Rehearses failovers and exchanges the findings with the other members, until the future is dropped.
 pub(super) async fn run(member: &Member, shards: &Shards) {
     let blockers = shards.nodes.blockers.clone();
     member.on_ask(TOPIC, move |_| {
@@ -80,7 +83,7 @@ async fn rehearse_if_due(
         before => before.map(|it| it.blockers).unwrap_or_default(),
     };
     let cluster = shards.store.here(&cluster_ref).await.ok()??.document;
-    // Forecasts take the leader's comparison.
+    // Only the leader compares replicas with their masters, because site forecasts use only the leader's comparison.
     let compares = leads && cluster.has_sites();
     let rehearsal = shards.nodes.rehearse(&cluster_ref, &cluster, compares).await;
     let blockers = rehearsal.blockers.clone();
@@ -99,7 +102,7 @@ async fn rehearse_if_due(
     Some((cluster_ref, rehearsed))
 }
 
-/// The status waits for no other member, so their findings are fetched ahead.
+/// Fetches the other members' rehearsal findings periodically, so that a status request need not wait for them.
 async fn ask_others(member: &Member, shards: &Shards) {
     loop {
         sleep(LOOK_AGAIN).await;

@@ -18,12 +18,12 @@ use crate::names::ClusterRef;
 use crate::nodes::Nodes;
 use crate::store::ClusterStore;
 
-/// The pause between two attempts.
+/// The pause between two attempts to detach a removed node.
 const TRY_AGAIN: Duration = Duration::from_secs(2);
-/// How long one attempt may take.
+/// How long one attempt to detach a removed node may take.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Detaches removed nodes, until `ended`.
+/// Detaches removed nodes until `ended` is cancelled.
 pub(super) async fn run(
     store: &ClusterStore,
     nodes: &Nodes,
@@ -59,8 +59,8 @@ async fn try_detach_all(
     result
 }
 
-/// Detaches a removed node. Returns whether this is finished: it is detached, or another server runs at
-/// its address.
+/// Tries to detach a removed node. Returns true if no further attempt is needed: the node is detached, or another
+/// server runs at its address.
 async fn try_detach(
     store: &ClusterStore,
     nodes: &Nodes,

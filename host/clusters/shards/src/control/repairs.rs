@@ -17,21 +17,21 @@ use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
 use crate::nodes::{DesiredTopology, Nodes};
 
-/// So many interrupted pushes in a row are a conflict. Fewer are normal: a node closes its connections when it is
-/// restarted, and when a request changes its role at the same time.
+/// This many interrupted pushes in a row are reported as a conflict. Fewer are normal: a node closes its connections
+/// when it is restarted, and when a request changes its role at the same time.
 const MAX_INTERRUPTIONS: u32 = 3;
 
 /// The result of a repair.
 #[derive(Debug)]
 enum RepairResult {
-    /// The node has the right topology. The text says what it had before; none if there was nothing to do.
+    /// The node has the right topology. The text describes its previous state, or is `None` if no push was needed.
     UpToDate(Option<Message>),
-    /// The node has other content at the stored version.
+    /// The node has the stored topology version but different content.
     Differs(Message),
-    /// Its resynchronisation has begun, with this mark, or the text says why not.
+    /// The node's resynchronisation has begun, with this completion mark, or the text says why it could not.
     Resync(Result<u64, Message>),
     Conflict(Message),
-    /// The connection broke during a push. The text is for a conflict, if that goes on.
+    /// The connection broke during a push. The text is reported as a conflict if that keeps happening.
     Interrupted(Message),
     /// There is nothing to record; the next round sees whether more is needed.
     Nothing,
@@ -42,9 +42,10 @@ pub(super) struct RepairTasks {
     repairer: Repairer,
     busy: HashSet<NodeId>,
     tasks: JoinSet<(NodeId, u64, RepairResult)>,
-    /// A version and the nodes that got it. They become one event as soon as no repair is running.
+    /// A topology version and the nodes that it was pushed to. They are reported in one event as soon as no repair is
+    /// running.
     pushed: (u64, Vec<Message>),
-    /// The last version that has its event.
+    /// The last topology version whose pushes were reported in an event.
     reported: u64,
     /// How often in a row the push of a version to a node was interrupted.
     interruptions: HashMap<(NodeId, u64), u32>,
@@ -62,7 +63,8 @@ impl RepairTasks {
         }
     }
 
-    /// Records the results of finished repairs. Returns the nodes that have other content at the `current` version.
+    /// Records the results of finished repairs. Returns the nodes that have the `current` topology version but
+    /// different content.
     pub(super) fn collect(&mut self, current: u64, health: &mut ProbeHistory) -> Vec<Message> {
         let mut differing = vec![];
         self.interruptions.retain(|(_, version), _| *version == current);
@@ -132,7 +134,8 @@ impl RepairTasks {
         probed_at: Instant,
     ) {
         repairs.retain(|(node, _)| !self.busy.contains(&node.id));
-        // A round can take seconds, and nobody would undo a repair in a cluster that Portolan has let go meanwhile.
+        // Check that the cluster is still managed: a round can take seconds, and nothing would undo a repair in a
+        // cluster that was deleted or set to watch-only meanwhile.
         if repairs.is_empty()
             || self.repairer.nodes.store.is_let_go(&self.repairer.cluster_ref).await
         {
@@ -176,7 +179,8 @@ impl Repairer {
                 Err(error) => RepairResult::Conflict(message!("cluster-cannot-kept-copying-master-may", "{addr} cannot be kept from copying its master, which may have lost data: it {error}")),
             },
             Repair::Fence => {
-                // Without the fence, the writes that it takes meanwhile are counted.
+                // A failure is ignored: without the fence, the writes that the master accepts meanwhile are still
+                // counted.
                 let _ = self.holder.fence(&desired.cluster, node).await;
                 RepairResult::Nothing
             }
@@ -205,7 +209,7 @@ impl Repairer {
             Ok(_) => {
                 return RepairResult::UpToDate(Some(message!("{addr} ({was})", addr = node.addr)));
             }
-            // The node waits for a migration or a successor, and their events say why.
+            // Report nothing: the node is waiting for a migration or a successor, whose own events give the reason.
             Err(ShardsError::Unavailable(_)) => return RepairResult::Nothing,
             Err(ShardsError::Node { error, .. }) => (
                 matches!(error, NodeError::Unreachable(_) | NodeError::Loading),
@@ -280,7 +284,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_has_heard_of_a_newer_version_does_not_differ_from_an_older_one() {
+    fn a_topology_of_a_newer_version_is_not_reported_as_differing() {
         let id = |digit: &str| digit.repeat(40).parse::<NodeId>().unwrap();
         let member = |digit: &str, role| TopologyNode {
             id: id(digit),

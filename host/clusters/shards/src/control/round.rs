@@ -35,14 +35,15 @@ use crate::sightings::Lookout;
 use crate::store::ClusterStore;
 use crate::surveys::NodeAnswers;
 
-/// Between two rounds, however long they take.
+/// The shortest pause between two rounds, however long a round takes.
 const LEAST_PAUSE: Duration = Duration::from_millis(1);
-/// While a shard changes its master, or its master has just ended, rounds follow one another this quickly, for so long.
+/// The interval between rounds while a shard is changing its master, or its master has just exited. The fast pace lasts
+/// for `HURRY`.
 const QUICKLY: Duration = Duration::from_millis(100);
 const HURRY: Duration = Duration::from_secs(3);
-/// How often the stored cluster is looked at between two rounds.
+/// How often the stored cluster is checked for changes between two rounds.
 const LOOK_AT_STORE: Duration = Duration::from_millis(300);
-/// After this many rounds, the full topology of nodes at the right version is compared too.
+/// Once in this many rounds, the full topology is also compared on nodes that have the right version.
 const COMPARE_EVERY: u64 = 10;
 
 /// The state of a cluster's rounds, for as long as this member leads.
@@ -58,11 +59,11 @@ pub(super) struct Rounds<'a> {
     what_if: WhatIf,
     first_sightings: FirstSightings,
     repairs: RepairTasks,
-    /// Starts the next round at once.
+    /// Notifying this starts the next round at once.
     wake_up: Arc<Notify>,
     hurry_until: Instant,
     count: u64,
-    /// Whether the last round has only watched the cluster.
+    /// Whether the cluster was in watch-only mode in the last round.
     was_watched: bool,
     /// The cluster as it was last read or written.
     known: Option<Stored<Cluster>>,
@@ -133,14 +134,14 @@ impl<'a> Rounds<'a> {
             if let Some(stored) = &self.known {
                 readings.update(self.nodes, self.cluster_ref, stored, &self.health).await;
             }
-            // The wait for a node that hangs is a part of the interval.
+            // The interval counts from the start of the round, so it includes the wait for a node that hangs.
             let due = (began + self.pause(&options)).max(Instant::now() + LEAST_PAUSE);
             term.run_until_cancelled(self.wait(due, &options)).await;
         }
     }
 
-    /// Returns when the next round is `due`, or a master has ended. A request that has changed the `options` of the
-    /// last round, or a master, starts one too: a new master needs its exit watcher.
+    /// Waits until the next round is `due` or a master has exited. Also returns early if a request has changed the
+    /// cluster's `options` or one of its masters, because a new master needs an exit watcher.
     async fn wait(&mut self, due: Instant, options: &ShardsOptions) {
         loop {
             let until = due.min(Instant::now() + LOOK_AT_STORE);
@@ -195,7 +196,7 @@ impl<'a> Rounds<'a> {
         self.refresh().await.map(|()| self.known.clone())
     }
 
-    /// One round. An error of the store does not keep the urgent repairs from being done; the first error is returned.
+    /// Runs one round. Urgent repairs are made even if the store fails. The first error is returned.
     async fn round(
         &mut self,
         probed: Stored<Cluster>,
@@ -206,7 +207,8 @@ impl<'a> Rounds<'a> {
         let began_ms = now_ms();
         if self.was_watched != probed.document.is_watched {
             self.was_watched = probed.document.is_watched;
-            // A watcher that has begun in the other mode has no connection for an early fence, or must no longer use it.
+            // Restart the exit watchers when the cluster changes between watched and managed: a watcher either lacks
+            // the connection for an early fence, or must stop using it.
             self.exit_watchers.clear();
             self.holder.forget_all();
             self.masters.clear();
@@ -237,7 +239,8 @@ impl<'a> Rounds<'a> {
             options,
             is_upgraded: self.store.is_upgraded(),
             is_at_level_3: self.store.group.supports(portolan_consensus::Feature::Evidence),
-            // The first round finds what the last leader has left. Later comparisons are spread over the clusters.
+            // The first round compares full topologies, to find what the previous leader left behind. Later comparisons
+            // are staggered across clusters.
             compares: self.count == 1
                 || (self.count + stored.created.0).is_multiple_of(COMPARE_EVERY),
             differing: &differing,
@@ -247,7 +250,8 @@ impl<'a> Rounds<'a> {
             false => (decide(&inputs), watch::Successors::new()),
         };
         let compares = inputs.compares;
-        // The sighting comes before the events, so that their reader knows which failure they belong to.
+        // Publish what the round has seen before storing its events, so that a reader of the events can tell which
+        // failure they belong to.
         let (clusters, times) = ((&probed.document, &plan.cluster), (began_ms, now_ms()));
         if observation.is_settled
             && let Some(shards) = self.lookout.look(clusters, &observation.seen, times)
@@ -281,7 +285,8 @@ impl<'a> Rounds<'a> {
             !matches!(repair, Repair::Push(_) | Repair::Compare(_))
                 || !self.nodes.reserved.contains(&node.id)
         });
-        // The early fence of a replaced master leaves before its successor is promoted.
+        // This comes before the repairs, so that a replaced master's early fence is sent before its successor is
+        // promoted.
         self.exit_watchers.watch(&stored.document, &observation.seen, &self.health).await;
         self.repairs.start(&stored.document, plan.repairs, began).await;
         self.known = Some(stored);
@@ -294,12 +299,12 @@ impl<'a> Rounds<'a> {
         }
         self.holder.recall(&probed.document, &observation.seen).await;
         self.keep_answers(&probed, observation.seen, compares).await;
-        // The next round decides on what the winner has stored.
+        // A write conflict in the store is no error: the next round decides on what the other writer has stored.
         result.or_else(|error| if error.is_lost_race() { Ok(()) } else { Err(error) })
     }
 
-    /// Keeps the probes for the Sentinel port, and for the forecasts of a cluster with sites. Its nodes' settings are read again when it has changed,
-    /// and in a round that `compares`.
+    /// Keeps the probes for the Sentinel port and, if the cluster has sites, for forecasts. The nodes' settings are
+    /// read again when the cluster has changed, and in a round that `compares`.
     async fn keep_answers(
         &mut self,
         probed: &Stored<Cluster>,
@@ -324,7 +329,7 @@ impl<'a> Rounds<'a> {
         kept.keep(self.cluster_ref, Some(NodeAnswers::new(cluster, seen, settings, reading)));
     }
 
-    /// Stores a decision, after the events that led to it.
+    /// Stores a decision together with its events, preceded by the pending events of the probe history.
     async fn commit(
         &mut self,
         stored: &Stored<Cluster>,
@@ -340,8 +345,8 @@ impl<'a> Rounds<'a> {
         committed
     }
 
-    /// Probes the nodes, and gathers the evidence. Returns it with the cluster as it is stored afterwards; nothing if
-    /// that has other nodes or another mode.
+    /// Probes the nodes and gathers the evidence. Returns the evidence with the cluster as it is stored after probing,
+    /// or `None` if the cluster's nodes or mode have changed meanwhile.
     async fn observe(
         &mut self,
         probed: &Stored<Cluster>,

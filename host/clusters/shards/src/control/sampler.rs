@@ -1,5 +1,5 @@
-//! Keeps a sample of the keys of a Redis or Valkey replica set. It identifies a node that returns without its tag while no other
-//! node can vouch for the data.
+//! Keeps a sample of the keys of a Redis or Valkey replica set. The sample identifies a node that returns without its
+//! identity tag while no other node can confirm its data.
 
 use std::time::Duration;
 
@@ -12,11 +12,11 @@ use crate::nodes::Nodes;
 
 /// How often the sample is renewed.
 const EVERY: Duration = Duration::from_secs(60);
-/// The sample is renewed after this pause if the number of keys has doubled or halved. The pause doubles for as long as
-/// that goes on, because each renewal is a write to the store.
+/// The pause before the key sample is renewed when the number of keys has doubled or halved. The pause doubles for as
+/// long as that goes on, because each renewal is a write to the store.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
-/// When the master was last asked, and how many keys it had then.
+/// When the master's keys were last sampled, and how many keys it had then.
 struct Renewal {
     at: Instant,
     keys: u64,
@@ -46,7 +46,8 @@ impl Renewal {
 
 #[derive(Default)]
 pub(super) struct Sampler {
-    /// The sample as it is stored. A rotation of the cluster key passes it over, because the next renewal replaces it.
+    /// The encrypted key sample, as it is stored. A rotation of the cluster key skips it, because the next renewal
+    /// replaces it.
     pub(super) sealed: Option<String>,
     last: Option<Renewal>,
 }
@@ -56,7 +57,7 @@ impl Sampler {
         Self { sealed, last: None }
     }
 
-    /// Renews the sample if that is due, and the master is well.
+    /// Renews the key sample if it is due and the master is healthy.
     pub(super) async fn renew(&mut self, nodes: &Nodes, cluster: &Cluster, health: &ProbeHistory) {
         if let Some(sample) = self.take_if_due(nodes, cluster, health).await
             && self.sealed.as_ref().and_then(|it| nodes.secrets.open_sample(it)).as_ref()

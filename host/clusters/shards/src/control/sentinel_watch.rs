@@ -11,38 +11,40 @@ use crate::model::Cluster;
 use crate::nodes::{Nodes, SentinelSurvey, subscribed_sentinels};
 use crate::probed::ProbeResult;
 
-/// A Sentinel closes the connections of all Sentinels when it changes the role of a node. So their quorum counts as lost
-/// only after this long.
+/// The Sentinels' quorum counts as lost only after this long, because a Sentinel closes the connections of all
+/// Sentinels when it changes a node's role.
 const RECONNECT: Duration = Duration::from_secs(3);
 
-/// How often Sentinels are surveyed that are too few for a quorum. An operator may lower the quorum.
+/// How often Sentinels are surveyed while they are too few for a quorum. They are still surveyed because an operator
+/// may lower the quorum.
 const LEFTOVER_EVERY: Duration = Duration::from_secs(60);
 
 /// What is known of the Sentinels of a replica set.
 #[derive(Debug, Default)]
 pub(super) struct SentinelVerdict {
-    /// Whether they could replace its master; none while that is in doubt.
+    /// Whether the Sentinels have the quorum to replace the master. `None` while that is uncertain.
     pub(super) have_quorum: Option<bool>,
-    /// The node that they have named as the master since the last failover that the store knows.
+    /// The node that the Sentinels have named as the master since the last failover in the store.
     pub(super) master: Option<NodeId>,
 }
 
-/// A survey with the version of the last failover before it began.
+/// A survey of the Sentinels, with the topology version of the last failover before the survey began.
 type DatedSurvey = (SentinelSurvey, u64);
 
 #[derive(Default)]
 pub(super) struct SentinelWatch {
     running: Option<AbortOnDropHandle<DatedSurvey>>,
     last: Option<DatedSurvey>,
-    /// How many Sentinels the survey before the last has heard. A Sentinel's failover also closes the connection on which a
-    /// survey listens, so one survey that hears too few proves nothing.
+    /// How many Sentinels the second-to-last survey heard. One survey that hears too few proves nothing, because a
+    /// Sentinel's failover also closes the connection on which the survey listens.
     heard_before: Option<u32>,
     too_few_since: Option<Instant>,
     surveyed_at: Option<Instant>,
 }
 
 impl SentinelWatch {
-    /// Takes in the probes of a round. While enough Sentinels are connected, one survey follows the other.
+    /// Updates the verdict on the Sentinels from a round's probes. While enough Sentinels are connected, surveys run
+    /// back to back.
     pub(super) fn verdict(
         &mut self,
         nodes: &Nodes,
@@ -69,7 +71,7 @@ impl SentinelWatch {
             self.running = Some(AbortOnDropHandle::new(tokio::spawn(survey)));
         }
 
-        // The subscription of a Sentinel whose machine is gone stays for minutes, but that Sentinel is not heard.
+        // Count only Sentinels that were heard: the subscription of a Sentinel whose machine is gone stays for minutes.
         let unknown = SentinelSurvey::default();
         let survey = self.last.as_ref().map_or(&unknown, |(survey, _)| survey);
         let heard =

@@ -1,4 +1,5 @@
-//! Keeps the stored topology of a watched cluster like that of its nodes, while somebody else changes its members and slots.
+//! Keeps the stored topology of a watched cluster in line with its nodes, while another controller changes its nodes
+//! and slots.
 
 use std::time::Duration;
 
@@ -9,12 +10,13 @@ use super::until_needed;
 use crate::names::ClusterRef;
 use crate::shards::Shards;
 
-/// How often the store is asked whether the rounds have seen a later version at a node.
+/// How often the stored cluster is checked for a node at which the rounds have seen a newer topology version.
 const LOOK: Duration = Duration::from_millis(500);
-/// How often the topologies are compared in any case. Nodes that gossip have no version.
+/// How often the stored topology is compared with the nodes' even without a newer version. Nodes that gossip have no
+/// version.
 const COMPARE_EVERY: Duration = Duration::from_secs(5);
 
-/// Never returns.
+/// Tracks the topology of a cluster whenever it is watched. Never returns.
 pub(super) async fn run(shards: &Shards, cluster_ref: &ClusterRef, worker: Worker) {
     let mut due = Instant::now();
     loop {

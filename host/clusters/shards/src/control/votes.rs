@@ -1,5 +1,4 @@
-//! Asks the voters whether they reach a node: that the leader cannot reach a master is not enough to replace
-//! it.
+//! Asks the voters whether they reach a node. A master is not replaced merely because the leader cannot reach it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +19,7 @@ use crate::shards::Shards;
 
 /// Time for the round trip to a voter in another city, in addition to the probe itself.
 pub(super) const WAY: Duration = Duration::from_millis(1_000);
-/// Votes that have waited for longer are asked for again: the node may be back.
+/// Votes that are older than this are requested again, because the node may be back.
 const FRESH: Duration = Duration::from_millis(100);
 
 /// The votes of one round.
@@ -28,12 +27,13 @@ pub(super) struct VoteRequests {
     group: Arc<dyn Group>,
     cluster_ref: ClusterRef,
     patience: Duration,
-    /// Those that are under way, by master, each with the time of its end.
+    /// The vote requests that were started early, by master. Each returns the votes and the time at which it finished.
     early: parking_lot::Mutex<BTreeMap<NodeId, AbortOnDropHandle<(DownVotes, Instant)>>>,
 }
 
 impl VoteRequests {
-    /// Asks about the masters in doubt. So the voters wait for one that hangs together with the leader, and not after it.
+    /// Starts the vote requests about the masters in doubt, so that the voters wait for a hanging master in parallel
+    /// with the leader's probe.
     pub(super) fn open(
         group: &Arc<dyn Group>,
         cluster_ref: &ClusterRef,
@@ -57,7 +57,7 @@ impl VoteRequests {
         }
     }
 
-    /// The votes against a master.
+    /// Counts the voters that cannot reach a master.
     pub(super) async fn count(&self, master: &NodeId) -> DownVotes {
         let early = self.early.lock().remove(master);
         match fresh_majority(early).await {
@@ -98,7 +98,7 @@ pub(super) async fn reaches(
     id: &NodeId,
 ) -> Option<bool> {
     let mut cluster = shards.store.here(cluster_ref).await.ok()??.document;
-    // Its replicas are probed too: they can tell whether it still has its data.
+    // Probe the node's whole shard: its replicas can show whether it still has its data.
     let is_asked_for = |node: &Node| node.id == *id;
     cluster.shards.retain(|shard| shard.nodes.iter().any(is_asked_for));
     let at = cluster.nodes().position(|(_, node)| is_asked_for(node))?;

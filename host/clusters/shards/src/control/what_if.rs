@@ -18,14 +18,15 @@ pub(super) struct WhatIf(BTreeMap<u64, Failure>);
 
 struct Failure {
     master: NodeId,
-    /// When the first probe began that the master has failed.
+    /// The start of the first probe that the master failed.
     since: Instant,
-    /// The replica that Portolan would have promoted, and how long after that probe.
+    /// The replica that Portolan would have promoted, and how long after the first failed probe.
     successor: Option<(NodeAddr, Duration)>,
 }
 
 impl WhatIf {
-    /// Takes in a round that has lasted from `began` until `now`, and returns the texts of its events.
+    /// Compares the outcome of a round, which lasted from `began` until `now`, with what Portolan would have done.
+    /// Returns the texts of the resulting events.
     pub(super) fn compare(
         &mut self,
         cluster: &Cluster,
@@ -68,7 +69,8 @@ impl WhatIf {
 }
 
 impl Failure {
-    /// How the failure has ended with this `master`; none if nobody has acted, and Portolan would not have either.
+    /// Describes how a failure has ended, given the current `master`. `None` if there was no failover and Portolan
+    /// would not have made one either.
     fn outcome(&self, shard: ProbedShard<'_>, master: &Node, now: Instant) -> Option<Message> {
         let (addr, index) = (&master.addr, shard.index);
         let (after, ours) = (seconds(now - self.since), self.decision(master));
@@ -89,7 +91,7 @@ impl Failure {
         })
     }
 
-    /// What Portolan would have done, as a sentence that follows one about `named`.
+    /// A sentence that says what Portolan would have done. It is meant to follow a sentence about the node `named`.
     fn decision(&self, named: &Node) -> Message {
         match self.successor.as_ref().map(|(addr, time)| (addr, seconds(*time))) {
             None => message!("cluster-what-if-waited", "Portolan would not have acted by then."),

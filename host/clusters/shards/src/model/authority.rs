@@ -1,5 +1,5 @@
-//! Whether another controller decides for a cluster. The elections that the nodes of Redis and Valkey hold among themselves
-//! are no rival: Portolan follows them.
+//! Whether another controller is in charge of a cluster. The elections that Redis and Valkey nodes hold among
+//! themselves do not count as one: Portolan follows their results.
 
 use portolan_engine::NodeAddr;
 use portolan_types::{Message, message};
@@ -13,14 +13,14 @@ use crate::error::ShardsError;
 pub(crate) enum Rival {
     /// Sentinels with a quorum.
     Sentinels,
-    /// Whatever has given most nodes a later version of the topology than the store has.
+    /// An unknown controller that has given most nodes a later topology version than the stored one.
     Controller,
-    /// Whoever runs a cluster that Portolan only watches.
+    /// The existing controller or operator of a cluster that Portolan only watches.
     Incumbent,
 }
 
 impl Rival {
-    /// Why Portolan does not act by itself, and how an operator changes that.
+    /// The message that says why Portolan does not act by itself, and how an operator can change that.
     pub(crate) fn objection(self) -> Message {
         match self {
             Self::Incumbent => message!(
@@ -41,18 +41,20 @@ impl Rival {
     }
 }
 
-/// The credentials for one Sentinel. They go to no other address, because any client of a node can announce a Sentinel.
+/// The credentials for one Sentinel. They are sent to no other address, because any client of a node can announce a
+/// Sentinel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SentinelLogin {
     pub addr: NodeAddr,
-    /// None for the default user.
+    /// The user to log in as, or `None` for the default user.
     pub username: Option<String>,
-    /// Sealed with the cluster key, in base64.
+    /// The password, encrypted with the cluster key, in base64.
     pub sealed_password: String,
 }
 
 impl Cluster {
-    /// An error if Portolan only watches the cluster. Requests ask this before they store what the door would not pass on.
+    /// Fails if Portolan only watches the cluster. Requests call this first, so that they store no change that could
+    /// not be sent to the nodes.
     pub(crate) fn check_managed(&self) -> Result<(), ShardsError> {
         match self.is_watched {
             true => Err(ShardsError::Conflict(Rival::Incumbent.objection())),

@@ -59,7 +59,7 @@ impl Cluster {
         Ok(Self::of(engine, 1, shards.collect()))
     }
 
-    /// A cluster with these shards, which get their ids here.
+    /// Creates a cluster from these shards, and assigns their ids.
     pub fn of(engine: EngineKind, version: u64, mut shards: Vec<Shard>) -> Self {
         let mut next_shard = 0;
         for shard in &mut shards {
@@ -86,7 +86,8 @@ impl Cluster {
         }
     }
 
-    /// Replaces the shards with those that the nodes report, at a version above both.
+    /// Replaces the shards with those that the nodes report. The new version is at least `version`, and above the
+    /// stored one.
     pub fn adopt(&mut self, version: u64, shards: Vec<Shard>) {
         let mut former = std::mem::take(&mut self.shards);
         for mut shard in shards {
@@ -104,7 +105,7 @@ impl Cluster {
                         nodes.find(|node| node.role == Role::Master).map(|node| node.id.clone())
                     };
                     if master(&old.nodes) != master(&shard.nodes) {
-                        // Its sequence number at that time is unknown.
+                        // The new master's sequence number at its promotion is unknown, so record 0.
                         shard.forks.add(version, 0);
                     }
                     for node in &mut shard.nodes {
@@ -239,14 +240,14 @@ impl Cluster {
         }
     }
 
-    /// Deletes nodes that are back from the list of removed ones.
+    /// Takes nodes that were added again off the list of removed nodes.
     fn forget_returned(&mut self) {
         let here: HashSet<&NodeId> =
             self.shards.iter().flat_map(|shard| &shard.nodes).map(|node| &node.id).collect();
         self.removed.retain(|id| !here.contains(id));
     }
 
-    /// Changes what is known of a node, without a new version.
+    /// Changes the stored state of a node, without a new topology version.
     pub fn change_node(&mut self, id: &NodeId, change: impl FnOnce(&mut Node)) {
         let mut nodes = self.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
         if let Some(node) = nodes.find(|node| node.id == *id) {
@@ -290,7 +291,7 @@ impl Cluster {
                 (node.shared_up_to, node.outage) = (None, (!is_sharded).then_some(Outage::Behind));
                 shard.replaced.take_if(|replaced| replaced == id);
             } else if node.is_appointed() {
-                // It has not become the master, so the one before it is still the one that is replaced.
+                // This node was chosen but never took over, so `replaced` still names the master before it.
                 node.role = Role::Slave;
             } else if node.role == Role::Master {
                 node.role = Role::Slave;
@@ -304,7 +305,7 @@ impl Cluster {
         if let Some(sequence) = sequence {
             shard.forks.add(version, sequence);
         }
-        // No replica follows the new master yet.
+        // No replica follows the new master yet, so it must not require any for writes.
         if !is_sharded {
             self.min_replicas = self.min_replicas.and(Some(0));
         }
@@ -312,7 +313,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Whether this node is a master that clients are sent to.
+    /// Whether the node `id` is a master that clients are sent to.
     pub(crate) fn has_master(&self, id: &NodeId) -> bool {
         self.nodes().any(|(_, it)| it.id == *id && it.role == Role::Master && !it.is_appointed())
     }
@@ -326,8 +327,8 @@ impl Cluster {
         });
     }
 
-    /// Records that the history of a former master is its own from `shared` on, whatever its sequence number is. In a
-    /// group that cannot store that yet, the node is resynchronised in any case.
+    /// Records that a former master's history may diverge after the sequence number `shared`, whatever its current
+    /// sequence number is. If the group is not upgraded and cannot store that, the node is marked for a resync instead.
     pub fn doubt_history(&mut self, id: &NodeId, shared: u64, is_upgraded: bool) {
         self.change_node(id, |node| match is_upgraded {
             true => node.shared_up_to = Some(shared),
@@ -342,11 +343,11 @@ impl Cluster {
             Some(Handover { to: to.clone(), version: self.version, timeout_ms, reason });
     }
 
-    /// Has a master require as many replicas as the operator allows, but no more than follow it. So
-    /// it stops taking writes only where it is cut off from the leader as well as from its replicas.
+    /// Sets `min_replicas` to the operator's limit, but no higher than the number of replicas that follow the master.
+    /// So a master stops accepting writes only if it is cut off from both the leader and its replicas.
     pub fn fit_min_replicas(&mut self, index: usize) {
         let following = match self.mode {
-            // Its shards differ, so each gets its number with its topology.
+            // Shards have different numbers of replicas, so the limit is applied per shard when its topology is built.
             ClusterMode::Sharded => u32::MAX,
             ClusterMode::ReplicaSet => self.shards[index].following(),
         };
@@ -375,8 +376,8 @@ impl Cluster {
         self.version = self.next_version();
     }
 
-    /// Reverts the failover to the node `id`, which has not taken over. Returns the old master; none if
-    /// something else has changed since.
+    /// Reverts the failover to the node `id`, which has not taken over. Returns the old master, or `None` if that
+    /// failover is no longer pending.
     pub fn revert_failover(&mut self, index: usize, id: &NodeId) -> Option<Node> {
         let shard = self.shards.get_mut(index)?;
         let replaced = shard.replaced.clone().filter(|_| shard.is_switching)?;
@@ -427,7 +428,7 @@ mod tests {
     use crate::model::samples::{cluster, new};
 
     #[test]
-    fn a_new_cluster_is_whole() {
+    fn a_new_cluster_is_valid_and_splits_the_slots_evenly() {
         for (shards, per_shard) in [(1, 1), (3, 2), (5, 3), (100, 1)] {
             let cluster = cluster(shards, per_shard);
             cluster.check().unwrap();
@@ -450,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn shards_and_nodes_come_and_go_and_each_change_has_its_version() {
+    fn each_added_or_removed_shard_or_node_gets_a_new_version() {
         let mut cluster = cluster(2, 2);
         cluster.add_shard(vec![new(50), new(51)]).unwrap();
         cluster.add_node(0, new(60), Role::Slave).unwrap();
@@ -475,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failover_that_did_not_happen_is_taken_back() {
+    fn a_failover_is_reverted_only_before_the_successor_has_taken_over() {
         let mut cluster = cluster(1, 3);
         let [old, new, _] = [0, 1, 2].map(|place| cluster.shards[0].nodes[place].id.clone());
         assert!(cluster.revert_failover(0, &old).is_none(), "there was none");
@@ -491,14 +492,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_adopted_keeps_what_is_known_of_its_shards() {
+    fn adopting_a_topology_keeps_the_ids_and_traits_of_known_shards() {
         let mut cluster = cluster(2, 2);
         cluster.shards[0].traits.weight = 7;
         cluster.shards[1].traits.draining = true;
         let ids = |cluster: &Cluster| -> Vec<u64> {
             cluster.shards.iter().map(|shard| shard.id).collect()
         };
-        // In reverse order, with one more shard, and with the nodes of the first shard swapped.
+        // The reported shards: in reverse order, with one more shard, and with the roles in the first shard swapped.
         let mut shards: Vec<Shard> = cluster.shards.iter().rev().cloned().collect();
         for shard in &mut shards {
             (shard.id, shard.traits) = (99, crate::model::ShardTraits::default());

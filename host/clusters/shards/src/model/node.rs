@@ -1,4 +1,4 @@
-//! A node as the store has it.
+//! The stored state of a node.
 
 use std::collections::BTreeMap;
 
@@ -12,67 +12,69 @@ use crate::placement::Placement;
 /// A server in a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
-    /// Its id in the cluster.
+    /// The node's id in the cluster.
     pub id: NodeId,
-    /// Its address.
+    /// The address at which Portolan reaches the node.
     pub addr: NodeAddr,
     pub role: Role,
-    /// When it was added, in seconds since 1970.
+    /// When the node was added, in seconds since 1970.
     pub created_at: u64,
     /// The user to log in as; none for the default user.
     #[serde(default)]
     pub username: Option<String>,
-    /// Its password, sealed with the cluster key, in base64; none if it needs none.
+    /// The node's password, encrypted with the cluster key, in base64. `None` if the node needs none.
     pub sealed_password: Option<String>,
-    /// Whether its data differs from its master's in a way that replication does not mend: it has writes of its own, or lacks keys.
+    /// Whether the node needs a full copy, because it has stray writes or lacks keys and replication will not repair
+    /// that.
     #[serde(default)]
     pub needs_resync: bool,
-    /// Its sequence number when such writes were last found.
+    /// The node's sequence number when it was last found to have stray writes, which its master lacks.
     #[serde(default)]
     pub strayed_at: u64,
-    /// Whether it was seen with all data of its master since it last became a replica.
+    /// Whether the node was seen with all data of its master since it last became a replica.
     #[serde(default)]
     pub has_synced: bool,
-    /// The version at which it last had its shard's data; 0 if it never had.
+    /// The topology version at which the node last had its shard's data, or 0 if it never had.
     #[serde(default = "first_version")]
     pub synced_at: u64,
-    /// The version of its topology, if it is higher than the cluster's: then it came from outside Portolan.
+    /// The node's topology version, if it is higher than the cluster's. Such a topology came from outside Portolan.
     #[serde(default)]
     pub version_ahead: Option<u64>,
-    /// Where its history left the shard's, if it was replaced as the master because it came back with less data. In
-    /// a cluster whose nodes gossip: if it was replaced while it may have been alive.
+    /// The sequence number up to which a former master shares the shard's history. It is set when the node was replaced
+    /// because it came back with less data or, in a cluster that gossips, while it may still have been alive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_up_to: Option<u64>,
-    /// From which sequence number its log is still to be compared with that of its master, which was restarted while
-    /// this node did not answer. From feature level 3.
+    /// The sequence number from which the node's log must still be compared with its master's, because the master was
+    /// restarted while this node did not answer. Stored from feature level 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compare_from: Option<u64>,
-    /// Whether a migration keeps it from persisting its topology, although its operator has it do that.
+    /// Whether Portolan has switched off the node's topology persistence for a migration, and must switch it on again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_volatile: bool,
-    /// Its site and its priority.
+    /// The node's site and failover priority.
     #[serde(default, skip_serializing_if = "Placement::is_empty")]
     pub placement: Placement,
-    /// The site that has its address, if its operator has named none.
+    /// The site that the node's address belongs to. It is used if the operator has named no site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub found_at: Option<String>,
-    /// Whether an operator or an evacuation has taken it out of service.
+    /// Whether an operator or an evacuation has taken the node out of service.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_drained: bool,
-    /// Why clients should avoid it, as the leader has last seen it.
+    /// Why clients should avoid the node, as the leader last saw it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
-    /// Whether Portolan, and not its operator, keeps it out of the nodes' own elections.
+    /// Whether Portolan, and not the operator, has barred the node from the nodes' own elections.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_kept_from_elections: bool,
-    /// What the evacuation of its site has taken from it.
+    /// What the evacuation of the node's site has changed, so that the site's return can undo it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evacuation: Option<EvacuationMark>,
-    /// The process that an operator has named as this node, by adding or adopting it. From feature level 4.
+    /// The id of the server process that an operator vouched for by adding or adopting this node. Stored from feature
+    /// level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adopted: Option<String>,
-    /// The values that Portolan has replaced in the node's settings, by name, each sealed like the password. A value is none
-    /// if it could not be read. From feature level 4.
+    /// The original values of the server settings that Portolan has overwritten, by name, each encrypted like the
+    /// password. A value is `None` if it could not be read. Stored from feature level 4.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub originals: BTreeMap<String, Option<String>>,
 }
@@ -81,32 +83,32 @@ pub struct Node {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Outage {
-    /// It does not answer. For a master, a majority of the voters says so.
+    /// The node does not answer. For a master, a majority of the voters has confirmed that.
     Down,
-    /// Another server answers at its address.
+    /// Another server answers at the node's address.
     Stranger,
-    /// It is a replica that is not linked to its master, or lags by more than `replica_max_lag`. Or it was chosen as
-    /// the master of a replica set, and has not taken over yet.
+    /// The node is a replica that is not linked to its master or lags by more than `replica_max_lag`, or it was chosen
+    /// as the master of a replica set and has not taken over yet.
     Behind,
 }
 
-/// The value for nodes that were stored before this field existed.
+/// The default of `synced_at` for nodes that were stored without that field.
 fn first_version() -> u64 {
     1
 }
 
 impl Node {
-    /// The site where it stands.
+    /// The node's site: the one that the operator has named, or else the one found from its address.
     pub fn site(&self) -> Option<&str> {
         self.placement.site.as_deref().or(self.found_at.as_deref())
     }
 
-    /// Whether it stands at a site. Names of sites are compared without regard to case.
+    /// Whether the node is at a site. Site names are compared case-insensitively.
     pub fn is_at(&self, site: &str) -> bool {
         self.site().is_some_and(|own| own.eq_ignore_ascii_case(site))
     }
 
-    /// Drains or resumes it. The return of its site leaves it so.
+    /// Drains or resumes the node on an operator's request. A later return of its evacuated site does not undo this.
     pub fn set_drained(&mut self, is_drained: bool) {
         self.is_drained = is_drained;
         if let Some(mark) = &mut self.evacuation {
@@ -114,38 +116,39 @@ impl Node {
         }
     }
 
-    /// Whether it is a Kvrocks node, and another process answers than the one that an operator has added.
+    /// Whether the node runs Kvrocks, and the probe comes from another process than the one that the operator added.
     pub(crate) fn was_restarted_since_added(&self, probe: &Probe) -> bool {
         probe.lineage.is_none() && self.adopted.is_some() && self.adopted != probe.process
     }
 
-    /// Whether it is a replica that readers may be sent to.
+    /// Whether the node is a replica that readers may be sent to.
     pub fn serves_reads(&self) -> bool {
         let has_data = self.has_synced && !self.needs_resync;
         self.role == Role::Slave && has_data && self.outage.is_none() && !self.is_drained
     }
 
-    /// Whether it was chosen as the master of a replica set, and has not taken over yet.
+    /// Whether the node was chosen as the master of a replica set, and has not taken over yet.
     pub fn is_appointed(&self) -> bool {
         self.role == Role::Master && self.outage == Some(Outage::Behind)
     }
 
-    /// Whether it is a drained replica, whose outage is no alarm.
+    /// Whether the node is a drained replica. Its outage then raises no alarm.
     pub fn is_resting(&self) -> bool {
         self.is_drained && self.role == Role::Slave
     }
 
-    /// Whether its operator has told Portolan not to make it a master.
+    /// Whether the operator has excluded the node from promotion, by draining it or giving it priority 0.
     pub fn is_barred(&self) -> bool {
         self.is_drained || self.placement.priority == Some(0)
     }
 
-    /// Keeps it from becoming the master until it has a full copy of its master's data, whatever its sequence number.
+    /// Marks the node as needing a full copy of its master's data, whatever its sequence number. Until then it cannot
+    /// become the master.
     pub fn require_resync(&mut self) {
         (self.needs_resync, self.strayed_at) = (true, 0);
     }
 
-    /// A node of which nothing is known yet.
+    /// Creates a node that has not been probed yet.
     pub fn new(node: NewNode, role: Role) -> Self {
         Self {
             id: node.id,
@@ -179,18 +182,18 @@ impl Node {
 pub struct NewNode {
     /// The node's id.
     pub id: NodeId,
-    /// Its address.
+    /// The address at which Portolan reaches the node.
     pub addr: NodeAddr,
-    /// None for the default user.
+    /// The user to log in as, or `None` for the default user.
     pub username: Option<String>,
-    /// As in [`Node`].
+    /// The encrypted password, as in [`Node`].
     pub sealed_password: Option<String>,
-    /// In seconds since 1970.
+    /// When the node was added, in seconds since 1970.
     pub created_at: u64,
-    /// Its sequence number: more than 0 if it was emptied and is not new.
+    /// The node's sequence number. It is above 0 if the node was emptied and is not new.
     pub sequence: u64,
-    /// See [`Node::adopted`].
+    /// The id of the server process. It becomes [`Node::adopted`].
     pub process: Option<String>,
-    /// Its site and its priority.
+    /// The node's site and failover priority.
     pub placement: Placement,
 }

@@ -1,4 +1,5 @@
-//! Compares replicas with their master: whether they get its writes, and whether they would serve as it does.
+//! Compares replicas with their master: whether they receive its writes, and whether they could serve its clients in
+//! the same way.
 
 use std::time::Duration;
 
@@ -11,36 +12,39 @@ use super::Nodes;
 use crate::model::{Cluster, Node, Shard};
 use crate::probed::KEY_BYTES;
 
-/// How long a replica may take to get what its master had, and how often it is asked.
+/// How long a replica may take to reach its master's probed sequence number, and how often it is polled.
 const CATCH_UP: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(50));
-/// A replica of Redis or Valkey acknowledges every second, and its master counts whole seconds.
+/// After this many seconds without an acknowledgement, a Redis or Valkey replica's link counts as broken. A replica
+/// acknowledges every second, and its master counts whole seconds.
 const UNHEARD_S: u64 = 3;
-/// An idle master of Kvrocks pings every two to three seconds.
+/// After this many seconds without contact, a Kvrocks replica's link counts as broken. An idle Kvrocks master pings
+/// every two to three seconds.
 const UNPINGED_S: u64 = 6;
 
-/// A replica beside its master.
+/// The result of comparing a replica with its master.
 #[derive(Debug, Clone)]
 pub struct Comparison {
     pub replica: NodeId,
-    /// Whether it has its master's data.
+    /// Whether the replica receives its master's writes and has its data.
     pub link: Link,
-    /// Those that its operator has not accepted and those that have been, the worst first.
+    /// All differences between the replica and its master, the worst first, including those that the operator has
+    /// accepted.
     pub differences: Vec<Difference>,
 }
 
-/// The state of a replica's data. Texts are the end of a sentence about the replica.
+/// The state of a replica's replication. Each text is the end of a sentence about the replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Link {
-    /// It has all that its master had a moment ago.
+    /// The replica has all data that its master had a moment ago.
     Live,
-    /// It is linked, and has not got that in time.
+    /// The replica is linked, but did not catch up with its master in time.
     Slow(Message),
-    /// It does not get its master's writes, or has lost some.
+    /// The replica does not receive its master's writes, or has lost some.
     Broken(Message),
 }
 
 impl Comparison {
-    /// The differences that the operator of its cluster has not accepted, the worst first.
+    /// The differences that the cluster's operator has not accepted, the worst first.
     pub fn unaccepted<'a>(&'a self, cluster: &'a Cluster) -> impl Iterator<Item = &'a Difference> {
         unaccepted(&self.differences, cluster)
     }
@@ -55,14 +59,14 @@ fn unaccepted<'a>(
 }
 
 impl Nodes {
-    /// Compares all replicas that answer, in the shards whose master does.
+    /// Compares each replica that answers with its master. Shards whose master does not answer are skipped.
     pub(crate) async fn compare(&self, cluster: &Cluster) -> Vec<Comparison> {
         let shards = cluster.shards.iter().filter(|it| it.nodes.len() > 1);
         let compared = join_all(shards.map(|it| self.compare_shard(cluster, it))).await;
         compared.into_iter().flatten().flatten().collect()
     }
 
-    /// What speaks against a replica as the successor of its master, the worst first.
+    /// The unaccepted differences that speak against promoting a replica, the worst first.
     pub(crate) async fn objections(
         &self,
         cluster: &Cluster,
@@ -74,7 +78,8 @@ impl Nodes {
         Ok(Vec::from_iter(unaccepted(&replica.differences_from(&master), cluster).cloned()))
     }
 
-    /// A profile takes many round trips, so a distant or busy node needs longer for it than a probe may take.
+    /// Reads a node's profile without the probe timeout: a profile takes many round trips, so a distant or busy node
+    /// may need longer.
     async fn profile(&self, cluster: &Cluster, node: &Node) -> Result<Profile, NodeError> {
         let (engine, access) = self.reach(cluster, node)?;
         engine.profile(&access).await
@@ -100,7 +105,8 @@ impl Nodes {
         Some(join_all(compared).await.into_iter().flatten().collect())
     }
 
-    /// `before` is a probe of the shard's master. None if a node does not answer.
+    /// Checks whether a replica catches up with `before`, a probe of the shard's master. `None` if a node does not
+    /// answer.
     async fn link(
         &self,
         cluster: &Cluster,
@@ -139,7 +145,8 @@ impl Nodes {
         if keys(&copy) >= keys(before) {
             return Some(Link::Live);
         }
-        // The master may have deleted keys since, and written others.
+        // The replica has fewer keys, but the master may have deleted keys and written others since, so probe the
+        // master again.
         let after = self.probe(cluster, shard.master()?).await.ok()?;
         let written = after.sequence.saturating_sub(copy.sequence) / KEY_BYTES;
         Some(match keys(&after).saturating_sub(keys(&copy) + written) {

@@ -10,20 +10,20 @@ use crate::model::Cluster;
 /// A cluster as its nodes should know it.
 pub(crate) struct DesiredTopology {
     pub(crate) cluster: Cluster,
-    /// The topology of all nodes but fenced masters.
+    /// The topology for all nodes except masters that are fenced for a handover.
     pub(crate) topology: Topology,
     moving: Vec<Job>,
 }
 
 impl DesiredTopology {
-    /// `jobs` are the cluster's migrations.
+    /// Builds the desired topology of a cluster. `jobs` are the cluster's migrations.
     pub(crate) fn new(cluster: Cluster, mut jobs: Vec<Job>) -> Self {
         let topology = topology_of(&cluster, &jobs);
         jobs.retain(|job| job.state.is_under_way());
         Self { topology, cluster, moving: jobs }
     }
 
-    /// The topology of one node. For a master in a handover, its successor owns its slots already.
+    /// The topology for one node. A master in a handover gets a topology in which its successor already owns its slots.
     pub(crate) fn of(&self, id: &NodeId) -> Cow<'_, Topology> {
         let mut topology = Cow::Borrowed(&self.topology);
         for shard in &self.cluster.shards {
@@ -37,7 +37,7 @@ impl DesiredTopology {
             && self.cluster.min_replicas.is_some()
             && let Some((index, node)) = self.cluster.nodes().find(|(_, it)| it.id == *id)
         {
-            // A replica needs none at first if it takes over.
+            // A replica gets `min-replicas-to-write` 0, so that it accepts writes at once if it takes over.
             let required =
                 self.cluster.required_replicas(index).filter(|_| node.role == Role::Master);
             topology.to_mut().min_replicas = required.or(Some(0));
@@ -51,8 +51,9 @@ impl DesiredTopology {
         sources.flat_map(|(from, _)| &self.cluster.shards[from].nodes).any(|it| it.id == *id)
     }
 
-    /// The migration whose slots a master owns in its topology, although their keys may have left. Only the process
-    /// that has sent them knows that: any other must not get these slots until the target has said what arrived.
+    /// The running Kvrocks migration whose source is this master. The master still owns the slots in its topology,
+    /// although their keys may have left. Only the process that sent them knows that, so no other process may get these
+    /// slots until the target has reported what arrived.
     pub(crate) fn sent_by(&self, master: &NodeId) -> Option<&Job> {
         let cluster = &self.cluster;
         let is_source = |job: &&Job| {
@@ -115,8 +116,8 @@ fn topology_of(cluster: &Cluster, jobs: &[Job]) -> Topology {
     }
 }
 
-/// The histories of the replicas, which are compared before they learn whom to follow. A master needs none:
-/// its data is the shard's history.
+/// The replication histories of the replicas, which are checked for stray writes before the replicas are told whom to
+/// follow. A master needs no entry: its data is the shard's history.
 fn histories(cluster: &Cluster) -> Vec<ReplicaHistory> {
     let replicas = cluster.nodes().filter(|(_, node)| node.role == Role::Slave);
     let histories = replicas.map(|(index, node)| ReplicaHistory {
@@ -138,7 +139,7 @@ mod tests {
     use crate::model::samples::cluster;
 
     #[test]
-    fn only_a_master_that_was_appointed_here_and_not_seen_since_is_to_be_made_one() {
+    fn only_a_chosen_master_that_has_not_taken_over_is_listed_as_appointed() {
         let mut cluster = cluster(2, 2);
         let appointed = |cluster: &Cluster| topology_of(cluster, &[]).appointed;
         assert_eq!(appointed(&cluster), []);

@@ -1,11 +1,13 @@
 //! The one place through which every command that changes a server passes. No other code of this crate can reach
 //! [`EngineCommands`].
 //!
-//! * **Identity.** The server is probed, and must be the node. The command then goes to that process and to no other.
-//! * **Authority.** What Portolan does on its own needs a cluster for which no [`Rival`] decides. An operator's order
-//!   does not, and neither does undoing what Portolan has done. A cluster that is only watched gets no command at all.
-//! * **Benefit.** No node is told to copy data that it cannot load. Whether a failover or a restraint helps clients depends on
-//!   the history of the probes, so `control::decide` weighs that.
+//! * **Identity.** The server is probed, and must be the expected node. The command then goes to that process and to no
+//!   other.
+//! * **Authority.** Portolan acts on its own only in a cluster that no [`Rival`] controls. That restriction does not
+//!   apply to an operator's order, or to undoing Portolan's own changes. A cluster that is only watched gets no command
+//!   at all.
+//! * **Benefit.** No node is told to copy data that it cannot load. Whether a failover or a restraint helps clients
+//!   depends on the probe history, so `control::decide` weighs that.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,11 +24,11 @@ use crate::model::{Cluster, Node, Rival};
 /// Why a command is sent.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Warrant {
-    /// Portolan has decided so.
+    /// Portolan has decided on the command by itself.
     Own,
-    /// An operator has asked for it.
+    /// An operator has requested the command.
     Ordered,
-    /// It lifts a restraint, restores a setting, or ends what Portolan has begun.
+    /// The command lifts a restraint, restores a setting, or finishes something that Portolan has begun.
     Undo,
 }
 
@@ -36,7 +38,7 @@ impl Warrant {
     }
 }
 
-/// The way to the servers of one cluster.
+/// Sends commands to the servers of one cluster, after checking their identity and Portolan's authority.
 #[derive(Clone, Copy)]
 pub(crate) struct Door<'a> {
     nodes: &'a Nodes,
@@ -48,7 +50,7 @@ impl Nodes {
         Door { nodes: self, cluster }
     }
 
-    /// Removes what a former cluster has left at a server that an operator has just named as a new node.
+    /// Clears the leftovers of a former cluster from a server that an operator has just added as a new node.
     pub(crate) async fn reset_newcomer(
         &self,
         (kind, mode): (EngineKind, ClusterMode),
@@ -59,7 +61,7 @@ impl Nodes {
     }
 }
 
-/// The checks.
+/// The checks of identity, authority and benefit that precede a command.
 impl<'a> Door<'a> {
     fn commands(self) -> Result<&'a dyn EngineCommands, NodeError> {
         match self.cluster.is_watched {
@@ -75,8 +77,8 @@ impl<'a> Door<'a> {
         }
     }
 
-    /// The access to the process that is the node, and its probe. A command may take longer than a probe of the rounds, and so
-    /// may this one.
+    /// Probes a node, checks its identity, and returns an access pinned to that process together with the probe. Like
+    /// the command that follows, this probe may take longer than the probe timeout of the rounds.
     async fn identify(self, node: &Node) -> Result<(NodeAccess, Probe), NodeError> {
         let (engine, access) = self.nodes.reach(self.cluster, node)?;
         let probe = self.nodes.identified(self.cluster, node, engine.probe(&access).await).await?;
@@ -88,7 +90,8 @@ impl<'a> Door<'a> {
         Ok(self.identify(node).await?.0)
     }
 
-    /// The same, also while the node loads its data, if it shows who it is.
+    /// Checks authority and identity like `admit`, but also admits a node that is loading its data, if it can show its
+    /// identity.
     async fn admit_loading(self, node: &Node, warrant: Warrant) -> Result<NodeAccess, NodeError> {
         match self.admit(node, warrant).await {
             Err(NodeError::Loading) => {
@@ -100,7 +103,7 @@ impl<'a> Door<'a> {
         }
     }
 
-    /// The same for the source of a transfer. The engines check the id of its target with each batch.
+    /// Checks authority and the identity of a transfer's source. The engines check the target's id with each batch.
     async fn admit_source(
         self,
         transfer: &Transfer,
@@ -121,7 +124,8 @@ impl<'a> Door<'a> {
         self.cluster.shard_of(&node.id)?.master().filter(|master| master.id != node.id)
     }
 
-    /// A replica drops its data before it finds out that it cannot load its master's.
+    /// Fails if the node would need a full copy in a format that it cannot load. A replica drops its own data before it
+    /// finds that out.
     async fn check_benefit_of_following(
         self,
         node: &Node,
@@ -144,9 +148,9 @@ impl<'a> Door<'a> {
     }
 }
 
-/// Topologies and roles.
+/// Commands that change topologies and roles.
 impl Door<'_> {
-    /// `force` is an operator's order.
+    /// Pushes a topology to a node. `force` marks an operator's order, which skips the checks of authority and benefit.
     pub(crate) async fn push(
         self,
         node: &Node,
@@ -155,7 +159,8 @@ impl Door<'_> {
     ) -> Result<Pushed, NodeError> {
         let (access, probe) = self.identify(node).await?;
         if !force {
-            // Sentinels decide the roles, and a push that keeps a role only renews the tag. They do not know a new node.
+            // While Sentinels decide the roles, allow a push that keeps the node's role: it only renews the identity
+            // tag. A new node may be pushed too, because the Sentinels do not know it.
             let is_settled =
                 self.cluster.shard_of(&node.id).is_some_and(|it| it.is_settled_for(node, &probe));
             if self.cluster.rival() != Some(Rival::Sentinels) || !is_settled {
@@ -212,7 +217,7 @@ impl Door<'_> {
     }
 }
 
-/// Restraints and settings.
+/// Commands that change restraints and settings.
 impl Door<'_> {
     pub(crate) async fn hold(self, node: &Node) -> Result<(), NodeError> {
         self.commands()?.hold(&self.admit_loading(node, Warrant::Own).await?).await
@@ -222,7 +227,8 @@ impl Door<'_> {
         self.commands()?.release(&self.admit(node, Warrant::Undo).await?, topology).await
     }
 
-    /// Returns the process that has got the command.
+    /// Makes a master withhold full copies, or send them again. Returns the id of the process that received the
+    /// command.
     pub(crate) async fn withhold(
         self,
         node: &Node,
@@ -236,8 +242,9 @@ impl Door<'_> {
         self.commands()?.fence(&self.admit(node, Warrant::Own).await?).await
     }
 
-    /// Fences a master that has returned as another process than `former`. That races its clients, so the engine checks
-    /// the tag on the connection that carries the fence, and only a server without a tag is probed.
+    /// Fences a master that has come back as a process other than `former`. The fence races the master's clients, so
+    /// the engine checks the identity tag on the fence's own connection, and only a server without a tag is probed
+    /// first.
     pub(crate) async fn fence_restarted(
         self,
         node: &Node,
@@ -266,7 +273,8 @@ impl Door<'_> {
             .await
     }
 
-    /// Fences a replaced master that does not answer. The connection is its proof of identity.
+    /// Fences a replaced master that does not answer. The connection, which was opened to its process earlier, proves
+    /// its identity.
     pub(crate) async fn fence_early(
         self,
         node: &Node,
@@ -310,20 +318,21 @@ impl Door<'_> {
     }
 }
 
-/// Migrations.
+/// Commands for migrations.
 impl Door<'_> {
     pub(crate) async fn load_functions(self, node: &Node, code: &str) -> Result<(), NodeError> {
         self.commands()?.load_functions(&self.admit(node, Warrant::Own).await?, code).await
     }
 
-    /// The target is checked too: Kvrocks deletes the keys that it has of the slots.
+    /// Starts a migration. The target's identity is checked too, because a Kvrocks target deletes any keys that it has
+    /// in those slots.
     pub(crate) async fn migrate(self, transfer: &Transfer) -> Result<Started, NodeError> {
         let transfer = self.admit_source(transfer, Warrant::Own).await?;
         let target = self.admit(self.node_of(&transfer.target)?, Warrant::Own).await?;
         self.commands()?.migrate(&Transfer { target, ..transfer }).await
     }
 
-    /// Redis and Valkey move the next keys when they are asked.
+    /// Asks the source for the state of a migration. On Redis and Valkey, this call also moves the next keys.
     pub(crate) async fn poll_migration(
         self,
         transfer: &Transfer,
@@ -331,7 +340,8 @@ impl Door<'_> {
         self.commands()?.poll_migration(&self.admit_source(transfer, Warrant::Undo).await?).await
     }
 
-    /// Only Redis and Valkey have half-moved slots.
+    /// Reopens the half-moved slots of a transfer, and returns the number of conflicting keys. Only Redis and Valkey
+    /// have such slots.
     pub(crate) async fn reopen(self, transfer: &Transfer) -> Result<u64, NodeError> {
         match self.cluster.uses_gossip() {
             true => {
@@ -367,7 +377,8 @@ fn pinned(access: NodeAccess, probe: &Probe) -> NodeAccess {
     NodeAccess { process: probe.process.clone(), ..access }
 }
 
-/// Why a node that needs a full copy in order to follow `master` cannot get one, as the end of a sentence about the node.
+/// Why a node cannot load the full copy that it needs in order to follow `master`, as the end of a sentence about the
+/// node. `None` if it can, or needs no copy.
 pub(crate) fn cannot_copy(node: &Probe, master: &Probe) -> Option<Message> {
     let (ours, theirs) = node.lineage.as_ref().zip(master.lineage.as_ref())?;
     let continues = ours.id == theirs.id || theirs.continues_up_to(ours) >= node.sequence.max(1);

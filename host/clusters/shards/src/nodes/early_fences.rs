@@ -1,5 +1,5 @@
-//! Orders the early fence of a master that is replaced while it does not answer. Only the leader has the connections that
-//! carry it, in its exit watchers.
+//! Orders the early fence, which is sent to a master that is replaced while it does not answer. Only the leader's exit
+//! watchers have the connections that carry the fence.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -12,15 +12,15 @@ use super::{DesiredTopology, Nodes, prune_if_full};
 use crate::model::Cluster;
 use crate::names::ClusterRef;
 
-/// Gets the cluster in which a watched master is replaced.
+/// A one-time signal to an exit watcher to fence its master. It carries the topology in which that master is replaced.
 pub(crate) type FenceOrder = Arc<SetOnce<DesiredTopology>>;
 
-/// The masters that this member watches. Clones share them.
+/// The fence orders of the masters that this member watches. Clones share the same map.
 #[derive(Clone, Default)]
 pub(crate) struct EarlyFences(Arc<Mutex<HashMap<NodeId, Weak<SetOnce<DesiredTopology>>>>>);
 
 impl EarlyFences {
-    /// Takes orders for a master until the result is dropped.
+    /// Registers a master for early fence orders, until the returned value is dropped.
     #[must_use]
     pub(crate) fn register(&self, master: &NodeId) -> FenceOrder {
         let (order, mut all) = (FenceOrder::default(), self.0.lock());
@@ -31,7 +31,7 @@ impl EarlyFences {
 }
 
 impl Nodes {
-    /// Has the fence sent to a silent node that `cluster` no longer has as a master. It does not wait for the node.
+    /// Orders the early fence for a silent node that is no longer a master in `cluster`. Does not wait for the node.
     pub(crate) async fn order_early_fence(
         &self,
         cluster_ref: &ClusterRef,
@@ -43,9 +43,10 @@ impl Nodes {
             return;
         };
         let desired = self.desired(cluster_ref, cluster).await;
-        // A Kvrocks source deletes the keys that it has sent when it is fenced, and they may still be needed.
+        // Do not fence a Kvrocks migration source: it would delete the keys that it has sent, and they may still be
+        // needed.
         if cluster.uses_gossip() || !desired.is_at_source(id) {
-            // A request and a round may both give the order.
+            // A request and a round may both order the fence, so a second order is ignored.
             let _ = order.set(desired);
         }
     }

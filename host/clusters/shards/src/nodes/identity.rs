@@ -8,13 +8,13 @@ use super::Nodes;
 use crate::model::{Cluster, Node, Shard};
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// The answer, unless the server has the id or the tag of another node.
+/// Returns the probe unchanged, or an error if the server has the id or the identity tag of another node.
 pub(super) fn check_id(cluster: &Cluster, node: &Node, seen: ProbeResult) -> ProbeResult {
     let mut probe = seen?;
     if !cluster.mode.is_sharded() {
         check_identity(&node.id, &probe)?;
         if probe.cluster_state != ClusterState::Outside {
-            // The data directory of a tagged server may have moved.
+            // The tag proves the identity, so use the stored id: the server's data directory may have moved.
             probe.id = Some(node.id.clone());
         }
         return Ok(probe);
@@ -34,7 +34,7 @@ pub(super) fn check_id(cluster: &Cluster, node: &Node, seen: ProbeResult) -> Pro
 }
 
 impl Nodes {
-    /// The answer of the server at a node's address, if that server is the node.
+    /// Returns the probe of the server at a node's address, or an error if that server is not the node.
     pub(super) async fn identified(
         &self,
         cluster: &Cluster,
@@ -115,8 +115,8 @@ impl Nodes {
     }
 }
 
-/// The answer that a node of a watched replica set would give with its tag. The server gets no command, so its directory is proof
-/// enough. It may have the tag of another group.
+/// Turns the probe of a node in a watched replica set into the probe that it would give with its identity tag. The
+/// server gets no commands, so its data directory is proof enough. It may carry the tag of another Portolan group.
 async fn as_if_tagged(cluster: &Cluster, node: &Node, mut probe: Probe) -> ProbeResult {
     if check_identity(&node.id, &probe).is_err() {
         probe.cluster_state = ClusterState::Outside;
@@ -130,7 +130,8 @@ async fn as_if_tagged(cluster: &Cluster, node: &Node, mut probe: Probe) -> Probe
     })
 }
 
-/// Gives the master of a replica its stored address. Others point replicas to an address, also where the store has a name.
+/// Replaces the master address in a replica's probe by that master's stored address. Other controllers point replicas
+/// at an IP address even where the store has a host name.
 async fn name_master(cluster: &Cluster, probe: &mut Probe) {
     if let Some(followed) = &probe.follows
         && let Some(followed) = node_at(cluster.nodes().map(|(_, it)| it), followed).await
@@ -139,8 +140,8 @@ async fn name_master(cluster: &Cluster, probe: &mut Probe) {
     }
 }
 
-/// Why the master of a replica set is gone, if the server at its address admits neither Portolan nor a replica. A
-/// new password alone leaves the links of replicas as they are.
+/// Why the master of a replica set counts as gone, if the server at its address rejects Portolan and no replica is
+/// linked to it. A changed password alone would leave the replicas' links intact.
 fn locked_out(shard: ProbedShard<'_>) -> Option<Message> {
     let error = shard.master()?.1.as_ref().err()?;
     let mut links = shard.answering().map(|(_, probe)| probe.is_linked).peekable();
@@ -156,7 +157,7 @@ fn locked_out(shard: ProbedShard<'_>) -> Option<Message> {
 /// Whether a master is empty and in no cluster, while a replica has its data. A master that has only lost its
 /// topology still has its data.
 fn came_back_empty(shard: ProbedShard<'_>) -> bool {
-    /// Some servers write one entry when they start.
+    /// The highest sequence number of an empty node: some servers write one entry when they start.
     const NOTHING: u64 = 1;
     let Some((_, Ok(master))) = shard.master() else {
         return false;
@@ -170,7 +171,7 @@ fn came_back_empty(shard: ProbedShard<'_>) -> bool {
         })
 }
 
-/// The node to which an address leads, under whichever name.
+/// The node that an address points to, even if the node is stored under another host name.
 pub(super) async fn node_at<'a>(
     nodes: impl Iterator<Item = &'a Node>,
     addr: &NodeAddr,
@@ -221,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_master_that_is_back_without_what_its_replica_has_is_not_the_master() {
+    fn a_master_that_returns_empty_while_its_replica_has_data_is_detected() {
         let cluster = cluster(1, 2);
         let replica = says(None, ClusterState::At(1), Role::Slave, 90);
         let is_empty = |master: ProbeResult, replica: &ProbeResult| {

@@ -11,22 +11,22 @@ use tokio::time::Instant;
 use super::prune_if_full;
 use crate::control::DataReading;
 
-/// A node that was not probed for so long may be forgotten.
+/// A node that was not probed for this long may be forgotten.
 const UNUSED: Duration = Duration::from_secs(24 * 3_600);
 
 struct KnownProcess {
-    /// The last answer that was the node's.
+    /// The last reading of a server that was identified as the node.
     reading: Option<DataReading>,
-    /// The replication id in the first answer of that process.
+    /// The replication id in the first answer of the node's current process.
     first_history: Option<String>,
-    /// A process whose data was compared, and is not the shard's.
+    /// A process at the node's address whose data was compared and found not to be the shard's.
     refuted: Option<String>,
-    /// When the node was last probed while clients were told that it is the master.
+    /// When the node was last probed while it was announced to clients as the master.
     announced_at: Option<Instant>,
     used_at: Instant,
 }
 
-/// Clones share what is known.
+/// What this member knows about the server process of each node. Clones share the same map.
 #[derive(Clone, Default)]
 pub(super) struct KnownProcesses(Arc<Mutex<HashMap<NodeId, KnownProcess>>>);
 
@@ -39,7 +39,7 @@ impl KnownProcesses {
         });
     }
 
-    /// Whether the process of a node has left the history that it had at first, as it does with a full copy.
+    /// Whether a node's process has left its first replication history, as happens with a full copy.
     pub(super) fn has_changed_history(&self, id: &NodeId, now: &DataReading) -> bool {
         self.with(id, |known| {
             let both = known.first_history.as_ref().zip(now.lineage.as_ref());

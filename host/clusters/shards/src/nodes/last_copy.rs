@@ -1,4 +1,5 @@
-//! Tells the restraints that protect data from those that were imposed just in case, by the evidence that a new leader would have.
+//! Distinguishes the restraints that protect data from those that were only a precaution, using the evidence that a new
+//! leader would have.
 
 use portolan_engine::{LogComparison, NodeError, Probe};
 use tokio::time::timeout;
@@ -12,13 +13,13 @@ use crate::probed::ProbedShard;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Danger {
     None,
-    /// That depends on a node that does not answer.
+    /// Whether data would be overwritten depends on a node that does not answer.
     Possible,
     /// Both nodes answer, and the master cannot show that it has the replica's data.
     Evident,
 }
 
-/// A shard, and what the store knows of its data.
+/// A shard's probes and stored readings, for judging which of its copies of the data are at risk.
 #[derive(Clone, Copy)]
 pub(super) struct Copies<'a> {
     pub(super) nodes: &'a Nodes,
@@ -27,7 +28,7 @@ pub(super) struct Copies<'a> {
 }
 
 impl Copies<'_> {
-    /// The danger to the data of a replica, if it connects to its master.
+    /// The danger that a replica's data is overwritten if it connects to its master.
     pub(super) async fn danger_to(self, node: &Node, replica: &Probe) -> Danger {
         if replica.is_linked || is_empty(replica) {
             return Danger::None;
@@ -85,7 +86,7 @@ impl Copies<'_> {
             // The leader stores the process of a master only after it has checked its data.
             Some(_) if known.as_ref().is_some_and(|it| it.process == now.process) => Ok(false),
             Some((ours, theirs)) if ours.id == theirs.id => Ok(replica.sequence > now.sequence),
-            // Without a reading, only a history that continues the replica's is a proof.
+            // Without a reading, the master's data is proven only if its replication history continues the replica's.
             Some((ours, theirs)) if known.is_none() => {
                 Ok(ours.continues_up_to(theirs) < replica.written().max(1))
             }
@@ -107,7 +108,8 @@ impl Copies<'_> {
     }
 }
 
-/// Kvrocks may write one entry when it starts.
+/// Whether a node has no data. For Kvrocks, sequence number 1 counts as empty, because it may write one entry when it
+/// starts.
 fn is_empty(probe: &Probe) -> bool {
     probe.lineage.as_ref().map_or(probe.sequence <= 1, |it| it.keys == 0)
 }

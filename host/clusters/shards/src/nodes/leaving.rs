@@ -20,7 +20,7 @@ impl Nodes {
         let rest = &self.desired(cluster_ref, cluster).await;
         let gone = nodes.into_iter().map(|node| async move {
             match self.detach(node, rest).await {
-                // The node is gone, and the server at its address is none of Portolan's business.
+                // If another server has the address, the node is gone and that server is left alone.
                 Ok(()) | Err(ShardsError::Node { error: NodeError::Stranger(_), .. }) => None,
                 Err(error) => Some(Unreached::new(node, error)),
             }
@@ -28,7 +28,7 @@ impl Nodes {
         join_all(gone).await.into_iter().flatten().collect()
     }
 
-    /// Detaches one removed node; `rest` is its cluster without it.
+    /// Detaches one removed node. `rest` is the topology of the cluster without the node.
     pub(crate) async fn detach(
         &self,
         node: &Node,
@@ -43,7 +43,8 @@ impl Nodes {
         gone.await.map_err(ShardsError::node(&node.addr))
     }
 
-    /// An error while the successor of a removed Kvrocks master still follows it, and would copy what becomes of its data.
+    /// Fails while the successor of a removed Kvrocks master is still its replica, and so would copy whatever happens
+    /// to the removed node's data.
     async fn await_takeover_from(&self, node: &Node, cluster: &Cluster) -> Result<(), ShardsError> {
         let shard = cluster.shards.iter().find(|it| it.replaced.as_ref() == Some(&node.id));
         if let Some(successor) =
@@ -59,7 +60,8 @@ impl Nodes {
         Ok(())
     }
 
-    /// Lifts the restraints that only the store knows to be Portolan's.
+    /// Lifts the restraints that are recorded only in the store: switched-off topology persistence and the bar from
+    /// elections.
     pub(super) async fn lift_stored_restraints(
         &self,
         cluster: &Cluster,

@@ -1,4 +1,5 @@
-//! Leaves the servers of a cluster to themselves: when it is deleted or only watched from now on, and when the last member stops.
+//! Releases the servers of a cluster from Portolan's control: when the cluster is deleted or set to watch-only, and
+//! when the last member stops.
 
 use futures_util::future::join_all;
 use portolan_engine::{ClusterState, EngineKind, NodeError, Probe, Role, Topology};
@@ -20,8 +21,8 @@ struct Remaining {
 }
 
 impl Nodes {
-    /// Leaves no shard between two masters: an unfinished handover is given up, and a chosen successor takes over. That needs a
-    /// quorum, because another member may have completed the handover.
+    /// Concludes pending failovers, so that no shard is left between two masters. An unfinished handover is aborted,
+    /// and a chosen successor takes over. This needs a quorum, because another member may have completed the handover.
     pub(crate) async fn conclude_failovers(
         &self,
         cluster_ref: &ClusterRef,
@@ -45,10 +46,12 @@ impl Nodes {
         Ok(())
     }
 
-    /// Lifts the restraints that were imposed just in case. Without a member, nobody would lift them when their cause ends.
+    /// Lifts the restraints that were only a precaution. Once no member runs, nothing would lift them when their cause
+    /// ends.
     pub(crate) async fn lift_precautions(&self, desired: &DesiredTopology, readings: &Readings) {
         let seen = self.probe_all(&desired.cluster).await;
-        // A member that is cut off takes itself for the last one, while the others go on without it.
+        // A member that is cut off may wrongly think that it is the last one. A newer topology on a node shows that the
+        // others are still running.
         let is_newer = |it: &Probe| matches!(it.cluster_state, ClusterState::At(at) if at > desired.cluster.version);
         let is_outdated = seen.iter().flatten().any(is_newer);
         let mut lifted = Vec::new();
@@ -82,7 +85,8 @@ impl Nodes {
         join_all(lifted).await;
     }
 
-    /// Undoes what Portolan has set at the nodes of a cluster that it has let go, and returns what remains. Roles and data stay.
+    /// Undoes Portolan's settings on the nodes of a cluster that it no longer manages, and returns messages about what
+    /// could not be undone. Roles and data are not changed.
     pub(crate) async fn release_all(&self, cluster: &Cluster, readings: &Readings) -> Vec<Message> {
         if cluster.is_watched {
             return vec![];
@@ -115,7 +119,8 @@ impl Nodes {
         remains
     }
 
-    /// How an operator releases a node of a restored cluster. Its settings may be those of a group that still runs.
+    /// Tells the operator how to release a node of a cluster that was restored from a backup. Portolan does not do it,
+    /// because the node's settings may belong to a group that still runs.
     async fn left_to_old_group(
         &self,
         shard: ProbedShard<'_>,
@@ -141,7 +146,7 @@ impl Nodes {
         remains
     }
 
-    /// Returns what remains at the node.
+    /// Releases one node, and returns messages about what could not be undone.
     async fn release(
         &self,
         desired: &DesiredTopology,
@@ -152,7 +157,8 @@ impl Nodes {
         let shard = copies.shard;
         let released = match seen {
             Ok(probe) => self.release_answering(desired, copies, node, probe).await,
-            // The pause after a restart would outlast the loading.
+            // Resume a master that is still loading: the write pause that fenced it after its restart would outlast the
+            // loading.
             Err(NodeError::Loading)
                 if node.role == Role::Master && !shard.cluster.mode.is_sharded() =>
             {
@@ -206,7 +212,7 @@ impl Nodes {
         }
         let remaining = self.lift_below(Danger::Possible, desired, copies, node, probe).await?;
         if remaining.is_held {
-            // Each further change would write the hold to the node's configuration file.
+            // Change nothing else on a held node: any change would write the hold to its configuration file.
             let text = message!(
                 "cluster-left-held",
                 "{addr} may have the last copy of data, and stays held so that its master cannot overwrite it; promote it or \
@@ -249,7 +255,7 @@ impl Nodes {
         (!slots.is_empty()).then_some(text)
     }
 
-    /// Lifts a node's hold and its withholding of copies, unless they avert at least this danger.
+    /// Lifts a node's hold and its withholding of full copies, unless they guard against a danger of at least `least`.
     async fn lift_below(
         &self,
         least: Danger,
@@ -262,7 +268,8 @@ impl Nodes {
         let (engine, access) = self.reach(cluster, node)?;
         let (is_held, is_withholding) = engine.dormant_restraints(&access).await?;
         let mut remaining = Remaining::default();
-        // The hold of a replaced master has no effect yet, and its release would also lift its fence.
+        // Leave the hold on a replaced master that still has the master role: the hold has no effect yet, and releasing
+        // it would also lift the fence.
         if (is_held || probe.is_held) && (probe.role == Role::Slave || node.role == Role::Master) {
             remaining.is_held =
                 node.role == Role::Slave && copies.danger_to(node, probe).await >= least;
@@ -280,7 +287,8 @@ impl Nodes {
         Ok(remaining)
     }
 
-    /// A text about a node, and then the settings that the node has not got back. The store is about to forget them.
+    /// Returns `text`, followed by a message that lists the original settings that were not restored on the node. The
+    /// store is about to forget those values.
     fn with_originals(&self, node: &Node, text: Message) -> Vec<Message> {
         let mut values = self.originals(node, &[]).unwrap_or_default();
         if node.is_kept_from_elections {
@@ -298,7 +306,8 @@ impl Nodes {
     }
 }
 
-/// A held Kvrocks replica does not know its master.
+/// The command with which an operator releases a node. For Kvrocks it names the master, because a held Kvrocks replica
+/// does not know its master.
 fn release_command(shard: ProbedShard<'_>, node: &Node) -> String {
     let master = shard
         .shard

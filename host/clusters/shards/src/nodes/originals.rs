@@ -1,4 +1,4 @@
-//! Stores the values of a node's settings before a push replaces them, and gives them back.
+//! Stores the original values of a node's settings before a push overwrites them, and restores them later.
 
 use std::collections::BTreeMap;
 
@@ -22,14 +22,15 @@ impl Node {
         names
     }
 
-    /// Whether the store has the value of a setting that Portolan no longer needs.
+    /// Whether the store holds the original value of a setting that Portolan no longer needs to override.
     pub(crate) fn has_setting_to_restore(&self, cluster: &Cluster) -> bool {
         self.originals.keys().any(|name| !cluster.replaced_settings().contains(&name.as_str()))
     }
 }
 
 impl Nodes {
-    /// Stores the settings of `node` unless that was done, and with them those of all other nodes that answer.
+    /// Stores the original settings of `node` unless they are stored already. Those of all other nodes that answer are
+    /// stored in the same write.
     pub(super) async fn record_originals(
         &self,
         cluster_ref: &ClusterRef,
@@ -60,7 +61,8 @@ impl Nodes {
         let recorded = self.store.update(cluster_ref, |cluster| {
             for (id, originals) in &found {
                 cluster.change_node(id, |node| {
-                    // Another member may have been first, and has replaced the values since.
+                    // Values that are already stored win: another member may have recorded the originals first and
+                    // overwritten them on the node since.
                     let first = std::mem::replace(&mut node.originals, originals.clone());
                     node.originals.extend(first);
                 });
@@ -76,7 +78,8 @@ impl Nodes {
         node: &Node,
     ) -> Result<Originals, ShardsError> {
         let names = node.unrecorded_settings(cluster);
-        // Releases before 0.4.0 have replaced settings without a record.
+        // Releases before 0.4.0 overwrote settings without recording the originals, so such a node's values may be
+        // Portolan's.
         let may_be_replaced = node.adopted.is_none() && node.originals.is_empty();
         let asked = async {
             self.probe(cluster, node).await?;
@@ -92,7 +95,8 @@ impl Nodes {
         sealed.collect()
     }
 
-    /// Gives a node those settings back that its cluster no longer needs, and removes them from the store.
+    /// Restores the original settings that the cluster no longer needs to override on a node, and removes them from the
+    /// store.
     pub(super) async fn restore_unneeded(
         &self,
         cluster_ref: &ClusterRef,
@@ -116,7 +120,7 @@ impl Nodes {
         removed.await.map(drop)
     }
 
-    /// Gives a node its settings back, but for those in `except`.
+    /// Restores a node's original settings, except those named in `except`.
     pub(super) async fn restore_originals(
         &self,
         cluster: &Cluster,
@@ -130,7 +134,7 @@ impl Nodes {
         }
     }
 
-    /// The stored values of a node's settings, but for those in `except`.
+    /// The stored original values of a node's settings, except those named in `except`.
     pub(super) fn originals(
         &self,
         node: &Node,

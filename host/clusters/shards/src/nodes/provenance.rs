@@ -1,15 +1,15 @@
 //! Decides whether a server without an id or a tag is a node that has forgotten them, or somebody else's database.
 //!
-//! A node forgets them if its configuration is generated at each start. Its address and its directory prove nothing, because
-//! containers reuse both. The server is the node if one of these holds:
+//! A node forgets its id and tag if its configuration is generated at each start. Its address and its data directory
+//! prove nothing, because containers reuse both. The server is the node if one of these conditions holds:
 //!
-//! 1. Its process is the one that an operator has added or adopted, or that has answered as the node before.
+//! 1. The server's process is the one that an operator has added or adopted, or that has answered as the node before.
 //! 2. Its replication id is one that the shard has had.
-//! 3. It is set up to follow a node of the shard.
-//! 4. It is empty, and replicates with no other server. A master also counts as empty if it has just started so.
-//! 5. Its data is the shard's: its log has a write that was noted (Kvrocks), or another node has the same keys or writes.
-//! 6. No other node can tell, and it has most keys of the stored sample (Redis and Valkey).
-//! 7. Nothing else can tell, and its data has nearly the size that the node last had.
+//! 3. It is configured to follow a node of the shard.
+//! 4. It is empty, and replicates with no foreign server. A master that started empty moments ago also counts as empty.
+//! 5. Its data is the shard's: its log contains a recorded mark (Kvrocks), or another node has the same keys or writes.
+//! 6. No other node can confirm or refute it, and it has most keys of the stored sample (Redis and Valkey).
+//! 7. There is no other evidence, and its data has nearly the size that the node last had.
 
 use std::time::Duration;
 
@@ -26,22 +26,23 @@ use crate::keys;
 use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
 
-/// Kvrocks logs an entry of its own at each start, so a server without keys may have this many.
+/// The most log entries that a Kvrocks server without keys may have. It logs an entry of its own at each start.
 const OWN_ENTRIES: u64 = 8;
 /// By how much the size of a node's data may differ from its last reading.
 const TOLERANCE_PERCENT: u64 = 10;
-/// Known keys vouch for twice as many, and for so many more.
+/// A known set of keys identifies a server with at most twice as many keys, plus this allowance.
 const FEW_KEYS: u64 = 100;
 /// Two databases of one application may have this many equal keys, such as settings.
 const EQUAL_BY_CHANCE: u64 = 16;
 /// The largest number of keys at which a candidate is compared key by key.
 const COMPARED_WHOLE: u64 = 10_000;
-/// A server has just started while its uptime is at most so many seconds.
+/// A server counts as just started while its uptime is at most this many seconds.
 const JUST_STARTED_S: u64 = 2;
-/// For so long after a failover, a server that has just started may have got writes from the clients of the former master.
+/// For this long after a failover, clients may still write to the former master's address, so a server that has just
+/// started there may not be empty.
 const CLIENTS_LINGER: Duration = Duration::from_secs(4);
 
-/// How a write in the log of Kvrocks is noted among the histories of its shard.
+/// Formats the mark by which a Kvrocks log entry is recorded among its shard's history identifiers.
 pub(crate) fn log_mark(sequence: u64, digest: &str) -> String {
     format!("{sequence}:{digest}")
 }
@@ -57,7 +58,7 @@ struct Candidate<'a> {
 }
 
 impl Nodes {
-    /// [`NodeError::Stranger`] unless the server that has sent `probe` can be shown to be the node.
+    /// Fails with [`NodeError::Stranger`] unless the server that answered `probe` can be shown to be the node.
     pub(super) async fn check_provenance(
         &self,
         cluster: &Cluster,
@@ -74,7 +75,7 @@ impl Nodes {
     }
 }
 
-/// The error for a server that an operator may adopt.
+/// The error for a server with data of unknown origin, which only an operator can adopt.
 pub(crate) fn unproven() -> NodeError {
     NodeError::Stranger(message!(
         "cluster-server-with-unknown-data",
@@ -83,7 +84,7 @@ pub(crate) fn unproven() -> NodeError {
 }
 
 impl<'a> Candidate<'a> {
-    /// The nodes whose data is the shard's. Any other may have copied a stranger.
+    /// The nodes whose data is known to be the shard's. Any other node may have copied a foreign server.
     fn witnesses(self) -> impl Iterator<Item = &'a Node> {
         self.shard.nodes.iter().filter(|it| it.role == Role::Master || it.has_synced)
     }
@@ -132,8 +133,8 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Whether the shard has its data from this very process. A master of ours begins a new history when it restarts, so this is a
-    /// stranger whose copy was promoted, and equal data proves nothing.
+    /// Whether the shard's data was copied from this very process. A real master of the shard starts a new history when
+    /// it restarts, so this is a foreign server whose replica was promoted, and equal data proves nothing.
     fn is_origin_of_shard(self, histories: &[String]) -> bool {
         self.has_history(histories, |id| self.is_copied_by(id))
     }
@@ -157,7 +158,8 @@ impl<'a> Candidate<'a> {
             || remembered.any(|it| it.is_related_to(own) && !self.is_copied_by(&it.id))
     }
 
-    /// Whether a replica has got its data from a process that nobody has identified. The candidate may be that server, restarted.
+    /// Whether a replica has copied its data from an unidentified process. The candidate may be that same server after
+    /// a restart, so the replica is no witness for it.
     fn has_copied_unknown(self, witness: &Node, now: &DataReading, histories: &[String]) -> bool {
         witness.role == Role::Slave
             && self.nodes.known_processes.has_changed_history(&witness.id, now)
@@ -191,7 +193,8 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// The clients of a master write to it before any probe can find it empty. It then has no more keys than it has taken writes.
+    /// Whether the server was empty when it started moments ago. Clients write to a master before any probe can find it
+    /// empty, so this checks that it has no more keys than it has accepted writes.
     async fn has_just_started_empty(self) -> Result<bool, NodeError> {
         let Self { nodes, cluster, node, probe, .. } = self;
         if !nodes.known_processes.was_announced_within(&node.id, CLIENTS_LINGER) {
@@ -210,7 +213,7 @@ impl<'a> Candidate<'a> {
         })
     }
 
-    /// Whether it is linked to a foreign master, or has only foreign replicas.
+    /// Whether the candidate is linked to a foreign master, or has only foreign replicas.
     async fn replicates_with_others(self) -> bool {
         for replica in &self.probe.replicas {
             if node_at(self.shard.nodes.iter(), replica).await.is_some() {
@@ -220,7 +223,8 @@ impl<'a> Candidate<'a> {
         self.probe.is_linked || !self.probe.replicas.is_empty()
     }
 
-    /// Whether the candidate's data is the shard's; none if nothing can tell. A refutation is remembered for its process.
+    /// Whether the candidate's data is the shard's. `None` if there is no evidence either way. A negative result is
+    /// remembered for the candidate's process.
     async fn compare_data(
         self,
         histories: &[String],
@@ -238,7 +242,8 @@ impl<'a> Candidate<'a> {
         {
             return Ok(Some(true));
         }
-        // A replaced master has other writes than its successor, so the marks alone do not refute it for good.
+        // Log marks alone do not refute a replaced master for good, because its writes differ from its successor's
+        // anyway.
         if verdict == Some(false)
             && (self.node.role == Role::Master || witnesses.contains(&verdict))
         {
@@ -247,12 +252,14 @@ impl<'a> Candidate<'a> {
         Ok(verdict)
     }
 
-    /// Two databases of one application may have some keys in common, so a few keys do not vouch for many.
+    /// Whether the candidate is small enough to have grown from `keys` known keys. Two databases of one application may
+    /// share some keys, so a few keys cannot identify a much larger database.
     fn may_have_grown_from(self, keys: u64) -> bool {
         self.probe.lineage.as_ref().is_some_and(|it| it.keys <= 2 * keys + FEW_KEYS)
     }
 
-    /// The stored sample, if it can vouch for so many keys, and how many keys the master had.
+    /// The stored key sample and the number of keys that the master had. `None` if the candidate has too many keys for
+    /// the sample to identify it.
     fn sample(self, stored: &Readings) -> Option<(KeySample, u64)> {
         let had = stored.of(&self.shard.master()?.id)?.lineage?.keys;
         let sealed = stored.sealed_sample.as_ref().filter(|_| self.may_have_grown_from(had))?;
@@ -272,7 +279,8 @@ impl<'a> Candidate<'a> {
             found => found?,
         };
         let (sampled, keys) = (equal + different + absent, lineage.keys);
-        // An older snapshot lacks the newer keys, and needs half of the share that its size suggests.
+        // A master restored from an older snapshot lacks the newer keys. It needs only half the share of the sample
+        // that its size suggests.
         let is_older = self.node.role == Role::Master
             && different == 0
             && equal > 1
@@ -312,7 +320,7 @@ impl<'a> Candidate<'a> {
         let (engine, candidate) = nodes.reach(cluster, self.node).ok()?;
         let (_, witness) = nodes.reach(cluster, witness).ok()?;
         match nodes.in_time(cluster, engine.shares_data(&candidate, &witness)).await.ok()? {
-            // Logs end after some hours, so those of idle nodes are empty.
+            // Kvrocks logs expire after some hours, so idle nodes have none to compare. Fall back on the size.
             None if theirs.lineage.is_none() => {
                 has_size_of(self.probe, &(&theirs).into()).then_some(true)
             }
@@ -320,7 +328,8 @@ impl<'a> Candidate<'a> {
                 if self.node.role == Role::Master
                     && let Some(lineage) = &theirs.lineage =>
             {
-                // A master may have got further keys since its start, and a replica that was far behind cannot refute it.
+                // A master may have gained keys since its start, so accept it if it has the witness's keys. A replica
+                // that was far behind cannot refute it.
                 let has_all = nodes.in_time(cluster, engine.shares_data(&witness, &candidate));
                 let has_grown =
                     self.may_have_grown_from(lineage.keys) && has_all.await == Ok(Some(true));
@@ -331,8 +340,9 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Whether the candidate is a small, replaced master to which lingering clients have added keys. It must have nearly all keys
-    /// that the node last had, they must be the majority, and its writes since its start must explain the rest.
+    /// Whether the candidate is a small, replaced master to which lingering clients have added keys. It must have
+    /// nearly all keys that the node last had, those must be the majority of its keys, and its writes since its start
+    /// must explain the rest.
     async fn has_kept_its_keys(
         self,
         witness: &Node,

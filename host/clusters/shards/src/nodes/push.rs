@@ -18,20 +18,20 @@ use crate::events::{EventKind, recounted_strays, writes_lost};
 use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
 
-/// How often, and for how long, a request tries a new replica that loads its data.
+/// How often, and for how long, a request retries a push to a new replica that is loading its first copy.
 const FIRST_COPY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3));
 
 /// The result of pushing a topology to nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Push")]
 pub struct PushReport {
-    /// The version that was pushed.
+    /// The topology version that was pushed.
     pub version: u64,
-    /// The nodes that have it.
+    /// The nodes that have the pushed topology.
     pub reached: Vec<NodeAddr>,
-    /// The nodes that do not, and why.
+    /// The nodes that did not get the topology, and why.
     pub failed: Vec<Unreached>,
-    /// The settings of new nodes that invite the loss of data, or in which a new master differs from the old one.
+    /// Warnings about settings of new nodes that risk data loss, or in which a new master differs from the old one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Message>,
 }
@@ -39,9 +39,9 @@ pub struct PushReport {
 /// A node that did not get the topology.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Unreached {
-    /// Its address.
+    /// The address of the node.
     pub addr: NodeAddr,
-    /// The reason.
+    /// Why the push failed.
     pub reason: Message,
 }
 
@@ -59,7 +59,7 @@ impl Unreached {
         let unreached = Self {
             addr: node.addr.clone(),
             reason: match error {
-                // The address is in `addr` already.
+                // Drop the address from the message: `addr` already has it.
                 ShardsError::Node { error, .. } => error.to_message(),
                 error => error.to_message(),
             },
@@ -70,7 +70,7 @@ impl Unreached {
 }
 
 impl Nodes {
-    /// The topologies of a cluster's nodes.
+    /// The desired topologies of a cluster's nodes, taking its migrations into account.
     pub(crate) async fn desired(
         &self,
         cluster_ref: &ClusterRef,
@@ -89,7 +89,8 @@ impl Nodes {
         self.push_to(cluster_ref, cluster, force, |_| true).await
     }
 
-    /// Pushes to the `is_selected` nodes in parallel, but first to those that are to take over a replica set.
+    /// Pushes to the nodes for which `is_selected` holds, in parallel. The chosen master of a replica set is pushed to
+    /// first.
     pub(crate) async fn push_to(
         &self,
         cluster_ref: &ClusterRef,
@@ -113,8 +114,8 @@ impl Nodes {
         push
     }
 
-    /// The leader may reach a new replica before the request that adds it. That replica then loads its first copy, which is no
-    /// failure.
+    /// Pushes to a node, and retries for a while if it is a new replica that is loading its first copy. That happens
+    /// when the leader reaches the replica before the request that adds it, and is no failure.
     async fn push_after_first_copy(
         &self,
         cluster_ref: &ClusterRef,
@@ -146,7 +147,8 @@ impl Nodes {
         let pushes = nodes.into_iter().map(|node| {
             async move {
                 if node.needs_resync && !force {
-                    // Whether it was resynchronised can be seen only before the push.
+                    // Skip a node that needs a resync: only a probe before the push can show whether it was
+                    // resynchronised.
                     let text = message!(
                         "cluster-node-has-to-be-resynchronised",
                         "node {addr} has to be resynchronised",
@@ -179,7 +181,8 @@ impl Nodes {
         if cluster.uses_gossip() && node.shared_up_to.is_some() {
             self.depose(cluster_ref, cluster, node).await;
         }
-        // A failover does not wait for the store a second time.
+        // A push that completes a failover skips recording the original settings, so that it does not wait for the
+        // store again.
         let is_urgent = node.is_appointed()
             || cluster.uses_gossip() && desired.topology.appointed.contains(&node.id);
         if !is_urgent {
@@ -193,14 +196,16 @@ impl Nodes {
         Ok(pushed)
     }
 
-    /// Fences a replaced master in cluster mode. Until the other nodes tell it of its successor, it takes writes that it then
-    /// drops. If it has taken none, that is stored now: its full copy would leave no way to tell.
+    /// Fences a replaced master in Redis or Valkey cluster mode. Until gossip tells it of its successor, it accepts
+    /// writes that it later drops. If it has accepted none, that fact is stored at once, because its full copy would
+    /// erase the evidence.
     async fn depose(&self, cluster_ref: &ClusterRef, cluster: &Cluster, node: &Node) {
         let Some(successor) = cluster.shard_of(&node.id).and_then(Shard::master) else {
             return;
         };
         let theirs = self.probe(cluster, successor).await.ok();
-        // A successor that has not taken over yet needs its link in order to catch up. It has none to a master that has restarted.
+        // Do not fence while the successor is still linked: it needs the link to catch up before it takes over. It has
+        // no link to a master that has restarted.
         if theirs.as_ref().is_some_and(|it| it.is_linked)
             || self.door(cluster).fence(node).await.is_err()
         {
@@ -217,12 +222,13 @@ impl Nodes {
                 cluster.change_node(&node.id, |node| node.shared_up_to = None);
                 Ok(vec![])
             });
-            // Without the store, the rounds report that writes may be lost.
+            // If the store fails, the rounds merely report that writes may be lost.
             let _ = cleared.await;
         }
     }
 
-    /// An error while the node that was chosen as the master of a replica set is none. It may be passed over yet.
+    /// Fails while the chosen master of a replica set has not taken over. Replicas must not follow it yet, because its
+    /// failover may still be reverted.
     async fn await_successor(
         &self,
         cluster_ref: &ClusterRef,
@@ -243,8 +249,8 @@ impl Nodes {
         }
     }
 
-    /// Stores that a successor has taken over, or fails if its failover was taken back meanwhile. The store thus decides between
-    /// the two, and no node follows a successor that was given up.
+    /// Stores that a successor has taken over, or fails if its failover was reverted meanwhile. The store thus settles
+    /// the race between takeover and revert, and no node follows a successor that was given up.
     pub(crate) async fn confirm_successor(
         &self,
         cluster_ref: &ClusterRef,
@@ -263,8 +269,8 @@ impl Nodes {
         confirmed.await.map(drop)
     }
 
-    /// Pushes, but stores first that the node has writes which its shard does not have,
-    /// because nothing shows them afterwards.
+    /// Pushes a topology to a node. If the node has writes that its shard lacks, that is stored first, because nothing
+    /// shows them after the push.
     async fn give_topology(
         &self,
         cluster_ref: &ClusterRef,
@@ -285,7 +291,7 @@ impl Nodes {
             )));
         }
         let door = self.door(&desired.cluster);
-        // A migration has its own reason to keep the replicas of its source from elections.
+        // Keep the bar on the replicas of a migration's source: the migration needs them out of the elections.
         let is_barred =
             node.is_barred() || node.is_kept_from_elections && desired.is_at_source(&node.id);
         let barred = self.keep_from_elections(cluster_ref, &desired.cluster, node, is_barred).await;
@@ -303,9 +309,11 @@ impl Nodes {
             self.note_strayed(cluster_ref, node, strayed, drops_them, kind).await?;
             return Ok(Pushed::Changed);
         }
-        // A former master takes writes until it is fenced. One that is ahead may refuse the topology, and go on.
+        // A former master accepts writes until it is fenced. Skip the fence if its topology version is ahead: it may
+        // refuse the pushed topology and keep serving.
         if node.version_ahead.is_none() {
-            // Without the fence, what it takes meanwhile is counted afterwards.
+            // A failure is ignored: without the fence, the writes that the node accepts meanwhile are counted
+            // afterwards.
             let _ = door.fence(node).await;
             match push(&topology).await? {
                 Pushed::Strayed(last) => strayed = last,
@@ -330,7 +338,8 @@ impl Nodes {
             )
             .await?;
         }
-        // The logs may be compared only now, if the successor has not answered before.
+        // Recount the stray writes: if the successor did not answer before, this push is the first that could compare
+        // the logs.
         let index = desired.cluster.find_node(node.id.as_str())?.0;
         if let Some(event) =
             recounted_strays(index, &node.addr, last.writes, strayed.writes + taken)
@@ -340,7 +349,8 @@ impl Nodes {
         Ok(Pushed::Changed)
     }
 
-    /// Keeps nodes that elect masters themselves from choosing one that is barred here, and undoes that afterwards.
+    /// Bars a node from the elections of a Redis or Valkey cluster if `is_barred`, and otherwise lifts a bar that
+    /// Portolan has set.
     pub(crate) async fn keep_from_elections(
         &self,
         cluster_ref: &ClusterRef,
@@ -360,14 +370,14 @@ impl Nodes {
         };
         if !node.is_kept_from_elections {
             let peers = self.peers(cluster, node).await;
-            // The operator's own setting stays.
+            // If the operator has already barred the node in its own configuration, leave that setting alone.
             if !peers.iter().any(|peer| peer.id == node.id && !peer.is_barred) {
                 return Ok(());
             }
             note().await?;
         }
-        // A migration may bar the node while a push lifts the last bar. Every bar is followed by its note, and every removal of
-        // the note by a lift, so no order of the two leaves a bar without a note.
+        // A migration may bar the node while a push lifts the previous bar. Each bar is followed by storing the flag,
+        // and each clearing of the flag by a lift, so no interleaving leaves a bar that the store does not know.
         let bar = async || {
             self.door(cluster).bar(node, is_barred).await.map_err(ShardsError::node(&node.addr))
         };
@@ -384,7 +394,8 @@ impl Nodes {
         Ok(probe.map_err(ShardsError::node(&node.addr))?.cluster_state == ClusterState::Outside)
     }
 
-    /// Counts the writes that a node has and its shard does not, and records whether it may keep them.
+    /// Reports the writes that a node has and its shard lacks. Unless the node drops them by itself, it is marked as
+    /// needing a resync.
     async fn note_strayed(
         &self,
         cluster_ref: &ClusterRef,
@@ -397,7 +408,8 @@ impl Nodes {
         let has_started =
             strayed.sequence == 1 || node.synced_at == 0 || node.shared_up_to.is_some();
         if drops_them && writes == 1 && has_started && kind == EngineKind::Kvrocks {
-            // A node that compares histories writes one entry whenever it starts.
+            // A single stray entry is no client write: a Kvrocks node that compares histories writes one entry at each
+            // start.
             return Ok(());
         }
         let what = match node.synced_at {
@@ -425,13 +437,14 @@ impl Nodes {
             let Some((index, now)) = cluster.nodes().find(|(_, other)| other.id == node.id) else {
                 return Ok(vec![]);
             };
-            // A request and the leader may push at the same time: one of them reports it.
+            // A request and the leader may push at the same time, and only the first reports the stray writes.
             if now.strayed_at == strayed.sequence && (drops_them || now.needs_resync) {
                 return Ok(vec![]);
             }
             let mut events = vec![(EventKind::NeedsResync, text.clone())];
-            // The writes of a node that never had the shard's data were not the shard's. A Kvrocks master that has handed
-            // over has acknowledged none since: what it has is the rest of an import.
+            // Two kinds of stray writes are no loss: those of a node that never had the shard's data, and those of a
+            // Kvrocks master that has handed over. That master has acknowledged no write since, so its extra entries
+            // are the rest of an import.
             let is_import =
                 kind == EngineKind::Kvrocks && cluster.shards[index].has_handed_over(now);
             if node.synced_at > 0 && !is_import {
@@ -454,8 +467,8 @@ impl Nodes {
         noted.await.map(drop)
     }
 
-    /// Whether a node that becomes a replica drops the writes that only it has: both it and its master must
-    /// compare histories. A node that does not answer counts as one that does not.
+    /// Whether a node that becomes a replica drops its stray writes. That requires both the node and its master to
+    /// compare replication histories. A node that does not answer counts as not comparing them.
     async fn drops_writes(&self, cluster: &Cluster, node: &Node) -> bool {
         let compares = async |node: &Node| match self.reach(cluster, node) {
             Ok((engine, access)) => engine.compares_histories(&access).await == Ok(true),

@@ -16,29 +16,31 @@ use super::{Comparison, Link, Nodes};
 use crate::model::{Cluster, Node, Outage};
 use crate::names::ClusterRef;
 
-/// How long a rehearsal counts: this long at least, and this long for each cluster, since many are rehearsed less often.
+/// How long a rehearsal's result stays valid: at least the first duration, and at least the second times the number of
+/// clusters, because many clusters are rehearsed less often.
 const VALID: (Duration, Duration) = (Duration::from_secs(120), Duration::from_millis(200));
 
-/// What one member has found in a cluster, on new connections.
+/// The result of one member's failover rehearsal for a cluster, made on new connections.
 #[derive(Debug)]
 pub struct Rehearsal {
-    /// The version of the cluster.
+    /// The cluster's topology version at the rehearsal.
     pub(crate) version: u64,
     began: Instant,
-    /// The nodes that have taken all commands.
+    /// The nodes that accepted all rehearsed commands.
     answered: Vec<NodeId>,
     pub(crate) blockers: Vec<Blocker>,
-    /// None if that was not asked for.
+    /// How each replica compares with its master. `None` if no comparison was requested.
     pub(crate) comparisons: Option<Vec<Comparison>>,
 }
 
 impl Rehearsal {
-    /// How long ago it began.
+    /// How long ago the rehearsal began.
     pub fn age(&self) -> Duration {
         self.began.elapsed()
     }
 
-    /// Whether a node could take its part, or why not, as the end of a sentence about it. None if that has not shown.
+    /// Whether a node could play its part in a failover. The error says why not, as the end of a sentence about the
+    /// node. `None` if the rehearsal has no result for the node.
     pub fn outcome_at(&self, node: &NodeId) -> Option<Result<(), &str>> {
         match self.blockers.iter().find(|it| it.node == *node) {
             Some(blocker) => Some(Err(&blocker.text)),
@@ -51,7 +53,7 @@ impl Rehearsal {
         self.comparisons.iter().flatten().find(|it| it.replica == *replica)
     }
 
-    /// Whether all nodes have answered, and nothing was wrong.
+    /// Whether all nodes answered and the rehearsal found no problem.
     pub(crate) fn is_clean(&self, cluster: &Cluster) -> bool {
         let is_equal =
             |it: &Comparison| it.link == Link::Live && it.unaccepted(cluster).next().is_none();
@@ -62,7 +64,7 @@ impl Rehearsal {
     }
 }
 
-/// This member's last rehearsal of each cluster. Clones share them.
+/// This member's last rehearsal of each cluster. Clones share the same map.
 #[derive(Clone, Default)]
 pub(crate) struct Rehearsals(Arc<Mutex<HashMap<ClusterRef, Arc<Rehearsal>>>>);
 
@@ -78,18 +80,18 @@ impl Rehearsals {
     }
 }
 
-/// Why a node could not take its part in a failover.
+/// Why a node could not play its part in a failover.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Blocker {
     pub(crate) node: NodeId,
-    /// With the remedy, as the end of a sentence about the node.
+    /// The problem and its remedy, as the end of a sentence about the node.
     pub(crate) text: Message,
-    /// Whether the node has not answered, which may have been for a moment.
+    /// Whether the problem is only that the node did not answer, which may be momentary.
     pub(crate) is_silence: bool,
 }
 
 impl Blocker {
-    /// None for an error that ends by itself, or that the probes report.
+    /// The blocker for a node's error. `None` for an error that ends by itself, or that the probes already report.
     fn of(node: &Node, error: &NodeError) -> Option<Self> {
         let text = match error {
             error if error.is_stuck() => return None,
@@ -119,7 +121,7 @@ impl Blocker {
 }
 
 impl Nodes {
-    /// Why a node refuses to take part in a failover now. One that is slow to answer has not refused.
+    /// Why a node currently refuses to take part in a failover. A slow answer does not count as a refusal.
     pub(crate) async fn blocker(&self, cluster: &Cluster, node: &Node) -> Option<Message> {
         let (engine, access) = self.reach(cluster, node).ok()?;
         let error = self.in_time(cluster, engine.rehearse(&access)).await.err()?;
@@ -127,7 +129,8 @@ impl Nodes {
         Some(message!("{addr} {text}", addr = node.addr, text = blocker.text))
     }
 
-    /// Rehearses at all nodes that have a peer in their shard and are not known to be gone, and keeps the result.
+    /// Rehearses a failover on all nodes that have a peer in their shard and are not known to be gone, and keeps the
+    /// result.
     pub(crate) async fn rehearse(
         &self,
         cluster_ref: &ClusterRef,
@@ -135,7 +138,8 @@ impl Nodes {
         compares: bool,
     ) -> Arc<Rehearsal> {
         let began = Instant::now();
-        // The user of a watched cluster needs no right to these commands, and attempts would show in the servers' logs.
+        // Skip a watched cluster: Portolan's database user there needs no right to these commands, and attempts would
+        // show in the servers' logs.
         let shards =
             cluster.shards.iter().filter(|shard| shard.nodes.len() > 1 && !cluster.is_watched);
         let shards = join_all(shards.map(|shard| self.rehearse_shard(cluster, &shard.nodes)));
@@ -153,7 +157,7 @@ impl Nodes {
         rehearsal
     }
 
-    /// The nodes that have taken all commands, and what is wrong.
+    /// Rehearses one shard. Returns the nodes that accepted all commands, and the blockers that were found.
     async fn rehearse_shard(
         &self,
         cluster: &Cluster,
@@ -175,7 +179,7 @@ impl Nodes {
                 Err(error) => blockers.extend(Blocker::of(node, &error)),
             }
         }
-        // Nodes that are set up alike share their attempts.
+        // Replicas with the same credentials share one login attempt at each possible master.
         let mut verdicts: Vec<(NodeAccess, Result<(), NodeError>)> = vec![];
         for (replica, login) in &logins {
             let Some(login) = login else { continue };
@@ -229,7 +233,7 @@ struct Found {
     others: BTreeMap<MemberId, Vec<Blocker>>,
 }
 
-/// What the last rehearsals of all voters have found. Clones share it.
+/// The blockers that the last rehearsals of all voters have found. Clones share the same data.
 #[derive(Clone, Default)]
 pub(crate) struct Blockers(Arc<Mutex<Found>>);
 
@@ -250,7 +254,7 @@ impl Blockers {
         self.0.lock().others = others;
     }
 
-    /// The texts about a node. One that this member has not found itself names a member that has.
+    /// The texts of a node's blockers. A blocker that this member has not found itself names a member that has.
     pub(crate) fn of(&self, cluster_ref: &ClusterRef, node: &NodeId) -> Vec<Message> {
         let found = self.0.lock();
         let mut texts = BTreeMap::new();

@@ -1,17 +1,17 @@
-//! The nodes to which a handover on this member is pushing. A round that pushed too would close its connections, while
-//! clients wait.
+//! Reserves the nodes to which a handover on this member is pushing. If a round pushed to them too, it would close the
+//! handover's connections while clients are waiting.
 
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use portolan_engine::NodeId;
 
-/// Nodes whose topology the rounds leave alone. Clones share them.
+/// The nodes to which the rounds must not push a topology. Clones share the same list.
 #[derive(Clone, Default)]
 pub(crate) struct ReservedNodes(Arc<Mutex<Vec<Weak<[NodeId]>>>>);
 
 impl ReservedNodes {
-    /// Reserves nodes until the result is dropped.
+    /// Reserves nodes until the returned value is dropped.
     #[must_use]
     pub(crate) fn reserve(&self, ids: Vec<NodeId>) -> Arc<[NodeId]> {
         let (ids, mut all) = (Arc::from(ids), self.0.lock());

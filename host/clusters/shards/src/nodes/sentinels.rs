@@ -1,4 +1,5 @@
-//! Finds out whether the Sentinels that watch a replica set could replace its master, and whom they name.
+//! Finds out whether the Sentinels that watch a replica set could replace its master, and which node they name as the
+//! master.
 
 use std::collections::BTreeSet;
 
@@ -11,23 +12,24 @@ use crate::model::Cluster;
 use crate::probed::ProbeResult;
 use crate::sealed::SENTINEL_CONTEXT;
 
-/// What Sentinels need if none of them says so: one alone is a leftover, since Sentinel is run in threes.
+/// The number of Sentinels assumed necessary for a failover if none reports its quorum. Sentinels are run in threes, so
+/// a single one is a leftover.
 const USUAL_VOTES: u32 = 2;
-/// How many of the announced Sentinels are asked.
+/// The most Sentinels that a survey asks, of those that announce themselves.
 const ASKED: usize = 5;
 
 /// What the Sentinels of a replica set have announced and answered.
 #[derive(Default)]
 pub(crate) struct SentinelSurvey {
-    /// How many were heard; none if no node has let Portolan listen.
+    /// How many Sentinels were heard. `None` if no node let Portolan listen to their announcements.
     pub(crate) heard: Option<u32>,
-    /// How many must be alive for a failover; none if no Sentinel has answered.
+    /// How many Sentinels must be alive for a failover. `None` if no Sentinel has answered.
     needed: Option<u32>,
-    /// Their name for the replica set.
+    /// The name by which the Sentinels know the replica set.
     pub(crate) name: String,
-    /// The node that they tell their clients.
+    /// The node that the Sentinels announce as the master.
     pub(crate) master: Option<NodeId>,
-    /// Those that have answered.
+    /// The Sentinels that answered.
     pub(crate) answering: Vec<NodeAccess>,
 }
 
@@ -37,13 +39,14 @@ impl SentinelSurvey {
     }
 }
 
-/// How many Sentinels are connected to a node, at most; none if no node has answered.
+/// The largest number of Sentinels that are connected to any one node. `None` if no node has answered.
 pub(crate) fn subscribed_sentinels(seen: &[ProbeResult]) -> Option<u32> {
     seen.iter().flatten().map(|probe| probe.sentinels).max()
 }
 
 impl Nodes {
-    /// Listens at all nodes for a few seconds, and then asks the Sentinels that it has heard.
+    /// Listens for Sentinel announcements on all nodes for a few seconds, and then queries the Sentinels that were
+    /// heard.
     pub(crate) async fn survey_sentinels(&self, cluster: &Cluster) -> SentinelSurvey {
         let listened = cluster.nodes().map(|(_, node)| async move {
             self.probe(cluster, node).await?;
@@ -74,7 +77,8 @@ impl Nodes {
         }
     }
 
-    /// The Sentinel of the import with its login, and then the announced ones without any.
+    /// The Sentinels to query: first the one from which the cluster was imported, with its credentials, and then the
+    /// announced ones, without credentials.
     fn sentinel_accesses(
         &self,
         cluster: &Cluster,

@@ -1,5 +1,5 @@
-//! Checks that the master of one shard would serve the keys of another as their present master does. A migration carries
-//! keys and nothing else.
+//! Checks that a migration's target master would serve the keys just as the source master does. A migration moves only
+//! keys, and no settings, users or functions.
 
 use portolan_engine::NodeError;
 use portolan_types::{Message, message};
@@ -8,19 +8,20 @@ use super::Nodes;
 use crate::error::ShardsError;
 use crate::model::{Cluster, Node};
 
-/// How a target differs from a source.
+/// How the target master of a migration differs from its source master.
 #[derive(Default)]
 pub(crate) struct Suitability {
-    /// Why clients would fail at the target.
+    /// Why the target is unsuitable: clients would fail there.
     pub(crate) refusal: Option<Message>,
     /// The settings in which the target differs, which may be on purpose.
     pub(crate) warning: Option<Message>,
-    /// The code of the libraries of functions that the target lacks.
+    /// The code of the function libraries that the target lacks.
     missing_functions: Vec<String>,
 }
 
 impl Nodes {
-    /// Compares two masters, and changes nothing. What one of them does not show counts as equal.
+    /// Compares a migration's source and target masters, and changes nothing. Anything that one of them does not report
+    /// counts as equal.
     pub(crate) async fn suitability(
         &self,
         cluster: &Cluster,
@@ -83,7 +84,8 @@ impl Nodes {
         })
     }
 
-    /// Gives `target` the functions of `source`, unless it is unsuitable anyway. Its replicas get them by replication.
+    /// Loads the function libraries of `source` into `target`, unless the target is unsuitable anyway. The target's
+    /// replicas get them by replication.
     pub(crate) async fn prepare_target(
         &self,
         cluster: &Cluster,

@@ -1,4 +1,4 @@
-//! What the migrations under way mean for a master at one of their ends.
+//! How running migrations affect a master that is their source or target.
 
 use portolan_engine::{NodeError, SlotRange, Transfer};
 
@@ -10,14 +10,15 @@ use crate::names::ClusterRef;
 
 /// Slots that Kvrocks has moved, and that do not have their new owner yet. A handover of the master would lose their keys.
 pub(crate) enum UnsettledSlots {
-    /// The master has sent them. Its fence would delete their keys, also at its replicas.
+    /// The master has sent these slots. Fencing it would delete their keys, on its replicas too.
     Sent(SlotRange),
-    /// Their source was replaced, so only the master's process knows that they have arrived.
+    /// The master has received these slots from a source that was since replaced, so only the master's process knows
+    /// that they have arrived.
     Arrived(SlotRange),
 }
 
 impl Nodes {
-    /// The migrations under way that have `master` at one of their ends.
+    /// The running migrations whose source or target is `master`.
     pub(crate) async fn transfers_at(
         &self,
         cluster_ref: &ClusterRef,
@@ -36,7 +37,8 @@ impl Nodes {
         ours.collect()
     }
 
-    /// The slots for which a handover of `master` has to wait. An error if the master does not say whether there are any.
+    /// The slots for which a handover of `master` has to wait. Fails if the master does not report whether there are
+    /// any.
     pub(crate) async fn unsettled_slots(
         &self,
         cluster_ref: &ClusterRef,

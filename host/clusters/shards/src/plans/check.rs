@@ -9,7 +9,7 @@ use super::PlannedMove;
 use crate::migration::Migrations;
 use crate::model::{Cluster, Node};
 
-/// The data for checking moves.
+/// The cluster state against which a policy's moves are checked.
 pub(crate) struct MoveChecks<'a> {
     pub(crate) cluster: &'a Cluster,
     pub(crate) queue: &'a Migrations,
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_a_policy_says_a_move_must_hold() {
+    fn whatever_a_policy_proposes_each_move_must_pass_the_checks() {
         let mut cluster = cluster(3, 1);
         cluster.shards[2].traits.draining = true;
         let mut queue = Migrations::default();

@@ -18,9 +18,9 @@ pub(crate) struct LoadSample {
     pub(crate) first: HashMap<NodeId, Statistics>,
     /// The second measurement, by master; empty if none was needed.
     pub(crate) second: HashMap<NodeId, Statistics>,
-    /// The time between the two, in seconds.
+    /// The time between the two measurements, in seconds.
     pub(crate) seconds: f64,
-    /// When the last one was taken, in milliseconds since 1970.
+    /// When the last measurement was taken, in milliseconds since 1970.
     pub(crate) at_ms: u64,
 }
 
@@ -95,7 +95,8 @@ pub(crate) fn snapshot(cluster: &Cluster, around: &SnapshotInputs<'_>) -> policy
     }
 }
 
-/// A seed that is the same for the same version, and unrelated to those of its neighbours (SplitMix64).
+/// Derives a policy's random seed from the topology version with SplitMix64. Equal versions give equal seeds, and
+/// adjacent versions unrelated ones.
 fn seed(version: u64) -> u64 {
     let mut z = version.wrapping_add(0x9e37_79b9_7f4a_7c15);
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -115,7 +116,8 @@ fn recent(cluster: &Cluster, job: &Job) -> Option<policy::RecentMove> {
     let ended_at_ms = job.ended_at_ms?;
     Some(policy::RecentMove {
         range: range(job.slots),
-        // The original owner is not stored. For an unfinished migration, the current one will do.
+        // The original owner of the slots is not stored, so use the current owner. That is right for a migration that
+        // did not finish.
         from_shard: match cluster.owner(job.slots) {
             Some(owner) => cluster.shards[owner].id,
             None => job.target,
@@ -159,8 +161,8 @@ fn nodes(cluster: &Cluster, around: &SnapshotInputs<'_>) -> Vec<policy::Node> {
     nodes.collect()
 }
 
-/// Per slot if the servers count per slot, otherwise per range: values that are known only per master are
-/// spread evenly over its slots.
+/// The slot statistics for a policy: per slot if the servers count per slot, otherwise per range. Values that are known
+/// only per master are spread evenly over its slots.
 fn statistics(cluster: &Cluster, sample: &LoadSample) -> Vec<policy::SlotStatistics> {
     let mut statistics = Vec::new();
     for shard in &cluster.shards {
@@ -253,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_is_shown_what_is_known_and_nothing_else() {
+    fn the_snapshot_for_a_policy_has_only_known_values() {
         let cluster = cluster(2, 2);
         let mut queue = Migrations::default();
         queue.add("5-9".parse().unwrap(), 1, false);

@@ -9,30 +9,30 @@ use super::{Plan, PlanState, PlannedMove, RejectedMove};
 use crate::migration::Migrations;
 use crate::model::Cluster;
 
-/// A plan as users see it: shards also have their index in the list.
+/// A plan as users see it. Its moves name shards by their index as well as by their id.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct PlanView {
-    /// Its id.
+    /// The number of the plan within its cluster.
     pub id: u64,
-    /// Its state.
+    /// The state of the plan.
     pub state: PlanState,
-    /// The policy that made it.
+    /// The policy that made the plan.
     pub policy: String,
     /// The settings of the policy.
     pub settings: Value,
-    /// What triggered it.
+    /// What triggered the plan.
     pub trigger: String,
-    /// The version of the topology that it is based on.
+    /// The topology version that the plan is based on.
     pub version: u64,
-    /// When it was made, in milliseconds since 1970.
+    /// When the plan was made, in milliseconds since 1970.
     pub created_at_ms: u64,
-    /// When it was applied, in milliseconds since 1970.
+    /// When the plan was applied, in milliseconds since 1970.
     pub applied_at_ms: Option<u64>,
     /// The moves, in the order in which they are carried out.
     pub moves: Vec<MoveView>,
-    /// How far the cluster is from the policy's goal; 0 is best.
+    /// How far the cluster is from the policy's goal before the moves. 0 is best.
     pub score_before: f64,
-    /// The score after all moves.
+    /// How far the cluster would be from the policy's goal after all moves. 0 is best.
     pub score_after: f64,
     /// Why there are no moves.
     pub nothing_to_do: Vec<Message>,
@@ -45,9 +45,9 @@ pub struct PlanView {
 pub struct MoveView {
     /// The index of the shard that owns the slots; none if it no longer exists.
     pub from: Option<usize>,
-    /// The index of the shard that gets them; none if it no longer exists.
+    /// The index of the shard that gets the slots; none if it no longer exists.
     pub to: Option<usize>,
-    /// The move.
+    /// The details of the planned move.
     #[serde(flatten)]
     pub planned: PlannedMove,
 }
@@ -57,9 +57,9 @@ pub struct MoveView {
 pub struct RejectedView {
     /// The index of the shard that owns the slots; none if it no longer exists.
     pub from: Option<usize>,
-    /// The index of the shard that would have got them.
+    /// The index of the shard that would have got the slots.
     pub to: Option<usize>,
-    /// The move.
+    /// The details of the rejected move.
     #[serde(flatten)]
     pub rejected: RejectedMove,
 }
@@ -97,9 +97,9 @@ impl PlanView {
 /// The explanation of a plan, in sentences.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct Explanation {
-    /// The summary.
+    /// A one-sentence summary of the plan.
     pub summary: Message,
-    /// The reason for each move, and whether the host accepts it.
+    /// The reason for each move, and whether Portolan accepts it.
     pub moves: Vec<Message>,
     /// Why there are no moves.
     pub nothing_to_do: Vec<Message>,

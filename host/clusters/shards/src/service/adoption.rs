@@ -14,13 +14,13 @@ use super::{Provisioner, PushReport};
 use crate::error::ShardsError;
 use crate::model::{Cluster, Node, Shard};
 
-/// How long nodes that gossip get to agree on their topology. After that, the view of one master counts.
+/// How long gossiping nodes get to agree on their topology. After that, the view of one master is used.
 const AGREE_WITHIN: Duration = Duration::from_secs(5);
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
 impl Provisioner {
-    /// Adopts the topology that the nodes report: the members, the masters, and the owners of slots. A shard
-    /// keeps its id and its traits if one of its nodes still belongs to it.
+    /// Adopts the topology that the nodes report: the nodes, the masters, and the owners of slots. A shard keeps its id
+    /// and its traits if one of its nodes still belongs to it.
     ///
     /// # Errors
     /// [`ShardsError::Conflict`] while slots are moving, or if the reported topology is incomplete.
@@ -51,12 +51,13 @@ impl Provisioner {
                      you adopt it"))
             })
         };
-        // A node that the others no longer know may belong to another cluster by now, so it is not detached.
+        // Do not detach a node that the others have forgotten: it may belong to another cluster by now.
         let (cluster_ref, _, after) = self.commit_change(namespace, name, adopt).await?;
         Ok(self.nodes.push_to_all(&cluster_ref, &after, false).await)
     }
 
-    /// The shards of a topology. A node that the cluster does not have yet gets the login of its first node.
+    /// The shards of a topology, with credentials. A node that the cluster does not have yet gets the credentials of
+    /// the cluster's first node.
     pub(super) fn shards_with_logins(
         &self,
         cluster: &Cluster,
@@ -77,7 +78,7 @@ impl Provisioner {
         shards_of(topology, login)
     }
 
-    /// The topology with the highest version among the nodes; that of a master if the nodes have no versions.
+    /// The topology with the highest version among the nodes, or a master's topology if the nodes have no versions.
     pub(super) async fn newest_topology(&self, cluster: &Cluster) -> Result<Topology, ShardsError> {
         let seen = self.nodes.probe_all(cluster).await;
         let candidates = cluster.nodes().zip(&seen).filter_map(|((_, node), seen)| {
@@ -114,7 +115,8 @@ impl Provisioner {
         Ok(topology)
     }
 
-    /// Waits until all nodes that answer report the same members, masters and slots. Just after a change, each knows only a part.
+    /// Waits until all nodes that answer report the same nodes, masters and slots. Just after a change, gossip has
+    /// reached only some of them.
     pub(super) async fn await_agreement(&self, cluster: &Cluster) {
         let agreed = async {
             while cluster.uses_gossip() && self.agreed_roles(cluster).await.is_none() {
@@ -124,7 +126,7 @@ impl Provisioner {
         let _ = timeout(AGREE_WITHIN, agreed).await;
     }
 
-    /// What all nodes that answer report; none if they disagree.
+    /// The roles and slots that all answering nodes report. `None` if they disagree.
     pub(super) async fn agreed_roles(&self, cluster: &Cluster) -> Option<Roles> {
         let mut asked = vec![];
         for (_, node) in cluster.nodes() {

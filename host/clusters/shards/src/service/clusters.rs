@@ -24,13 +24,13 @@ use crate::store::ClusterStore;
 /// Nodes to add, and the credentials that they share.
 #[derive(Clone, Default)]
 pub struct NewNodes {
-    /// Their addresses, `host:port`.
+    /// The addresses of the nodes, as `host:port`.
     pub nodes: Vec<String>,
     /// The user name; empty for the default user.
     pub username: String,
-    /// The password; empty if they need none.
+    /// The password, or empty if the nodes need none.
     pub password: Zeroizing<String>,
-    /// The sites and priorities of some of them, by their addresses.
+    /// The sites and priorities of some of the nodes, by address.
     pub placement: BTreeMap<String, Placement>,
 }
 
@@ -40,7 +40,7 @@ impl NewNodes {
         (!self.username.is_empty()).then(|| self.username.clone())
     }
 
-    /// Gives nodes their placement; an error if that names another node.
+    /// Applies the requested placements to the nodes. Fails if a placement names an address that is not among them.
     pub(super) fn place<'a>(
         &self,
         nodes: impl Iterator<Item = (&'a NodeAddr, &'a mut Placement)>,
@@ -60,7 +60,7 @@ impl NewNodes {
         Ok(())
     }
 
-    /// Access to one of the nodes.
+    /// Read-only access to one of the new nodes, with the shared credentials.
     pub(super) fn access(&self, addr: &NodeAddr, tls: Option<&NodeTls>) -> NodeAccess {
         NodeAccess {
             process: None,
@@ -77,18 +77,18 @@ impl NewNodes {
 #[derive(Clone, Default)]
 pub struct NewCluster {
     pub name: String,
-    /// Its nodes. Consecutive nodes form a shard.
+    /// The cluster's nodes. Consecutive nodes form a shard.
     pub nodes: NewNodes,
     /// Nodes per shard, the master included; 0 means 1.
     pub replicas: usize,
-    /// The kind of its nodes; none to detect it.
+    /// The kind of server that the nodes run, or `None` to detect it.
     pub engine: Option<EngineKind>,
-    /// Whether they run in cluster mode. All nodes of a replica set form one shard.
+    /// Whether the nodes run in cluster mode or form a replica set. All nodes of a replica set form one shard.
     pub mode: ClusterMode,
-    /// None for connections in clear.
+    /// The TLS settings, or `None` for plaintext connections.
     pub tls: Option<TlsSettings>,
-    /// Whether to form shards across sites and hosts, instead of from consecutive nodes; none to do so if a node has a
-    /// site.
+    /// Whether to spread each shard across sites and hosts instead of forming it from consecutive nodes. `None` spreads
+    /// them if any node has a site.
     pub spread: Option<bool>,
 }
 
@@ -147,7 +147,7 @@ impl Provisioner {
         }
         let mut cluster = Cluster { mode, sealed_tls, ..Cluster::lay_out(kind, nodes, per_shard)? };
         if !mode.is_sharded() {
-            // Until the first push, each of them is a master.
+            // Keep readers from the future replicas: until the first push, each is a master of its own.
             for replica in &mut cluster.shards[0].nodes[1..] {
                 replica.outage = Some(Outage::Behind);
             }
@@ -182,14 +182,15 @@ impl Provisioner {
         warnings
     }
 
-    /// Deletes a cluster from the store. Its nodes keep their roles and their data. The report warns of what could not be
-    /// undone at them, if there is any.
+    /// Deletes a cluster from the store. Its nodes keep their roles and their data. Returns a report with warnings if
+    /// some of Portolan's settings could not be undone on them.
     pub async fn delete_cluster(
         &self,
         namespace: &str,
         name: &str,
     ) -> Result<Option<PushReport>, ShardsError> {
-        // Without a quorum, requests fail here side by side instead of in turn.
+        // Read before waiting for the namespace lock, so that without a quorum requests fail in parallel and not one
+        // after the other.
         let (cluster_ref, known) = self.store.find(namespace, name).await?;
         self.nodes.conclude_failovers(&cluster_ref, &known.document).await?;
         let deleted = self.namespaces.change_namespace(|| async {
@@ -254,7 +255,7 @@ impl Provisioner {
         self.namespaces.change_namespace(commit).await.map(drop)
     }
 
-    /// The writes that store a new cluster, and claim its nodes.
+    /// The transaction that stores a new cluster and claims its nodes.
     pub(super) async fn creation(
         &self,
         cluster_ref: &ClusterRef,
@@ -323,7 +324,7 @@ pub(super) fn shards_of(
     Ok(shards)
 }
 
-/// Seconds since 1970.
+/// The current time, in seconds since 1970.
 pub(super) fn now() -> u64 {
     now_ms() / 1_000
 }

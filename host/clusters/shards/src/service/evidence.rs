@@ -1,4 +1,4 @@
-//! What this member has lately found out about the failovers of clusters, for forecasts.
+//! This member's recent failover rehearsals and disk checks, which site forecasts use as evidence.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,15 +12,16 @@ use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
 use crate::nodes::Rehearsal;
 
-/// How many nodes one question may send this member to. The routine rehearsals see to the others.
+/// The most nodes that one request may make this member rehearse. The routine rehearsals cover the others.
 pub const NODES_AT_ONCE: usize = 64;
-/// A rehearsal that takes longer proves nothing.
+/// The time limit of an on-demand rehearsal. One that takes longer has no result.
 const PATIENCE: Duration = Duration::from_secs(6);
 const DISK_PATIENCE: Duration = Duration::from_secs(2);
 
 impl Inventory {
-    /// A recent rehearsal of each cluster, if there is one or can be now. With `afresh`, those that have found something
-    /// are repeated, and the others too if they are few. With `compares`, each has compared the replicas with their masters.
+    /// A recent rehearsal of each cluster, if one exists or can be made on the spot. With `afresh`, rehearsals that
+    /// found a problem are repeated, and so are all others if the clusters have few nodes. With `compares`, each
+    /// rehearsal includes a comparison of the replicas with their masters.
     pub async fn rehearsals(
         &self,
         clusters: &[(&ClusterRef, &Cluster)],
@@ -52,7 +53,8 @@ impl Inventory {
         all
     }
 
-    /// Whether the disk of a replica has room. The trial may write a snapshot, so it needs an operator's request.
+    /// Tests whether a replica's disk has room. The test may write a snapshot, so it runs only on an operator's
+    /// request.
     pub async fn try_disk(&self, cluster: &Cluster, replica: &Node) -> DiskRoom {
         let tried = timeout(DISK_PATIENCE, self.nodes.door(cluster).try_disk(replica)).await;
         tried.ok().and_then(Result::ok).unwrap_or(DiskRoom::Unknown)

@@ -1,4 +1,4 @@
-//! Manual failover: the replica has all writes that its master acknowledged, or nothing changes.
+//! Manual failover. Either the new master has all writes that the old one acknowledged, or nothing changes.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -24,27 +24,28 @@ use crate::nodes::Nodes;
 use crate::probed::{ProbeResult, ProbedShard};
 use crate::store::ClusterStore;
 
-/// How long the replica may take to catch up, unless the request says so.
+/// How long the replica may take to catch up, unless the request sets another time.
 const CATCH_UP: Duration = Duration::from_secs(1);
-/// How long the master's writes are paused at most, unless the request says so.
+/// How long the master's writes are paused at most, unless the request sets another time.
 const PAUSE: Duration = Duration::from_secs(5);
-/// The longest time that a request can ask for, in milliseconds.
+/// The longest timeout that a failover request can ask for, in milliseconds.
 const MOST_MS: u64 = 60_000;
 pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
-/// How a master is replaced.
+/// The options of a manual failover.
 #[derive(Debug, Clone, Default)]
 pub struct FailoverRequest {
-    /// The id of the replica that takes over; none for the one with the most data.
+    /// The id of the replica that takes over, or `None` for the replica with the most data.
     pub preferred: Option<String>,
-    /// Replaces a master that does not answer, too, and gives up the writes that the replica does not have. It does
-    /// not wait for migrations from or to the shard.
+    /// Also replaces a master that does not answer, and gives up the writes that the replica lacks. A forced failover
+    /// does not wait for migrations from or to the shard.
     pub force: bool,
-    /// Gives up the writes that the replica has not got after `sync_timeout_ms`, instead of changing nothing.
+    /// If the replica has not caught up after `sync_timeout_ms`, fails over anyway and gives up the missing writes.
     pub force_on_timeout: bool,
     /// How long the replica may take to catch up; 0 for one second.
     pub sync_timeout_ms: u64,
-    /// How long a Kvrocks master that can pause lets its clients wait, at most; 0 for five seconds.
+    /// The longest time for which a Kvrocks master that supports pausing keeps its clients waiting. 0 means five
+    /// seconds.
     pub pause_timeout_ms: u64,
 }
 
@@ -76,7 +77,7 @@ fn or_default(ms: u64, default: Duration) -> Duration {
     if ms == 0 { default } else { Duration::from_millis(ms) }
 }
 
-/// A failover that was checked, with the cluster that it is based on.
+/// A validated manual failover, with the state of the cluster that it is based on.
 #[derive(Clone, Copy)]
 pub(super) struct Failover<'a> {
     pub(super) failovers: &'a Failovers,
@@ -231,7 +232,8 @@ impl Failovers {
         Ok((replica.id.clone(), pushed))
     }
 
-    /// Turns the probes of those replicas of a replica set into errors that could not take over. Returns one reason.
+    /// In a replica set, turns the probe of each replica that could not take over into an error. Returns the reason for
+    /// one of those replicas.
     async fn pass_over_blocked(
         &self,
         cluster: &Cluster,
@@ -255,7 +257,7 @@ impl Failovers {
 }
 
 impl Failover<'_> {
-    /// An error if something else is happening to the shard.
+    /// Fails if a handover or a migration is under way in the shard, unless the request is forced.
     pub(super) fn check(self, cluster: &Cluster, queue: &Migrations) -> Result<(), ShardsError> {
         let index = self.index;
         if cluster.shard(index)?.handover.is_some() && !self.request.force {
@@ -277,7 +279,8 @@ impl Failover<'_> {
         }
     }
 
-    /// Commits a change of the shard, unless its topology has changed since it was checked. No node knows of it yet.
+    /// Commits a change of the shard, unless the shard's topology has changed since the failover was validated. Nothing
+    /// is pushed to the nodes.
     pub(super) async fn commit(
         self,
         change: impl Fn(&mut Cluster) -> Result<Vec<NewEvent>, ShardsError> + Send + Sync,
@@ -285,18 +288,21 @@ impl Failover<'_> {
         self.commit_with(&[], change).await
     }
 
-    /// The same for a change that covers the failovers of `others` in the cluster, too.
+    /// Commits one change that covers this failover and the failovers `others` in the same cluster, unless the topology
+    /// of one of their shards has changed.
     pub(super) async fn commit_with(
         self,
         others: &[Self],
         change: impl Fn(&mut Cluster) -> Result<Vec<NewEvent>, ShardsError> + Send + Sync,
     ) -> Result<Cluster, ShardsError> {
         let (store, change) = (&self.failovers.store, &change);
-        // The leader often updates what is known of the nodes. Such a change is no reason to abort.
+        // Retry after a write conflict: the leader often updates the stored state of nodes, and that is no reason to
+        // abort.
         until_settled(|| async move {
             let now = store.cluster(self.cluster_ref).await?;
             let mut after = now.document.clone();
-            // A migration may have started since the first look. A later start writes the cluster, and wins the race.
+            // Check again: a migration may have started since the first check. One that starts later writes the
+            // cluster, so this commit then fails.
             let (_, queue) = store.queue(self.cluster_ref).await?;
             for failover in others.iter().chain([&self]) {
                 if !roles(&after, failover.index).eq(roles(self.cluster, failover.index)) {
@@ -313,8 +319,8 @@ impl Failover<'_> {
         .await
     }
 
-    /// Makes the replica, whose sequence number is `sequence`, the master of a cluster. Returns the events. `had` is
-    /// what is known of the old master's sequence number, if the replica may not have all of its writes.
+    /// Promotes the replica, whose sequence number is `sequence`, in `cluster`, and returns the events. `had` is `None`
+    /// if the replica has all writes, and otherwise holds the old master's sequence number, if known.
     pub(super) fn promote(
         self,
         cluster: &mut Cluster,
@@ -323,7 +329,7 @@ impl Failover<'_> {
     ) -> Result<Vec<NewEvent>, ShardsError> {
         cluster.promote(self.index, &self.replica.id, Some(sequence))?;
         if had.is_none() && cluster.uses_gossip() {
-            // It gives up nothing, so it can replace the new master from the first moment.
+            // In a lossless handover the old master keeps all data, so it is a failover candidate at once.
             cluster.change_node(&self.master.id, |node| node.has_synced = true);
         }
         let (given_up, lost) =
@@ -338,7 +344,7 @@ impl Failover<'_> {
         Ok([(EventKind::Failover, text)].into_iter().chain(lost).collect())
     }
 
-    /// Replaces a master that is down, or has less than the replica.
+    /// Replaces a master that is down, or has less data than the replica.
     async fn replace(self, theirs: &Probe, is_down: bool) -> Result<PushReport, ShardsError> {
         let Failovers { store, nodes } = self.failovers;
         let mut readings = stored_readings(store, self.cluster_ref).await.into_iter();
@@ -349,7 +355,8 @@ impl Failover<'_> {
             && self.cluster.uses_gossip()
             && let Ok((engine, access)) = nodes.reach(self.cluster, self.master)
         {
-            // Without the fence, the count is too low. If the failover is not stored, the next push lifts the fence.
+            // Fence the master first, or the count of its writes would be too low. If the failover is not stored, the
+            // next push lifts the fence.
             let _ = nodes.door(self.cluster).fence(self.master).await;
             let since_start = nodes.in_time(self.cluster, engine.since_start(&access)).await;
             taken =
@@ -361,7 +368,7 @@ impl Failover<'_> {
             if was_restarted {
                 cluster.doubt_history(&self.master.id, 0, true);
             } else if cluster.uses_gossip() && store.is_upgraded() {
-                // It may be alive, and taking writes.
+                // The old master may be alive and still accepting writes.
                 cluster.doubt_history(&self.master.id, sequence, true);
             }
             let mut events = self.promote(cluster, sequence, Some(had))?;
@@ -376,7 +383,8 @@ impl Failover<'_> {
         self.has_taken_over(pushed).await
     }
 
-    /// Has Redis or Valkey nodes change their roles: the master pauses its writes until the replica has them.
+    /// Lets Redis or Valkey nodes swap their roles themselves: the master pauses its writes until the replica has
+    /// caught up.
     async fn let_nodes_hand_over(self) -> Result<PushReport, ShardsError> {
         let nodes = &self.failovers.nodes;
         let (ours, theirs) =
@@ -386,14 +394,14 @@ impl Failover<'_> {
         let after = self.commit(|cluster| self.promote(cluster, theirs.sequence, had)).await?;
         if is_behind {
             let desired = nodes.desired(self.cluster_ref, &after).await;
-            // If this fails, the push tries the other way, and says why that fails.
+            // If the forced takeover fails, the push that follows tries a regular one and reports its error.
             let _ = nodes.door(&after).take_over(self.replica, &desired.topology).await;
         }
         self.has_taken_over(nodes.push_to_all(self.cluster_ref, &after, false).await).await
     }
 
-    /// Checks that a replica has taken over. If not, the old master stays the master. A node of a sharded cluster of
-    /// Kvrocks does so as soon as it gets its topology.
+    /// Checks that the replica has taken over, and otherwise reverts the failover. A node of a sharded Kvrocks cluster
+    /// needs no check: it takes over as soon as it gets its topology.
     pub(super) async fn has_taken_over(
         self,
         pushed: PushReport,
@@ -408,7 +416,7 @@ impl Failover<'_> {
         let probe = self.failovers.nodes.probe(self.cluster, replica).await;
         let has_switched = match probe {
             Ok(probe) => probe.is_unfenced_master(),
-            // The replica may have died as the master. The rounds then replace it.
+            // The replica may have died after it took over. The rounds then replace it.
             Err(_) => {
                 uses_gossip
                     && self
@@ -437,7 +445,7 @@ impl Failover<'_> {
             master_addr = self.master.addr
         );
         let reverted = self.failovers.store.update(self.cluster_ref, |cluster| {
-            // Clients may have been sent to one that a round has confirmed meanwhile.
+            // Do not revert if a round has confirmed the successor meanwhile: clients may have been sent to it.
             if !uses_gossip && cluster.has_master(&replica.id) {
                 return Ok(vec![]);
             }
@@ -455,7 +463,7 @@ impl Failover<'_> {
             return Ok(pushed);
         }
         if !uses_gossip {
-            // That lifts the fence.
+            // The push lifts the old master's fence.
             self.failovers
                 .nodes
                 .push_to(self.cluster_ref, &after, false, |it| it.id == self.master.id)
@@ -464,8 +472,8 @@ impl Failover<'_> {
         Err(ShardsError::Conflict(text))
     }
 
-    /// Probes the master and then the replica until `is_done`, and returns the last probes. If the time is up, that
-    /// is an error unless the request gives up the rest.
+    /// Probes the master and then the replica until `is_done`, and returns the last probes. A timeout is an error,
+    /// unless the request has `force_on_timeout`.
     pub(super) async fn wait_until(
         self,
         is_done: impl Fn(&Probe, &Probe) -> bool + Send,
@@ -565,15 +573,15 @@ pub(super) fn preferred<'a>(
     Ok((node, probe))
 }
 
-/// The replica that takes over if none is preferred. While the master answers, it may be one that was never
-/// seen with all data: it has to catch up anyway.
+/// The replica that takes over if the request names none. While the master answers, even a replica that was never seen
+/// with all data qualifies, because it has to catch up anyway.
 fn chosen<'a>(
     shard: ProbedShard<'a>,
     views: &BTreeMap<NodeId, Vec<Peer>>,
 ) -> Result<(&'a Node, &'a Probe), ShardsError> {
     let best = candidate(shard, views, None);
     let master_answers = shard.master().is_some_and(|(_, seen)| seen.is_ok());
-    // All replicas that keep up with a living master end with the same data.
+    // Choose by preference first: all replicas that keep up with a live master end with the same data.
     let close = shard.copies().filter(|(node, probe)| {
         master_answers && probe.is_linked && node.outage.is_none() && !is_barred(node, probe, views)
     });

@@ -14,8 +14,8 @@ use crate::model::{Cluster, Node};
 use crate::nodes::UnsettledSlots;
 
 impl Failover<'_> {
-    /// `before` is the master's probe. A master that can pause is paused as well, so that its clients wait instead
-    /// of being sent back and forth.
+    /// Hands the shard over to the replica. `before` is the master's probe. A master that supports it is also paused,
+    /// so that its clients wait instead of being redirected back and forth.
     pub(super) async fn hand_over(self, before: &Probe) -> Result<PushReport, ShardsError> {
         let Self { cluster_ref, master, replica, request, .. } = self;
         let nodes = &self.failovers.nodes;
@@ -26,7 +26,8 @@ impl Failover<'_> {
             ClusterMode::Sharded => {
                 door.pause(master, request.pause_timeout()).await.map(|()| true)
             }
-            // Its fence is the pause, and has to outlast this request if the master misses its demotion.
+            // In a replica set the fence is itself a pause. It must outlast this request if the master misses its
+            // demotion.
             ClusterMode::ReplicaSet => {
                 can_fence = self.prepare_fence().await?;
                 Ok(false)
@@ -51,7 +52,7 @@ impl Failover<'_> {
                 true => self.fence_and_switch(before).await?,
                 false => self.switch_unfenced().await?,
             };
-            // The successor first: the old master sends its clients there.
+            // Push to the successor first, because the old master redirects its clients there.
             let first = nodes.push_to(cluster_ref, &after, false, |it| it.id == replica.id).await;
             let first = self.has_taken_over(first).await?;
             let second = nodes.push_to(cluster_ref, &after, false, |it| it.id == master.id).await;
@@ -69,7 +70,8 @@ impl Failover<'_> {
         Ok(pushed.and(nodes.push_to(cluster_ref, &after, false, is_other).await))
     }
 
-    /// A push of this request may have reached the master of a replica set after its deletion has released it.
+    /// Resets the master of a replica set that was deleted during the handover. A push of this request may have tagged
+    /// the master again after the deletion released it.
     async fn unmark_if_deleted(self) {
         let (Self { cluster, master, .. }, nodes) = (self, &self.failovers.nodes);
         if !cluster.mode.is_sharded()
@@ -81,7 +83,8 @@ impl Failover<'_> {
         }
     }
 
-    /// Whether the master of a replica set can be fenced. Its clients are not stopped for a replica without a link.
+    /// Whether the master of a replica set can be fenced. Also waits for the replica's link, so that clients are not
+    /// stopped for a replica that cannot catch up.
     async fn prepare_fence(self) -> Result<bool, ShardsError> {
         let failed = || ShardsError::node(&self.master.addr);
         let (engine, access) =
@@ -107,7 +110,8 @@ impl Failover<'_> {
         self.commit(|cluster| self.promote(cluster, theirs.sequence, had)).await
     }
 
-    /// Returns the cluster with the new master. After an error, the old one has its slots back.
+    /// Fences the master, waits for the replica, and returns the cluster with the new master. After an error, the old
+    /// master has its slots back.
     async fn fence_and_switch(self, before: &Probe) -> Result<Cluster, ShardsError> {
         let Self { cluster_ref, master, .. } = self;
         let fenced = self.commit(|cluster| {
@@ -138,7 +142,8 @@ impl Failover<'_> {
         );
     }
 
-    /// Completes or aborts the handover that `fenced` has begun, by what [`Self::fence_and_wait`] has returned.
+    /// Completes or aborts the handover that was begun in `fenced`, depending on the result of
+    /// [`Self::fence_and_wait`].
     pub(super) fn end_handover(
         self,
         cluster: &mut Cluster,
@@ -147,7 +152,7 @@ impl Failover<'_> {
     ) -> Result<Vec<NewEvent>, ShardsError> {
         let Self { index, master, .. } = self;
         let shard = fenced.shards[index].id;
-        // The leader may have ended it.
+        // The leader may have already completed or aborted the handover.
         let is_open = |at: &usize| cluster.shards[*at].handover == fenced.shards[index].handover;
         let Some(index) = cluster.index_of(shard).filter(is_open) else {
             return Ok(vec![]);
@@ -176,12 +181,13 @@ impl Failover<'_> {
         }
     }
 
-    /// Whether the replica is a master in a cluster.
+    /// Whether `cluster` has this failover's replica as a master.
     pub(super) fn is_stored_in(self, cluster: &Cluster) -> bool {
         cluster.nodes().any(|(_, it)| it.id == self.replica.id && it.role == Role::Master)
     }
 
-    /// Returns the last probes of the master and the replica.
+    /// Pushes the fence to the master and waits for the replica to catch up. Returns the last probes of the master and
+    /// the replica.
     pub(super) async fn fence_and_wait(
         self,
         fenced: &Cluster,
@@ -189,7 +195,8 @@ impl Failover<'_> {
     ) -> Result<(Probe, Probe), ShardsError> {
         let nodes = &self.failovers.nodes;
         let desired = nodes.desired(self.cluster_ref, fenced).await;
-        // A master whose disk is full takes a topology and may answer with an error. Its probe shows the fence.
+        // A master whose disk is full applies a topology but may answer with an error, so its probe decides whether it
+        // is fenced.
         let pushed = nodes.push(self.cluster_ref, &desired, self.master, false).await;
         self.end_import(fenced).await?;
         let is_fenced = |ours: &Probe| {
@@ -209,7 +216,8 @@ impl Failover<'_> {
         Ok((ours, theirs))
     }
 
-    /// An error while slots have moved and do not have their new owner yet, which takes a moment.
+    /// Fails while the master has sent or received slots that do not have their new owner yet. That state lasts only a
+    /// moment.
     async fn await_new_owners(self) -> Result<(), ShardsError> {
         let (nodes, addr) = (&self.failovers.nodes, &self.master.addr);
         let refusal = match nodes
@@ -229,7 +237,8 @@ impl Failover<'_> {
         Err(ShardsError::Conflict(refusal))
     }
 
-    /// A fenced master would still complete an import, and take writes to its slots.
+    /// Aborts the master's running imports. A fenced master would still complete an import, and then accept writes to
+    /// the imported slots.
     async fn end_import(self, cluster: &Cluster) -> Result<(), ShardsError> {
         let nodes = &self.failovers.nodes;
         let engine = nodes.engine(cluster);
@@ -237,7 +246,8 @@ impl Failover<'_> {
             nodes.transfers_at(self.cluster_ref, cluster, self.master).await?.into_iter();
         for (_, transfer) in migrations.filter(|(_, it)| it.source_id != self.master.id) {
             let failed = || ShardsError::node(&self.master.addr);
-            // It deletes what has arrived, which its replica must get, too.
+            // Wait until the abort is complete: the master deletes the keys that have arrived, and its replica must get
+            // those deletions too.
             let deadline = Instant::now() + self.request.sync_timeout();
             while engine.arrival(&transfer).await.map_err(failed())? == Arrival::Open
                 && Instant::now() < deadline

@@ -1,7 +1,7 @@
 //! Hands over many masters of one cluster without a loss.
 //!
-//! Each takes the steps of a manual failover. But they share their commits: single failovers would race for the
-//! cluster's document while their masters are stopped.
+//! Each handover takes the steps of a manual failover, but a batch shares its commits. Separate failovers would race
+//! for the cluster's document while their masters are stopped.
 
 use std::time::Duration;
 
@@ -22,15 +22,16 @@ use crate::nodes::{PushReport, Unreached};
 
 /// How many shards share a commit. Fenced masters wait for the slowest among them.
 const BATCH: usize = 10;
-/// A master is stopped only for a replica that has just got a write within this time, in milliseconds.
+/// A master is stopped for a handover only if its replica has just shown a replication delay within this limit, in
+/// milliseconds.
 const MAX_DELAY_MS: u64 = 500;
 
-/// What an attempt to move masters has come to. Shards are named by their index.
+/// The result of an attempt to move masters. Shards are named by their index.
 #[derive(Debug, Default)]
 pub struct HandoverReport {
     /// How long each master that was stopped has kept its clients from writing.
     pub stalls: Vec<(usize, Duration)>,
-    /// Why shards are not done. Waiting does not help with a [`ShardsError::Conflict`].
+    /// Why the handovers of some shards are not done. Waiting does not resolve a [`ShardsError::Conflict`].
     pub errors: Vec<(usize, ShardsError)>,
 }
 
@@ -40,7 +41,7 @@ impl HandoverReport {
     }
 }
 
-/// Makes these replicas the masters of their failovers. It begins no batch after `stop`.
+/// Makes the `successors` the masters of their shards, in batches. No batch begins after `stop` is cancelled.
 pub(super) async fn hand_over_all(
     failovers: &Failovers,
     cluster_ref: &ClusterRef,
@@ -108,7 +109,7 @@ pub(super) async fn hand_over_all(
     Ok(())
 }
 
-/// The probes of the master and the replica, if the handover is safe and will be short.
+/// Checks that a handover is safe and will be short, and returns the probes of the master and the replica.
 async fn check_ready(
     failover: Failover<'_>,
     queue: &Migrations,
@@ -137,7 +138,8 @@ async fn check_ready(
             addr = replica.addr
         )));
     }
-    // The rounds would take a process that they do not know for a master that was restarted.
+    // The leader must have probed the replica's current process. Otherwise the rounds would mistake the new master for
+    // a restarted one.
     let last = failovers.nodes.last_answers.get(cluster_ref);
     if !last.is_some_and(
         |last| matches!(last.of(&replica.id), Some(Ok(it)) if it.process == theirs.process),
@@ -154,8 +156,9 @@ async fn check_ready(
     }
 }
 
-/// A replica of Redis or Valkey takes the epoch after the highest one that it knows. Its master would outbid that if
-/// it had a higher one, or raised its own because another master has the same.
+/// Fails until the master and the replica agree on config epochs. A promoted Redis or Valkey replica takes the epoch
+/// after the highest that it knows. Its old master would outbid that if it had a higher epoch, or raised its own to
+/// resolve a collision with another master.
 async fn check_epochs(failover: Failover<'_>) -> Result<(), ShardsError> {
     let Failover { failovers, cluster, master, replica, .. } = failover;
     if !cluster.uses_gossip() {
@@ -178,7 +181,8 @@ async fn check_epochs(failover: Failover<'_>) -> Result<(), ShardsError> {
     }
 }
 
-/// For nodes that change their roles themselves. After the commit, the rounds of any leader do the same.
+/// Hands over a batch of gossiping nodes, which swap their roles themselves. After the commit, the rounds of any leader
+/// can complete the swaps.
 async fn switch_roles(
     batch: &[Failover<'_>],
     before: &[(Probe, Probe)],
@@ -212,7 +216,8 @@ async fn switch_roles(
     Ok(())
 }
 
-/// For nodes that get their roles pushed. After the first commit, the rounds of any leader end the handovers.
+/// Hands over a batch of nodes that get their roles by a push. After the first commit, the rounds of any leader can end
+/// the handovers.
 async fn fence_and_switch(
     batch: &[Failover<'_>],
     before: &[(Probe, Probe)],
@@ -258,32 +263,33 @@ async fn fence_and_switch(
     Ok(())
 }
 
-/// Has the clients of a sharded master wait instead of being sent back and forth, and returns whether it can do that.
+/// Pauses the master of a sharded cluster, so that its clients wait instead of being redirected back and forth. Returns
+/// whether the pause worked.
 async fn pause(failover: Failover<'_>) -> bool {
     let Failover { failovers, cluster, master, request, .. } = failover;
     let door = failovers.nodes.door(cluster);
     cluster.mode.is_sharded() && door.pause(master, request.pause_timeout()).await.is_ok()
 }
 
-/// Tells both nodes how their handover has ended. Returns since when clients can write again.
+/// Pushes the result of a handover to both nodes. Returns the time from which clients can write again.
 async fn reopen(failover: Failover<'_>, after: &Cluster, is_paused: bool) -> Instant {
     let Failover { failovers, cluster_ref, master, replica, .. } = failover;
     let nodes = &failovers.nodes;
     if after.engine == EngineKind::Redis {
-        // Its fence is a pause, in which clients wait until the old master has been told, too.
+        // On Redis and Valkey the fence is a pause, so clients wait until the old master has got its push too.
         let is_either = |it: &Node| it.id == replica.id || it.id == master.id;
         nodes.push_to(cluster_ref, after, false, is_either).await;
         return Instant::now();
     }
     let mut taken_over = None;
     if failover.is_stored_in(after) {
-        // The successor first: the old master sends its clients there.
+        // Push to the successor first, because the old master redirects its clients there.
         nodes.push_to(cluster_ref, after, false, |it| it.id == replica.id).await;
         taken_over = Some(Instant::now());
     }
     nodes.push_to(cluster_ref, after, false, |it| it.id == master.id).await;
     if is_paused {
-        // The pause ends by itself, too.
+        // A failure is ignored, because the pause also expires by itself.
         let _ = nodes.door(after).resume(master).await;
     }
     taken_over.filter(|_| !is_paused).unwrap_or_else(Instant::now)

@@ -1,13 +1,13 @@
-//! The nodes of Redis and Valkey list one another by IP address. An operator who uses host names gets to keep them, because
-//! the addresses of pods change.
+//! Keeps the operator's host names for Redis and Valkey nodes, which list one another by IP address. The names matter
+//! because the IP addresses of pods change.
 
 use std::net::IpAddr;
 
 use futures_util::future::join_all;
 use portolan_engine::{NodeAddr, Peer, Topology};
 
-/// Gives each node of a topology a name that points to it alone: the one that it announces, or else one of the operator's
-/// addresses. If none of those is a name, nothing changes.
+/// Gives each node of a topology a host name that resolves to that node alone: the name that it announces, or else one
+/// of the `given` addresses. If no given address is a host name, nothing changes.
 pub(super) async fn keep_names(topology: &mut Topology, peers: &[Peer], given: &[NodeAddr]) {
     let is_name =
         |addr: &&NodeAddr| addr.host().parse::<IpAddr>().is_err() && addr.host() != "localhost";

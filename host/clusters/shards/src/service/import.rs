@@ -24,19 +24,20 @@ use crate::probed::ProbeResult;
 /// A running cluster to import.
 #[derive(Clone, Default)]
 pub struct ImportRequest {
-    /// Some of its nodes, and the credentials of all.
+    /// Some of the cluster's nodes, and the credentials that all nodes share.
     pub nodes: NewNodes,
-    /// None for connections in clear.
+    /// The TLS settings, or `None` for plaintext connections.
     pub tls: Option<TlsSettings>,
     /// A Sentinel that knows the nodes of a replica set.
     pub sentinel: Option<SentinelSource>,
-    /// Whether Portolan only watches it.
+    /// Whether Portolan manages the cluster or only watches it.
     pub mode: Mode,
 }
 
 impl Provisioner {
-    /// Imports a cluster as the first of the given nodes that is in one knows it, or else their replica set. No node
-    /// changes its role. Returns which nodes can be reached at the addresses that they announce. An error stores nothing.
+    /// Imports a running cluster with the topology of the first given node that is in one, or else imports the given
+    /// nodes' replica set. No node changes its role. Returns which nodes can be reached at the addresses that they
+    /// announce. After an error, nothing is stored.
     pub async fn import_cluster(
         &self,
         namespace: &str,
@@ -52,10 +53,10 @@ impl Provisioner {
             ClusterMode::Sharded => (found, None),
             ClusterMode::ReplicaSet if cluster.is_watched => (found, None),
             ClusterMode::ReplicaSet => {
-                // The nodes get their tags.
+                // This push gives the nodes their identity tags.
                 let push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
                 let seen = self.nodes.probe_all(&cluster).await;
-                // The leader finds out in a moment whether these have a quorum. Most that are not alone have one.
+                // Assume that several Sentinels have a quorum, as they usually do. The leader finds out in a moment.
                 let are_several =
                     self.store.is_at_level_4() && subscribed_sentinels(&seen) > Some(1);
                 (push, sentinels_warning(are_several, &seen))
@@ -69,7 +70,8 @@ impl Provisioner {
         Ok(push)
     }
 
-    /// Stores a cluster as its nodes know it, and sends them nothing that changes them. It is for a draft of the store.
+    /// A dry run of an import: stores the cluster as its nodes know it, and sends the nodes nothing that changes them.
+    /// It is meant for a draft of the store.
     pub async fn rehearse_import(
         &self,
         namespace: &str,
@@ -126,8 +128,9 @@ impl Provisioner {
         Ok((cluster, report))
     }
 
-    /// The addresses of a cluster's nodes in order, and the credentials of the first in clear: what another group needs to
-    /// import it. A password that this group's key does not open is left out, so that an apply can still replace it.
+    /// What another group needs to import a cluster: the sorted addresses of its nodes, and the first node's
+    /// credentials in plain text. A password that this group's key cannot decrypt is left out, so that an apply can
+    /// still replace it.
     pub async fn seeds(&self, namespace: &str, name: &str) -> Result<NewNodes, ShardsError> {
         let cluster = self.store.find(namespace, name).await?.1.document;
         let mut nodes = Vec::from_iter(cluster.nodes().map(|(_, node)| node));
@@ -142,7 +145,7 @@ impl Provisioner {
         })
     }
 
-    /// The cluster whose topology a seed has sent.
+    /// Builds a cluster from the topology that a seed node has sent.
     fn described(
         &self,
         seed: &NodeAddr,
@@ -161,8 +164,8 @@ impl Provisioner {
         Ok(cluster)
     }
 
-    /// The cluster of the first seed that belongs to one; later seeds are ignored, even malformed ones. Otherwise the
-    /// replica set of all seeds, with a warning for each node that is left out.
+    /// The cluster of the first seed that belongs to one. Later seeds are ignored, even malformed ones. If no seed is
+    /// in a cluster, returns the replica set of all seeds, with a warning for each node that is left out.
     async fn known_by_any(
         &self,
         seeds: &[String],
@@ -204,7 +207,7 @@ impl Provisioner {
         Err(first_error.unwrap_or_else(nobody))
     }
 
-    /// The kind of a seed, and its topology if it is in cluster mode.
+    /// The kind of server that a seed node runs, and its topology if it is in cluster mode.
     async fn known_by(
         &self,
         access: &NodeAccess,
@@ -231,8 +234,7 @@ impl Provisioner {
         }
     }
 
-    /// An error if slots are half moved between masters: some of their keys are at one, the rest at the
-    /// other.
+    /// Fails if slots are half moved, so that their keys are split between two masters.
     pub(super) async fn nothing_open(&self, cluster: &Cluster) -> Result<(), ShardsError> {
         let masters = cluster.nodes().filter(|(_, node)| node.role == Role::Master);
         let open = masters.map(|(_, node)| async move {
@@ -253,7 +255,7 @@ impl Provisioner {
     }
 }
 
-/// The nodes that were reached; an error if a master was not.
+/// Reports which nodes were reached. Fails if a master was not.
 fn reached(cluster: &Cluster, seen: &[ProbeResult]) -> Result<PushReport, ShardsError> {
     let mut push = PushReport { version: cluster.version, ..PushReport::default() };
     let mut masters = vec![];

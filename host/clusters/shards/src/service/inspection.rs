@@ -21,7 +21,7 @@ use crate::store::ClusterStore;
 
 /// What a cluster expects of new nodes.
 pub(super) struct Admission {
-    /// None for any kind, if all nodes are of the same.
+    /// The required kind of server. `None` allows any kind, as long as all nodes have the same.
     pub(super) kind: Option<EngineKind>,
     pub(super) mode: ClusterMode,
     pub(super) tls: Option<NodeTls>,
@@ -38,7 +38,8 @@ pub(crate) struct Inspector {
 }
 
 impl Inspector {
-    /// Adds to `txn` that the cluster owns `key`: an address or an id of the node `addr`.
+    /// Adds to `txn` the claim of the cluster `owner` on `key`, which is the address key or the id key of the node at
+    /// `addr`.
     pub(super) async fn claim(
         &self,
         txn: Txn,
@@ -72,7 +73,7 @@ impl Inspector {
         }
     }
 
-    /// Checks addresses, and whether each node can join a cluster.
+    /// Validates the addresses of new nodes, and checks that each node can join a cluster.
     pub(super) async fn new_nodes(
         &self,
         request: &NewNodes,
@@ -145,7 +146,7 @@ impl Inspector {
         })
     }
 
-    /// The kind of a node, its id and its probe; an error if it cannot join a cluster.
+    /// Checks that a server can join a cluster, and returns its kind, its id and its probe.
     async fn check_fit(
         &self,
         addr: &NodeAddr,
@@ -215,9 +216,9 @@ impl Inspector {
     }
 }
 
-/// What a new node already has.
+/// What a server already has before it is added as a node.
 struct ExistingNode {
-    /// Its id; none if it accepts the id that it is given.
+    /// The server's id. `None` if the server accepts the id that it is given.
     id: Option<NodeId>,
     probe: Probe,
 }
@@ -230,7 +231,7 @@ async fn named_twice(
     let (mut ids, mut sockets) = (HashMap::new(), HashMap::new());
     for (addr, (_, found)) in addrs.iter().zip(found) {
         let by_id = found.id.as_ref().and_then(|id| ids.insert(id, addr));
-        // Some nodes have no id yet.
+        // Compare socket addresses too, because some nodes have no id yet.
         let by_socket = addr.sockets().await.first().and_then(|at| sockets.insert(*at, addr));
         if let Some(other) = by_id.or(by_socket) {
             return Err(ShardsError::Exists(message!(

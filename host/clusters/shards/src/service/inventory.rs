@@ -115,7 +115,7 @@ impl Inventory {
             let jobs = jobs.filter(|job| job.state.is_under_way() || job.state == JobState::Queued);
             SlotSet::from(Vec::from_iter(jobs.map(|job| job.slots)))
         };
-        // A migration may begin or end while the masters are asked.
+        // Read the queue before and after asking the masters, because a migration may begin or end meanwhile.
         let before = pending().await;
         let asked = cluster.probed(seen).map(|shard| async move {
             let (master, _) = shard.master().filter(|(_, seen)| seen.is_ok())?;

@@ -1,4 +1,4 @@
-//! Takes nodes out of service, and back.
+//! Drains nodes for maintenance, and puts them back into service.
 
 use std::time::Duration;
 
@@ -12,15 +12,15 @@ use crate::events::EventKind;
 use crate::model::{Cluster, Outage};
 use crate::names::ClusterRef;
 
-/// How long a replica may take to catch up with a master that is drained, in milliseconds.
+/// How long a replica may take to catch up with a master that is being drained, in milliseconds.
 const CATCH_UP_MS: u64 = 4_000;
-/// The longest wait for a node that resumes.
+/// The longest time that a request may wait for a resumed node to become ready.
 const MAX_WAIT: Duration = Duration::from_secs(60);
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
 impl Failovers {
-    /// Keeps a node out of failovers, alarms and the readers' record. A master hands over first, without a loss.
-    /// `node` is an id or an address.
+    /// Drains a node: keeps it out of failovers, alarms and the DNS record for readers. A master first hands over
+    /// without a loss. `node` is an id or an address.
     ///
     /// # Errors
     /// Those of [`Self::fail_over`], unless `force` drains a master that stays one.
@@ -97,8 +97,9 @@ impl Failovers {
         if !force {
             let deadline = Instant::now() + timeout;
             self.wait_until_ready(&cluster_ref, &node.id, deadline).await?;
-            // A restart between two probes leaves no outage. The leader must know the new process before that becomes
-            // a master, and shows that it does by removing this one.
+            // Mark the node as behind and wait for the leader to clear the mark, which proves that it has probed the
+            // current process. A restart between two probes leaves no outage, and the leader must know the new process
+            // before it can become a master.
             let doubted = self.store.update(&cluster_ref, |cluster| {
                 cluster.change_node(&node.id, |node| node.outage = Some(Outage::Behind));
                 Ok(vec![])
@@ -127,8 +128,8 @@ impl Failovers {
         Ok(())
     }
 
-    /// Has a node leave or join the nodes' own elections, and its master stop counting on it, before the operator goes
-    /// on. The leader tries again where this fails.
+    /// Pushes a drain or a resume to the nodes before the request returns: the node leaves or joins the nodes' own
+    /// elections, and its master gets its new `min-replicas-to-write`. The leader retries if this fails.
     async fn announce(&self, cluster_ref: &ClusterRef, cluster: &Cluster, id: &NodeId) {
         let has_fence = cluster.min_replicas.is_some();
         self.nodes
@@ -157,7 +158,8 @@ impl Failovers {
         }
     }
 
-    /// `goal` is what the master had when the replica was first seen to follow it. Under load, it never has all.
+    /// Fails unless a drained node is ready to serve again. `goal` is the master's sequence number when the replica was
+    /// first seen to follow it. The goal is fixed because under load a replica never has all writes.
     async fn check_ready(
         &self,
         cluster: &Cluster,

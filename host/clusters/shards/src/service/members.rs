@@ -32,8 +32,8 @@ impl Provisioner {
         Ok(push)
     }
 
-    /// Gives the master of a new shard the functions of another master, and returns what else it lacks. Each migration does
-    /// the same, so a failure here is no error.
+    /// Loads another master's functions into the master of a new shard, and returns warnings about other differences. A
+    /// failure is no error, because each migration does this again.
     async fn equip_new_shard(&self, namespace: &str, name: &str, master: &NodeId) -> Vec<Message> {
         let prepared = async {
             let cluster = self.store.find(namespace, name).await.ok()?.1.document;
@@ -70,7 +70,7 @@ impl Provisioner {
                 slots = job.slots
             )));
         }
-        // Found by its id, because its index may have changed meanwhile.
+        // Look the shard up by its id, because its index may have changed meanwhile.
         self.change(namespace, name, |cluster| match cluster.index_of(id) {
             Some(index) => cluster.remove_shard(index).map(drop),
             None => Err(ShardsError::NotFound(message!("cluster-shard", "shard {index}"))),
@@ -99,7 +99,8 @@ impl Provisioner {
         self.change(namespace, name, |cluster| cluster.add_node(index, node.clone(), role)).await
     }
 
-    /// Checks nodes for a cluster. Without credentials of their own, they have none, or the cluster's.
+    /// Checks nodes that are to join a cluster. If the request has no password and the nodes need one, the cluster's
+    /// credentials are tried.
     async fn joining_nodes(
         &self,
         cluster: &Cluster,
@@ -190,7 +191,8 @@ impl Provisioner {
     ) -> Result<PushReport, ShardsError> {
         let change = &change;
         let removing = move |cluster: &mut Cluster| {
-            // An operator names the nodes of a watched replica set. Those of a sharded cluster follow from its topology.
+            // In a watched replica set, an operator adds and removes nodes. In a watched sharded cluster, the nodes
+            // follow from the reported topology.
             if cluster.is_watched && !cluster.mode.is_sharded() {
                 return change(cluster);
             }
@@ -215,7 +217,7 @@ impl Provisioner {
         });
         let detached: Vec<NodeId> = detached.map(|node| node.id.clone()).collect();
         if let Err(error) = self.store.clear_leaving(&cluster_ref, &detached).await {
-            // The leader detaches them again, which is harmless.
+            // The leader will detach the removed nodes again, which is harmless.
             tracing::warn!(%error, cluster = %cluster_ref.cluster, "could not store that removed nodes were detached");
         }
         push.failed.extend(unreached);

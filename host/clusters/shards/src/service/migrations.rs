@@ -17,18 +17,18 @@ use crate::store::ClusterStore;
 /// An operator's change to a migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JobAction {
-    /// Cancels it.
+    /// Cancels the migration.
     Cancel,
-    /// Pauses it.
+    /// Pauses the migration.
     Pause,
-    /// Resumes one that was paused or has failed.
+    /// Resumes a migration that was paused or has failed.
     Resume,
 }
 
-/// How slots are migrated.
+/// The target and the options of a slot migration.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct MigrationRequest {
-    /// The index of the shard that gets them.
+    /// The index of the shard that gets the slots.
     pub target: usize,
     /// Moves only the ownership, and leaves the keys where they are.
     pub slot_only: bool,
@@ -36,7 +36,7 @@ pub struct MigrationRequest {
     pub force: bool,
 }
 
-/// Queues and steers migrations of slots.
+/// Queues, pauses, resumes and cancels slot migrations.
 #[derive(Clone)]
 pub struct Migrator {
     pub(crate) store: ClusterStore,
@@ -102,7 +102,8 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
         .await
     }
 
-    /// An error if clients of these slots would fail at the target. The migration checks again what does not answer now.
+    /// Fails if clients of these slots would not work at the target. Nodes that do not answer are skipped, because the
+    /// migration checks again before it starts.
     async fn check_suitable(
         &self,
         cluster: &Cluster,
@@ -122,7 +123,7 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
         Ok(())
     }
 
-    /// An error if a shard has replicas, and all of them are down.
+    /// Fails if a shard has replicas and all of them are down.
     async fn has_spare(&self, cluster: &Cluster, index: usize) -> Result<(), ShardsError> {
         let mut down = vec![];
         for node in &cluster.shards[index].nodes {
@@ -176,7 +177,7 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
             let job = queue.get_mut(id).ok_or_else(|| {
                 ShardsError::NotFound(message!("cluster-migration", "migration {id}"))
             })?;
-            // In a watched cluster, the job is one of the group that made the backup, and only its record ends.
+            // In a watched cluster, the job belongs to the group that made the backup, so only its record is changed.
             let is_watched = cluster.document.is_watched;
             if job.state.is_under_way()
                 && !is_watched

@@ -1,4 +1,4 @@
-//! Takes a watched cluster over, and goes back to watching it.
+//! Switches a cluster from watch-only to managed, and back.
 
 use futures_util::future::join_all;
 use portolan_consensus::Feature;
@@ -18,14 +18,14 @@ use crate::model::{Cluster, Node, Rival};
 use crate::names::ClusterRef;
 use crate::probed::ProbeResult;
 
-/// What managing a cluster means for its servers.
+/// What Portolan would change on a cluster's servers if it managed the cluster.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct TakeoverPreview {
-    /// Its mode now.
+    /// The cluster's current mode.
     pub mode: Mode,
-    /// What Portolan changes at the servers while it manages them.
+    /// What Portolan changes on the servers while it manages them.
     pub changes: Vec<Message>,
-    /// Why it cannot be taken over now.
+    /// Why Portolan cannot take the cluster over at present.
     pub obstacles: Vec<Message>,
 }
 
@@ -48,7 +48,8 @@ impl Provisioner {
         })
     }
 
-    /// Changes the mode of a cluster. Roles, slots and data stay as they are. None if the cluster has that mode already.
+    /// Sets a cluster to managed or watch-only. Roles, slots and data are not changed. Returns `None` if the cluster
+    /// already has that mode.
     pub async fn set_mode(
         &self,
         namespace: &str,
@@ -70,7 +71,7 @@ impl Provisioner {
         }
     }
 
-    /// An error unless every member would keep to this mode.
+    /// Fails for watch-only mode unless every member runs a release that supports it.
     pub fn check_mode(&self, mode: Mode) -> Result<(), ShardsError> {
         match mode == Mode::Manage || self.store.group.supports(Feature::Watching) {
             true => Ok(()),
@@ -78,7 +79,8 @@ impl Provisioner {
         }
     }
 
-    /// Like an import, a takeover is the operator's word that the servers which answer now are the nodes.
+    /// Starts managing a watched cluster. As with an import, the operator thereby vouches that the servers that answer
+    /// are the cluster's nodes.
     async fn take_over(
         &self,
         cluster_ref: &ClusterRef,
@@ -125,7 +127,7 @@ impl Provisioner {
         Ok(push)
     }
 
-    /// Removes the tags that another group has left at the nodes of a replica set.
+    /// Removes the identity tags that another Portolan group has left on the nodes of a replica set.
     async fn remove_other_tags(
         &self,
         cluster: &Cluster,
@@ -185,7 +187,8 @@ fn still_changing() -> Message {
     )
 }
 
-/// A cluster without the notes on what Portolan has set at its nodes, or was still going to do there.
+/// A watch-only copy of a cluster, without the records of what Portolan has set on its nodes or still meant to do
+/// there.
 fn watched(managed: &Cluster) -> Cluster {
     if managed.is_restored {
         return Cluster { is_restored: false, ..managed.left_to_others() };
@@ -200,7 +203,8 @@ fn watched(managed: &Cluster) -> Cluster {
     cluster
 }
 
-/// The nodes whose role a takeover would change.
+/// The reasons against a takeover: a master that does not answer, a topology that is still changing, or a node whose
+/// role would change.
 fn obstacles(cluster: &Cluster, seen: &[ProbeResult]) -> Vec<Message> {
     let found = cluster.nodes().zip(seen).filter_map(|((index, node), seen)| {
         let (addr, shard) = (&node.addr, &cluster.shards[index]);

@@ -17,7 +17,7 @@ use crate::store::ClusterStore;
 #[derive(Clone)]
 pub struct Namespaces {
     pub(crate) store: ClusterStore,
-    /// Held while a cluster is added to a namespace or removed from it.
+    /// A lock that is held while a cluster is added to a namespace or removed from it.
     pub(crate) turn: Arc<Mutex<()>>,
 }
 
@@ -73,8 +73,8 @@ impl Namespaces {
         .await
     }
 
-    /// Adds a cluster to a namespace or removes one. All such changes rewrite the same list, although they are
-    /// unrelated. So those of this member take turns, and one that loses against another member's tries again.
+    /// Runs `attempt`, which adds a cluster to a namespace or removes one. All such changes rewrite the same list, so
+    /// this member runs them one at a time, and retries after a write conflict with another member.
     pub(super) async fn change_namespace<T, A>(
         &self,
         attempt: impl Fn() -> A,

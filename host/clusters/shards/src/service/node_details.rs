@@ -13,24 +13,24 @@ use crate::names::ClusterRef;
 use crate::store::no_cluster;
 use crate::views::{NodeView, ShardView};
 
-/// A node with its shard, its figures and its events.
+/// A node with its shard, its server statistics and its events.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct NodeDetails {
-    /// Its kind.
+    /// The kind of server that the node runs.
     pub engine: EngineKind,
     /// The node, with its current state.
     pub node: NodeView,
-    /// The index of its shard.
+    /// The index of the node's shard.
     pub shard_index: usize,
-    /// Its shard, with the current state of all its nodes.
+    /// The node's shard, with the current state of all its nodes.
     pub shard: ShardView,
-    /// What its server counts, unless there is a `figures_error`.
+    /// The statistics that the node's server reports. Absent if there is a `figures_error`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub figures: Option<NodeFigures>,
-    /// Why the server has not sent its figures.
+    /// Why the server's statistics could not be read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub figures_error: Option<Message>,
-    /// The events of the cluster that name its address, oldest first.
+    /// The cluster's events that name the node's address, oldest first.
     pub events: Vec<Event>,
 }
 
@@ -57,7 +57,7 @@ impl Inventory {
         for probed in cluster.probed(&seen) {
             shard.add_status(probed);
         }
-        // The figures of another server at this address are not the node's.
+        // If another server answers at the address, its statistics are not the node's.
         let figures = match &seen[at] {
             Err(error @ NodeError::Stranger(_)) => Err(error.clone()),
             _ => figures,
@@ -80,14 +80,14 @@ impl Inventory {
         self.nodes.in_time(cluster, engine.figures(&access)).await
     }
 
-    /// The desired topology of a cluster, as this member has it.
+    /// The desired topology of a cluster, from this member's copy of the store.
     pub async fn topology(&self, namespace: &str, name: &str) -> Result<Cluster, ShardsError> {
         let cluster_ref = parse_cluster(namespace, name, "cluster")?;
         let stored = self.store.here(&cluster_ref).await?;
         Ok(stored.ok_or_else(|| no_cluster(&cluster_ref))?.document)
     }
 
-    /// The desired topologies of all clusters, as this member has them. It asks no node.
+    /// The desired topologies of all clusters, from this member's copy of the store. No node is contacted.
     pub async fn topologies(&self) -> Result<Vec<(ClusterRef, Cluster)>, ShardsError> {
         let mut all = Vec::new();
         for cluster_ref in self.store.cluster_refs().await? {
@@ -99,7 +99,7 @@ impl Inventory {
     }
 }
 
-/// Whether a sentence has this address, and not only a longer one.
+/// Whether a sentence contains this address as a whole word, and not only as part of a longer address.
 fn names(sentence: &str, address: &str) -> bool {
     let mut words = sentence.split([' ', ',', ';', '(', ')']);
     words.any(|word| word.trim_end_matches([':', '.']) == address)

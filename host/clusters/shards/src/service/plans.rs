@@ -31,7 +31,7 @@ use crate::store::ClusterStore;
 
 /// How long a node may take to report its load.
 const STATISTICS: Duration = Duration::from_secs(5);
-/// The time between two measurements of totals, from which rates follow.
+/// The time between the two readings of cumulative counters from which rates are computed.
 const WATCH: Duration = Duration::from_secs(1);
 
 /// A cluster, its queue, and the current state of its nodes.
@@ -44,7 +44,7 @@ struct PlanInputs {
 }
 
 impl PlanInputs {
-    /// The data for checking moves.
+    /// The checks for moves against this state of the cluster.
     fn checks(&self, cool_down_ms: u64) -> MoveChecks<'_> {
         MoveChecks {
             cluster: &self.stored.document,
@@ -57,7 +57,7 @@ impl PlanInputs {
     }
 }
 
-/// Has policies make plans, and applies them.
+/// Asks policies for plans, and applies the plans.
 #[derive(Clone)]
 pub struct Balancer {
     pub(crate) store: ClusterStore,
@@ -128,7 +128,7 @@ impl Balancer {
         Ok(plans.map(|plan| PlanView::of(plan, &stored.document, &queue)).collect())
     }
 
-    /// One plan.
+    /// The plan with this id.
     pub async fn plan(
         &self,
         namespace: &str,
@@ -150,7 +150,7 @@ impl Balancer {
         Ok(Explanation::of(&self.plan(namespace, name, id).await?))
     }
 
-    /// Queues the moves of a plan. Each is checked again.
+    /// Queues the moves of a plan as migrations. Each move is checked again first.
     ///
     /// # Errors
     /// [`ShardsError::Conflict`] if the plan was already applied, has no moves, or is based on an older
@@ -256,7 +256,7 @@ impl Balancer {
         if unseen.iter().any(|unseen| unseen.to_string() == trigger) {
             self.nodes.options.with(&cluster.settings).move_cool_down_ms
         } else {
-            // An operator sees the plan before it is applied.
+            // Other plans need no cool-down, because an operator sees them before they are applied.
             0
         }
     }

@@ -24,7 +24,7 @@ use crate::options::{ClusterSettings, ShardsOptions};
 use crate::probed::ProbeResult;
 use crate::sealed::SENTINEL_CONTEXT;
 
-/// The most that `failover_after` may be.
+/// The upper limit of `failover_after`.
 const MAX_FAILOVER_AFTER: u32 = 1_000;
 /// The most addresses that an import tries.
 const MAX_NODES: usize = 128;
@@ -33,9 +33,9 @@ const MAX_NODES: usize = 128;
 #[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SentinelSource {
-    /// Its address, `host:port`.
+    /// The Sentinel's address, as `host:port`.
     pub addr: String,
-    /// The name by which it and its clients know the master. If left out, the name of the cluster.
+    /// The name by which the Sentinel and its clients know the master. If left out, the name of the cluster.
     #[serde(default)]
     pub master_name: Option<String>,
     /// The user at the Sentinel. If left out, the default user.
@@ -48,7 +48,7 @@ pub struct SentinelSource {
 }
 
 impl SentinelSource {
-    /// The login to store; none if the Sentinel needs none.
+    /// The Sentinel credentials to store. `None` if the Sentinel needs no password.
     pub(super) fn login(&self, nodes: &Nodes) -> Result<Option<SentinelLogin>, ShardsError> {
         if self.password.is_empty() || !nodes.store.is_at_level_4() {
             return Ok(None);
@@ -60,7 +60,7 @@ impl SentinelSource {
         }))
     }
 
-    /// What it watches under a name.
+    /// Asks the Sentinel about the master that it watches under `name`.
     pub(super) async fn watched(
         &self,
         name: &str,
@@ -76,7 +76,8 @@ impl SentinelSource {
     }
 }
 
-/// Gives a cluster the Sentinel's patience with a master. Returns notes on that, and on what has no equivalent.
+/// Converts the Sentinel's `down-after-milliseconds` into the cluster's `failover_after`. Returns notes about that, and
+/// about Sentinel settings that have no equivalent.
 pub(super) fn carry_over(
     watched: &WatchedMaster,
     options: &ShardsOptions,
@@ -106,7 +107,7 @@ pub(super) fn carry_over(
     notes
 }
 
-/// The warning for servers that follow the master of a replica set, and are none of its nodes.
+/// The warning for servers that replicate from the master of a replica set but are not among its stored nodes.
 pub(super) async fn unknown_replicas_warning(
     cluster_ref: &ClusterRef,
     cluster: &Cluster,
@@ -114,7 +115,8 @@ pub(super) async fn unknown_replicas_warning(
 ) -> Option<Message> {
     let shard = cluster.probed(seen).next()?;
     let listed = &shard.master()?.1.as_ref().ok()?.replicas;
-    // A node may announce another address than it has here, and is listed while it waits for its copy.
+    // Compare the counts first: a node may announce another address than the stored one, and the master lists it even
+    // while it waits for its copy.
     if listed.len()
         <= shard
             .replicas()
@@ -156,7 +158,8 @@ impl Inspector {
         let mut at = 0;
         while let Some(addr) = addrs.get(at).cloned() {
             at += 1;
-            // A node keeps the first of its addresses: the operator's, and not the one that it announces.
+            // A node keeps the first address under which it was found, so the operator's address wins over the one that
+            // it announces.
             let sockets = addr.sockets().await;
             if !sockets.is_disjoint(&tried) {
                 continue;
@@ -183,7 +186,7 @@ impl Inspector {
                     let is_followed =
                         found.iter().any(|(_, it)| it.follows.as_ref() == Some(&addr));
                     match found.iter_mut().find(|(_, other)| is_same(other)) {
-                        // One server at two addresses: the other nodes must be able to use the one that stays.
+                        // The same server answers at two addresses. Keep the address that the other nodes can use.
                         Some((known, _)) if is_followed || is_loopback(known).await => {
                             *known = addr
                         }
@@ -191,12 +194,13 @@ impl Inspector {
                         None => found.push((addr, probe)),
                     }
                 }
-                // The rehearsal names all rights that the user lacks.
+                // Report the rehearsal's error instead, because it names all permissions that the user lacks.
                 Err(error @ NodeError::Unsupported(_)) => {
                     let error = engine.rehearse(&access).await.err().unwrap_or(error);
                     return Err(ShardsError::node(&addr)(error));
                 }
-                // Kvrocks announces its port in clear, even if it replicates over TLS.
+                // A TLS error only leaves the node out: Kvrocks announces its plaintext port even if it replicates over
+                // TLS.
                 Err(error @ (NodeError::Unreachable(_) | NodeError::Tls(_))) => {
                     unreached.push(message!(
                         "cluster-left-out-because",
@@ -233,7 +237,8 @@ impl Inspector {
         Ok(tagged_anew(&probe.id.clone().unwrap_or_else(NodeId::random)))
     }
 
-    /// Whether a server has kept its tag from a deleted replica set; an error if the tag is that of a node.
+    /// Whether a server still has the identity tag from a deleted replica set. Fails if the tag belongs to an existing
+    /// node.
     async fn has_stale_tag(&self, addr: &NodeAddr, probe: &Probe) -> Result<bool, ShardsError> {
         let (Some(id), ClusterState::At(_)) = (&probe.id, probe.cluster_state) else {
             return Ok(false);
@@ -250,8 +255,8 @@ impl Inspector {
         }
     }
 
-    /// Removes the stale tags of servers that join a replica set, which would make them strangers. That also lifts
-    /// their fences, so it is the last step before a valid request is stored.
+    /// Removes stale identity tags from servers that join a replica set, because with those tags they would count as
+    /// foreign servers. This also lifts their fences, so it is the last step before a valid request is stored.
     pub(super) async fn remove_stale_tags(
         &self,
         cluster: &Cluster,
@@ -272,7 +277,7 @@ impl Inspector {
         Ok(())
     }
 
-    /// An error if clients know another replica set by this name at the Sentinel port.
+    /// Fails if clients know another replica set by this name at the Sentinel port.
     pub(super) async fn check_sentinel_name(
         &self,
         owner: &ClusterRef,
@@ -298,7 +303,8 @@ impl Inspector {
     }
 }
 
-/// Checks that the first node is the only master, and that all others follow it. Anything else would lose its data.
+/// Checks that the first node is the only master and that all others follow it. In any other layout, a node would lose
+/// its data.
 async fn check_one_master(
     found: &[(NodeAddr, Probe)],
     unreached: &[Message],
@@ -324,7 +330,7 @@ async fn check_one_master(
     Ok(())
 }
 
-/// Whether a node is a replica of the server at `master`, under whichever name.
+/// Whether a node is a replica of the server at `master`, even if it knows that server by another host name.
 pub(super) async fn follows(probe: &Probe, master: &NodeAddr) -> bool {
     match &probe.follows {
         Some(theirs) => {

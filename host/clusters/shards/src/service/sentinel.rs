@@ -10,20 +10,21 @@ use serde::{Deserialize, Serialize};
 use super::Inventory;
 use crate::names::ClusterRef;
 
-/// The question is empty, and the answer has the reports of all nodes.
+/// The topic on which members ask the leader for its node reports. The request is empty, and the answer has the reports
+/// of all nodes.
 const TOPIC: &str = "shards/instances";
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What a node of a replica set has last told the leader.
+/// What a node of a replica set reported in the leader's last probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceReport {
-    /// Its replication offset.
+    /// The node's replication offset.
     pub offset: u64,
-    /// Its own `replica-priority`.
+    /// The node's own `replica-priority` setting.
     pub priority: Option<u32>,
-    /// Its `replica-announced`.
+    /// The node's `replica-announced` setting.
     pub is_announced: bool,
-    /// Whether it cannot store writes, as with `MISCONF`.
+    /// Whether the node cannot store writes, as with a `MISCONF` error.
     pub has_storage_error: bool,
 }
 
@@ -39,7 +40,7 @@ impl From<&Probe> for InstanceReport {
 }
 
 impl Inventory {
-    /// Makes a member answer when others ask for its reports.
+    /// Makes a member answer when other members ask for its node reports.
     pub(crate) fn answer_with_reports(&self, member: &Member) {
         let answers = self.nodes.last_answers.clone();
         member.on_ask(TOPIC, move |_| {
@@ -48,7 +49,7 @@ impl Inventory {
         });
     }
 
-    /// The reports that the leader has; none if it does not answer.
+    /// The leader's last reports of all replica set nodes. `None` if the leader does not answer.
     pub async fn instance_reports(
         &self,
         member: &Member,
@@ -61,8 +62,8 @@ impl Inventory {
         serde_json::from_slice(&answer).ok()
     }
 
-    /// Whether the nodes themselves show that no failover has replaced this master of a replica set: it takes writes,
-    /// and every replica that could have been promoted follows it. It needs no quorum.
+    /// Whether the nodes themselves show that no failover has replaced this master of a replica set: it accepts writes,
+    /// and every replica that could have been promoted follows it. This check needs no quorum.
     pub async fn is_undisputed(&self, cluster_ref: &ClusterRef, master: &NodeAddr) -> bool {
         let Ok(Some(stored)) = self.store.here(cluster_ref).await else {
             return false;

@@ -1,7 +1,8 @@
-//! Manual failover of a replica set for which Sentinels decide.
+//! Manual failover of a replica set that Sentinels are in charge of.
 //!
-//! A Sentinel promotes a replica at once, and demotes the old master some seconds later. What that takes meanwhile is lost. So
-//! Portolan pauses the master first, and demotes it as soon as the Sentinel's choice has taken over.
+//! A Sentinel promotes a replica at once, and demotes the old master some seconds later. Writes that the old master
+//! accepts in between are lost. So Portolan pauses the master first, and demotes it as soon as the Sentinel's choice
+//! has taken over.
 
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use crate::probed::ProbedShard;
 
 /// How long a Sentinel may take to promote a replica.
 const PROMOTION: Duration = Duration::from_secs(5);
-/// How much longer the pause lasts, for storing the result and demoting the old master.
+/// How much longer the master's pause lasts after the promotion, to store the result and demote the old master.
 const DEMOTION: Duration = Duration::from_secs(5);
 
 impl Failovers {
@@ -67,14 +68,14 @@ impl Failovers {
         let (failover, theirs) = match promoted(&failovers, &survey, is_paused).await {
             Ok(promoted) => promoted,
             Err(error) => {
-                // The pause ends by itself, too.
+                // A failure is ignored, because the pause also expires by itself.
                 let _ = door.resume(master).await;
                 return Err(error);
             }
         };
         let (new, forked_at) = (&failover.replica.id, theirs.lineage.and_then(|it| it.parent));
         let after = self.store.update(cluster_ref, |cluster| {
-            // A round may have followed the Sentinels already.
+            // A round may already have stored the Sentinels' choice.
             if failover.is_stored_in(cluster) {
                 return Ok(vec![]);
             }
@@ -89,7 +90,8 @@ impl Failovers {
     }
 }
 
-/// The replicas among which a Sentinel would choose. An error unless each of them would do, so there is at least one.
+/// The replicas among which a Sentinel would choose. Fails unless there is at least one and every one of them is
+/// acceptable.
 fn choices<'a>(
     shard: ProbedShard<'a>,
     request: &FailoverRequest,
@@ -117,7 +119,8 @@ fn choices<'a>(
     }
 }
 
-/// Has a Sentinel promote one of the replicas, once all of them have the writes of a paused master. Returns that one with its probe.
+/// Waits until all candidate replicas have the paused master's writes, and then asks a Sentinel to promote one. Returns
+/// the promoted replica's failover and its probe.
 async fn promoted<'a>(
     failovers: &[Failover<'a>],
     survey: &SentinelSurvey,

@@ -34,7 +34,7 @@ impl Configurator {
         Ok((settings, effective))
     }
 
-    /// Sets in which settings a cluster differs from the daemon's options. Returns the options that result.
+    /// Sets the settings in which a cluster differs from the daemon's options. Returns the effective options.
     pub async fn set_settings(
         &self,
         namespace: &str,
@@ -116,8 +116,8 @@ impl Configurator {
         Ok(placed.await?.find_node(node)?.1.placement.clone())
     }
 
-    /// Accepts the server that answers at a node's address as that node, although nothing shows where its data comes from. As
-    /// a replica, it gives that data up. `node` is an id or an address.
+    /// Accepts the server that answers at a node's address as that node, although the origin of its data is unknown. If
+    /// the node is a replica, that data is then overwritten. `node` is an id or an address.
     pub async fn adopt_node(
         &self,
         namespace: &str,
@@ -128,11 +128,11 @@ impl Configurator {
         let (_, node) = cluster.find_node(node)?;
         let failed = || ShardsError::node(&node.addr);
         if !self.store.is_at_level_4() {
-            // Until the last member is upgraded, such a server is the node without anybody's consent.
+            // Until all members are upgraded, such a server is accepted as the node without an adoption.
             return self.nodes.probe(&cluster, node).await.map(drop).map_err(failed());
         }
         let process = self.nodes.ask(&cluster, node).await.map_err(failed())?.process;
-        // A server with the id, the tag or the directory of another is refused all the same.
+        // A server with the id, the tag or the data directory of another node is refused even so.
         let adopted = Node { adopted: process.clone(), ..node.clone() };
         self.nodes.probe(&cluster, &adopted).await.map_err(failed())?;
         let noted = self.note(namespace, name, |cluster| {
@@ -142,7 +142,7 @@ impl Configurator {
         noted.await.map(drop)
     }
 
-    /// Accepts that a shard has lost writes. It is no longer trouble, and its replicas copy its master as it is.
+    /// Accepts that a shard has lost writes. The loss stops being a trouble, and the replicas copy the master as it is.
     pub async fn accept_loss(
         &self,
         namespace: &str,

@@ -24,7 +24,7 @@ use crate::shards::Shards;
 use crate::survey::Survey;
 use crate::surveys::NodeAnswers;
 
-/// Forecasts for one cluster, and moves its masters between sites. It moves them only on the leader.
+/// Makes site forecasts for one cluster, and moves its masters between sites. Masters are moved only on the leader.
 #[derive(Clone, Copy)]
 pub struct ClusterAtSites<'a> {
     failovers: &'a Failovers,
@@ -32,12 +32,13 @@ pub struct ClusterAtSites<'a> {
 }
 
 impl<'a> ClusterAtSites<'a> {
-    /// For this cluster. Methods that take a [`Cluster`] expect its stored document.
+    /// Creates the handle for one cluster. Methods that take a [`Cluster`] expect that cluster's stored document.
     pub fn new(shards: &'a Shards, cluster_ref: &'a ClusterRef) -> Self {
         Self { failovers: &shards.failovers, cluster_ref }
     }
 
-    /// What the controller would do after the loss of a site. Nodes are asked `afresh`, or if no round has probed this topology.
+    /// Forecasts what the controller would do after the loss of a site. The nodes are probed again if `afresh` is set,
+    /// or if no round has probed the current topology.
     pub async fn forecast_loss(
         self,
         cluster: &Cluster,
@@ -51,7 +52,7 @@ impl<'a> ClusterAtSites<'a> {
         self.after_loss(cluster, &answers, loss).await
     }
 
-    /// What [`Self::relocate`] would do.
+    /// Forecasts what [`Self::relocate`] would do.
     pub async fn forecast(
         self,
         cluster: &Cluster,
@@ -62,7 +63,7 @@ impl<'a> ClusterAtSites<'a> {
         }
         if let Some(answers) = self.last_answers(cluster) {
             let outlooks = self.after_relocation(cluster, &answers, relocation).await;
-            // A plan is not refused for something that was mended since the last round.
+            // If the last round's probes show an obstacle, probe again: the problem may have been fixed since.
             if outlooks.iter().all(|it| it.obstacle.is_none()) {
                 return outlooks;
             }
@@ -71,8 +72,9 @@ impl<'a> ClusterAtSites<'a> {
         self.after_relocation(cluster, &answers, relocation).await
     }
 
-    /// Takes a relocation as far as it can go now: it is done if `report` gets no error. It may be dropped at any point
-    /// and repeated by any leader, and never gives up a write. With `force`, what cannot move stays.
+    /// Takes a relocation as far as it can go at the moment. It is done if `report` gets no error. The future may be
+    /// dropped at any point and the call repeated by any leader, and no write is ever given up. With `force`, masters
+    /// that cannot move are left in place.
     pub async fn relocate(
         self,
         relocation: Relocation<'_>,
@@ -119,8 +121,8 @@ impl<'a> ClusterAtSites<'a> {
         Ok(())
     }
 
-    /// Hands the masters that answer at the sites `from` over to the first of the sites `to` with a fit replica, unless
-    /// automatic failover is off.
+    /// Hands over the reachable masters at the sites `from` to the first site in `to` that has a fit replica. Does
+    /// nothing if automatic failover is off.
     pub async fn join(
         self,
         from: &BTreeSet<String>,
@@ -160,7 +162,8 @@ impl<'a> ClusterAtSites<'a> {
         stored.await.map(drop)
     }
 
-    /// Stores the site that has the address of each node for which its operator has named none.
+    /// Stores for each node the site that its address belongs to, as given by `site_of`. It is used where the operator
+    /// has named no site.
     pub async fn locate(
         self,
         site_of: impl Fn(&Node) -> Option<String> + Send + Sync,
@@ -174,7 +177,8 @@ impl<'a> ClusterAtSites<'a> {
         stored.await.map(drop)
     }
 
-    /// Whether a probe shows the stored master of a shard ready for writes. It sends none, which a restart would count.
+    /// Whether a probe shows that the stored master of a shard is ready for writes. No test write is sent, because the
+    /// data check after a restart would count it as a client's write.
     pub async fn is_writable(self, cluster: &Cluster, shard: &Shard) -> bool {
         let Some(master) = shard.master().filter(|_| !shard.is_handing_over()) else {
             return false;
@@ -201,7 +205,8 @@ impl<'a> ClusterAtSites<'a> {
                     "it is still a replica"
                 )));
             }
-            // A write that changes nothing may not reach the disk.
+            // Check the probe too: the test write changes nothing, so it may not reach the disk and would not show a
+            // storage error.
             if let Some(refusal) = probe.write_refusal {
                 return Err(NodeError::Refused(refusal.reason));
             }
@@ -294,7 +299,8 @@ impl<'a> ClusterAtSites<'a> {
         let probed = store.cluster(self.cluster_ref).await?;
         let mut answers = self.ask(&probed.document).await;
         self.pass_over_cramped(&probed.document, &mut answers, relocation).await;
-        // What the rounds have noted meanwhile need not cost another probe.
+        // Use the latest stored cluster if the probes still fit it, so that a change by the rounds does not cost
+        // another probe.
         let latest = store.here(self.cluster_ref).await?;
         let stored = latest.filter(|it| answers.are_of(&it.document)).unwrap_or(probed);
         let survey = answers.survey(&stored.document);
@@ -308,7 +314,8 @@ impl<'a> ClusterAtSites<'a> {
         Ok(step)
     }
 
-    /// Turns the probes of those successors into errors that have no room for the data. Not even force moves a master there.
+    /// Turns the probe of each possible successor that has no room for the data into an error. Even a forced relocation
+    /// does not move a master there.
     async fn pass_over_cramped(
         self,
         cluster: &Cluster,
@@ -326,7 +333,7 @@ impl<'a> ClusterAtSites<'a> {
             };
             if could_succeed && seen.is_ok() {
                 asked.push(async move {
-                    // The failover itself reports a comparison that fails.
+                    // Ignore a failed comparison here: the failover itself reports it.
                     let all = self.failovers.nodes.objections(cluster, master, node).await;
                     let mut all = all.into_iter().flatten();
                     if let Some(worst) = all.find(|it| it.severity == Severity::NoRoom) {
@@ -338,7 +345,8 @@ impl<'a> ClusterAtSites<'a> {
         join_all(asked).await;
     }
 
-    /// A leader that has died in a handover leaves the old master paused, and its clients waiting, for seconds.
+    /// Resumes former masters that may still be paused. If a leader dies during a handover, the old master's clients
+    /// would otherwise wait for seconds.
     async fn end_pauses(self, survey: Survey<'_>) {
         let mut resumed = vec![];
         for shard in survey.shards() {
@@ -350,12 +358,12 @@ impl<'a> ClusterAtSites<'a> {
                 resumed.push(self.failovers.nodes.door(survey.cluster).resume(node));
             }
         }
-        // A pause ends by itself, too.
+        // Failures are ignored, because a pause also expires by itself.
         join_all(resumed).await;
     }
 
-    /// Has masters stop counting on drained replicas, and those leave or join the nodes' own elections. The rounds
-    /// try again where a node misses that.
+    /// Sends drains and resumes to the nodes: masters get their new `min-replicas-to-write`, and the affected replicas
+    /// leave or join the nodes' own elections. The rounds retry for a node that misses this.
     async fn announce(self, before: Survey<'_>, after: &Cluster) -> Result<(), ShardsError> {
         let Failovers { store, nodes } = self.failovers;
         let differs =
@@ -384,7 +392,7 @@ impl<'a> ClusterAtSites<'a> {
         noted.await.map(drop)
     }
 
-    /// Tells a node whether it is barred. Returns its id if it takes part in elections again.
+    /// Tells a node whether it is barred from elections. Returns its id if it takes part in them again.
     async fn bar(self, cluster: &Cluster, node: &Node) -> Option<NodeId> {
         self.failovers.nodes.door(cluster).bar(node, node.is_barred()).await.ok()?;
         (!node.is_barred()).then(|| node.id.clone())

@@ -18,21 +18,22 @@ use crate::names::ClusterRef;
 use crate::restored::yielded;
 use crate::views::ClusterView;
 
-/// How many clusters are asked at a time. The replies of thousands of nodes at once would take much memory.
+/// How many clusters are probed at a time. The replies of thousands of nodes at once would take much memory.
 const AT_ONCE: usize = 64;
-/// After this long, all others are asked too: nodes that hang must not hold up the status one after another.
+/// A cluster that has waited this long for its turn is probed anyway, so that hanging nodes do not delay the status one
+/// after another.
 const LONGEST_QUEUE_TIME: Duration = Duration::from_millis(700);
 
 /// A cluster with the current state of its nodes, and its migrations.
 #[derive(Debug, Clone)]
 pub struct ClusterStatus {
-    /// `namespace/cluster`.
+    /// The cluster's name, as `namespace/cluster`.
     pub name: String,
     /// The cluster, without passwords.
     pub view: ClusterView,
-    /// Its migrations, oldest first.
+    /// The cluster's migrations, oldest first.
     pub jobs: Vec<JobView>,
-    /// Why Portolan has yielded it to another controller.
+    /// Why Portolan has stopped managing a restored cluster in favour of another controller.
     pub yielded: Option<Message>,
 }
 
@@ -57,7 +58,7 @@ impl Inventory {
         matches!(self.store.here(&cluster_ref).await, Ok(Some(it)) if it.document.is_watched)
     }
 
-    /// None if the cluster was deleted meanwhile.
+    /// The status of one cluster. `None` if the cluster was deleted meanwhile.
     async fn cluster_status(
         &self,
         cluster_ref: &ClusterRef,

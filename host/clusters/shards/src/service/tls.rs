@@ -8,8 +8,8 @@ use crate::error::ShardsError;
 use crate::model::Cluster;
 
 impl Configurator {
-    /// Replaces a cluster's settings for TLS; none for connections in clear. All members use them from their next
-    /// request on.
+    /// Replaces a cluster's TLS settings, or switches to plaintext connections with `None`. All members use the new
+    /// settings from their next request on.
     ///
     /// # Errors
     /// Without `force`, [`ShardsError::Conflict`] if a node that is up does not take them, or no node answers.
@@ -22,7 +22,7 @@ impl Configurator {
     ) -> Result<(), ShardsError> {
         let cluster = self.store.find(namespace, name).await?.1.document;
         if let Some(Err(error)) = settings.as_ref().map(NodeTls::new) {
-            // Here the settings are the whole request, and not its field `tls`.
+            // Report the field without the prefix `tls.`, because here the settings are the whole request.
             return Err(ShardsError::invalid(error.field, error.reason));
         }
         let sealed_tls = self.nodes.secrets.seal_tls(settings.as_ref())?;
@@ -50,7 +50,7 @@ impl Configurator {
         noted.await.map(drop)
     }
 
-    /// A cluster's settings for TLS, with the private key in clear.
+    /// A cluster's TLS settings, with the private key in plain text.
     pub async fn tls_settings(
         &self,
         namespace: &str,

@@ -1,4 +1,4 @@
-//! Stores what others have changed in the members and slots of a watched cluster.
+//! Stores the changes that others have made to the nodes and slots of a watched cluster.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,8 @@ use crate::model::{Cluster, Shard};
 use crate::names::ClusterRef;
 
 impl Provisioner {
-    /// Adopts the topology of a watched cluster if it has changed. One that is incomplete or disputed is left for later.
+    /// Adopts the topology of a watched cluster if it has changed. A topology that is incomplete, or on which the nodes
+    /// disagree, is left for a later attempt.
     pub(crate) async fn track(
         &self,
         cluster_ref: &ClusterRef,
@@ -54,8 +55,8 @@ impl Provisioner {
     }
 }
 
-/// The topology in which each deposed master is a replica of its successor. Until it returns, the nodes of Redis and Valkey list it
-/// as a master without slots, which would make it a shard.
+/// A copy of the topology in which each deposed master is a replica of its successor. Until a deposed master returns,
+/// Redis and Valkey nodes list it as a master without slots, which would make it a shard of its own.
 fn with_deposed(cluster: &Cluster, topology: &Topology) -> Topology {
     let (mut mended, all) = (topology.clone(), || topology.members.iter());
     for member in
@@ -82,7 +83,7 @@ fn layout(shards: &[Shard]) -> BTreeMap<&NodeId, (&NodeAddr, Option<&NodeId>, &S
     nodes.collect()
 }
 
-/// The events for the shards that somebody else has given another master.
+/// The failover events for shards whose master was changed outside Portolan.
 fn failovers(before: &Cluster, after: &Cluster) -> Vec<NewEvent> {
     let events = after.shards.iter().enumerate().filter_map(|(index, shard)| {
         let (old, new) = (before.shards[before.index_of(shard.id)?].master()?, shard.master()?);

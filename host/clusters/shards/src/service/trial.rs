@@ -1,4 +1,4 @@
-//! Clusters that are balanced automatically, and the versions of their policies.
+//! Lists the clusters that are balanced automatically, and tries new versions of their policies.
 
 use std::collections::BTreeMap;
 
@@ -23,8 +23,8 @@ impl Balancer {
         Ok(automatics)
     }
 
-    /// Tries a version of a policy for all clusters that it balances automatically. Returns those for which it
-    /// does not work, and why.
+    /// Tries a version of a policy on all clusters that the policy balances automatically. Returns the clusters for
+    /// which the version does not work, and why.
     pub async fn try_policy(
         &self,
         version: &Plugin,

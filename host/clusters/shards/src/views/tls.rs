@@ -1,4 +1,4 @@
-//! A cluster's TLS as the API shows it: without its key.
+//! A cluster's TLS settings as the API shows them, without the private key.
 
 use portolan_engine::NodeTls;
 use portolan_tls::CertificateInfo;
@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ClusterTls")]
 pub struct TlsView {
-    /// The name in the certificates of all nodes; null for the host of each.
+    /// The server name that is expected in the certificates of all nodes, or null to expect each node's host.
     pub server_name: Option<String>,
-    /// Whether it has authorities of its own, and not those of the operating system.
+    /// Whether the cluster has its own certificate authorities instead of the operating system's.
     pub has_ca: bool,
     /// Whether Portolan has a client certificate.
     pub has_certificate: bool,
-    /// These certificates, and those of the nodes if their state was requested.
+    /// The certificates of the authorities and of Portolan, and those of the nodes if their state was requested.
     pub certificates: Vec<CertificateView>,
 }
 
@@ -23,27 +23,27 @@ pub struct TlsView {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ClusterCertificate")]
 pub struct CertificateView {
-    /// Whose it is.
+    /// Whom the certificate belongs to.
     pub usage: CertificateUsage,
-    /// Its subject, or the address of its node.
+    /// The certificate's subject, or the address of the node that presents it.
     pub name: String,
-    /// The beginning of its validity, in seconds since 1970.
+    /// The beginning of the certificate's validity, in seconds since 1970.
     pub not_before: u64,
-    /// The end of its validity, in seconds since 1970.
+    /// The end of the certificate's validity, in seconds since 1970.
     pub not_after: u64,
 }
 
-/// Whose a certificate is.
+/// Whom a certificate belongs to.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "lowercase")]
 pub enum CertificateUsage {
-    /// An authority's that issues those of the nodes.
+    /// The certificate of an authority that issues the nodes' certificates.
     Authority,
-    /// Portolan's.
+    /// Portolan's client certificate.
     Client,
-    /// A node's.
+    /// A node's server certificate.
     Node,
 }
 

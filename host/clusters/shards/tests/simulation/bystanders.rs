@@ -1,6 +1,6 @@
-//! What Portolan must leave alone among Kvrocks twins: a stranger at the address of a node, the topology of another
-//! controller, and a master whose fault is shorter than the default patience. A seed has all three, in any order, and
-//! ends with the checks of `end`.
+//! Tests on simulated Kvrocks nodes of what Portolan must leave alone: a foreign server at a node's address, the
+//! topology of another controller, and a master whose fault is shorter than the default patience. Each seed has all
+//! three in random order, and ends with the checks of `end`.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,12 +21,12 @@ use crate::writer::write;
 use crate::{end, from_environment, seeds, simulate};
 
 const SEEDS: u64 = 10;
-/// The longest stall and the longest cut.
+/// The longest stall that must not cause a failover, in milliseconds. `CUT_MS` is the longest such network cut.
 pub(crate) const STALL_MS: u64 = 9_900;
 pub(crate) const CUT_MS: u64 = 4_900;
 /// The time between two incidents.
 const CALM: Duration = Duration::from_secs(6);
-/// By how many versions the rival is ahead.
+/// By how many topology versions the rival controller is ahead.
 const LEAD: u64 = 100;
 
 /// A defect that the checks must find.
@@ -34,9 +34,9 @@ const LEAD: u64 = 100;
 enum Defect {
     /// The group is at the feature level of 0.3.0, which trusts every server that is in no cluster.
     TrustsServersWithoutId,
-    /// `failover_after` is 3, the default of 0.3.0.
+    /// `failover_after` is set to 3, which removes the default patience and fails over as early as 0.3.0 did.
     Impatient,
-    /// Somebody forces Portolan's topology on the nodes.
+    /// Portolan's topology is forced on the nodes, over the rival's.
     OverrulesRival,
 }
 
@@ -139,7 +139,7 @@ impl Driver {
         Duration::from_millis(self.random.random_range(0..=most))
     }
 
-    /// The address of a node, and mostly of a master.
+    /// Picks the address of a random node, with a bias towards masters.
     fn victim(&mut self) -> NodeAddr {
         let cluster = self.stage.stored();
         let at = self.random.random_range(0..cluster.nodes().count());
@@ -151,7 +151,8 @@ impl Driver {
         self.stage.history.events.lock().iter().filter(|(it, _)| *it == kind).count()
     }
 
-    /// A server with fewer keys than a node has, or more. It serves no slots, so the clients leave it alone.
+    /// Starts a foreign server, which may have fewer or more keys than a node. It serves no slots, so the clients leave
+    /// it alone.
     async fn start_stranger(&mut self) -> NodeAddr {
         let (addr, id, twin) = (self.start(), NodeId::random(), self.stage.twin.clone());
         let alone = |version, slots| {
@@ -175,7 +176,8 @@ impl Driver {
         addr
     }
 
-    /// A node stops, and a stranger has its address for a while.
+    /// Stops a node, lets a foreign server take its address for a while, and checks that Portolan does not touch that
+    /// server.
     async fn stranger(&mut self) -> Result<(), String> {
         let (aside, node, stage) = (self.start_stranger().await, self.victim(), self.stage.clone());
         let Stage { twin, history, trace, .. } = &*stage;
@@ -205,7 +207,8 @@ impl Driver {
             .ok_or(format!("the stranger at {node} has other keys or another topology"))
     }
 
-    /// Another controller gives all nodes a higher version. They keep it until an operator decides.
+    /// Has another controller give all nodes a higher topology version, and checks that they keep it until an operator
+    /// decides.
     async fn rival(&mut self) -> Result<(), String> {
         let stage = self.stage.clone();
         let mut theirs = stage.twin.topology_of(master(&stage.stored(), 0)).ok_or("no topology")?;
@@ -237,7 +240,7 @@ impl Driver {
             .map_err(|error| format!("the operator cannot overrule the rival: {error}"))
     }
 
-    /// A stall, a cut from Portolan, or both at once.
+    /// Stalls a node, cuts it off from Portolan, or both, briefly, and checks that no failover or loss follows.
     async fn short_fault(&mut self) -> Result<(), String> {
         let (node, twin) = (self.victim(), self.stage.twin.clone());
         let (hangs, is_cut) =

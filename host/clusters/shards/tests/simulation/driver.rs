@@ -1,4 +1,4 @@
-//! One run: the operations, and the faults that happen meanwhile.
+//! One simulation run: random operations, and the faults that happen meanwhile.
 
 mod faults;
 mod operations;
@@ -23,7 +23,7 @@ use crate::writer::write;
 /// The number of steps in one run.
 const STEPS: usize = 50;
 
-/// How often each thing has happened.
+/// How often each kind of event or outcome has occurred, by name.
 pub(crate) type Coverage = BTreeMap<String, u64>;
 
 /// A defect that the checks must find.
@@ -48,16 +48,16 @@ struct Driver {
     stage: Arc<Stage>,
     random: StdRng,
     defect: Option<Defect>,
-    /// The twin can stop migrations, as Redis can, but neither gossips nor replaces masters as Redis does. So as
-    /// Redis, only its migrations and its leader fail.
+    /// The engine that the simulated nodes claim to be. They can stop migrations as Redis can, but neither gossip nor
+    /// elect masters. So with Redis, only migrations and the leader are made to fail.
     kind: EngineKind,
     settings: TwinSettings,
     /// How far a replica lags at most, in milliseconds.
     most_lag_ms: u64,
     faults: Vec<(NodeAddr, Fault)>,
-    /// Nodes that may lose a push.
+    /// The nodes that are set to lose a push.
     unreliable: Vec<NodeAddr>,
-    /// When something last happened to each shard, by its id, or to the leader.
+    /// When each shard was last disturbed, by shard id. The key `None` stands for the leader.
     disturbed: BTreeMap<Option<u64>, Instant>,
 }
 
@@ -145,7 +145,8 @@ impl Driver {
         Duration::from_millis(self.random.random_range(0..=most))
     }
 
-    /// Operations run beside the steps, so a fault that follows quickly hits one in its middle.
+    /// Makes one random step: an operation, a fault, a repair or the leader's death. Operations run in the background,
+    /// so a fault that follows quickly can interrupt one.
     async fn step(&mut self) {
         match self.below(20) {
             0..8 => self.operate(),

@@ -1,4 +1,5 @@
-//! What must hold at the end, without faults and with an operator who only does what the product advises.
+//! The checks at the end of a run, after all faults are healed and with an operator who does only what the product
+//! advises.
 
 use std::time::Duration;
 
@@ -16,10 +17,10 @@ const RESUMED: usize = 3;
 /// How many checks in a row must succeed.
 const IN_A_ROW: usize = 3;
 
-/// Begins a line of the trace.
+/// The start of the trace line that records an adoption.
 const ADOPTION: &str = "the operator adopts";
 
-/// Waits until the cluster is quiet, then checks everything. Returns what has become of the writes.
+/// Waits until the cluster is quiet, then runs all final checks. Returns counts of what became of the writes.
 pub(crate) async fn check(stage: &Stage) -> Coverage {
     let (trace, mut stuck) = (&stage.trace, SlotSet::default());
     if !trace.has_failed() && comes_to_rest(stage).await {
@@ -69,7 +70,7 @@ async fn follow_advice(stage: &Stage) -> SlotSet {
             &slots,
             MigrationRequest { target, ..Default::default() },
         );
-        // The advice for another migration may have requested the same.
+        // An error is ignored: the advice for another migration may have requested the same move.
         let _ = asked.await;
     }
     stuck
@@ -104,7 +105,8 @@ async fn comes_to_rest(stage: &Stage) -> bool {
     true
 }
 
-/// Consents to the nodes that cannot prove their data. At the end, no stranger has the address of a node.
+/// Adopts the nodes that cannot prove their data. That is safe at the end of a run, when no foreign server has a node's
+/// address.
 async fn adopt_nodes(stage: &Stage) {
     for addr in awaiting_adoption(&stage.shards).await {
         let answer = stage.shards.configurator.adopt_node(NAMESPACE, CLUSTER, addr.as_str()).await;
@@ -112,7 +114,8 @@ async fn adopt_nodes(stage: &Stage) {
     }
 }
 
-/// Fails over to a replica that has kept lost writes, and accepts the other losses. An error if there was one.
+/// Fails over to each replica that has kept lost writes, and accepts the other losses. Returns an error if there was
+/// any loss.
 async fn end_losses(stage: &Stage) -> Result<(), String> {
     let mut result = Ok(());
     for (index, shard) in stage.stored().shards.iter().enumerate() {
@@ -127,7 +130,7 @@ async fn end_losses(stage: &Stage) -> Result<(), String> {
     result
 }
 
-/// Resumes or cancels the migrations that stand still. An error if one is not over.
+/// Resumes or cancels paused and failed migrations. Returns an error if any migration is not over.
 async fn end_jobs(stage: &Stage, resumed: &mut Vec<u64>) -> Result<(), String> {
     for job in stage.history.jobs() {
         if matches!(job.state, JobState::Paused | JobState::Failed) {
@@ -146,7 +149,7 @@ async fn end_jobs(stage: &Stage, resumed: &mut Vec<u64>) -> Result<(), String> {
     Ok(())
 }
 
-/// No replica is held or diverged, and no former source is without its topology on disk.
+/// Checks that no replica is held or diverged, and that every former migration source persists its topology again.
 fn every_node_is_restored(stage: &Stage, cluster: &Cluster) -> Result<(), String> {
     for (_, node) in cluster.nodes() {
         let addr = &node.addr;
@@ -225,7 +228,7 @@ fn every_slot_is_served_once(stage: &Stage, cluster: &Cluster) -> Result<(), Str
     }
 }
 
-/// A key in each slot can be written.
+/// Checks that a sample of keys across the slots can be written, except in the `stuck` slots.
 fn every_slot_takes_writes(
     stage: &Stage,
     cluster: &Cluster,

@@ -20,7 +20,7 @@ const LEAVE: Relocation<'_> = Relocation::Evacuate { site: "East", to: Some("Wes
 const RETURN: Relocation<'_> = Relocation::Return("east");
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Shards with one node at each of [`SITES`], a leader and a writer. Returns the nodes in that order.
+/// Sets up shards with one node at each of [`SITES`], a leader and a writing client. Returns the nodes in that order.
 async fn begin(seed: u64, shards: u64) -> (Arc<Stage>, Vec<NodeAddr>) {
     let stage = Arc::new(Stage::new(seed, ""));
     let settings = TwinSettings { can_pause: seed & 1 == 0, compares_histories: seed & 2 == 0 };
@@ -103,7 +103,7 @@ fn a_site_leaves_and_returns_without_a_loss_whenever_its_leader_dies() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_master_is_stopped_for_a_late_replica_and_only_force_takes_another_site() {
+async fn a_lagging_replica_stops_no_master_and_only_force_picks_another_site() {
     let (stage, nodes) = begin(0, 2).await;
     stage.twin.set_lag(&nodes[3], 2 * SECOND);
     sleep(SECOND).await;
@@ -129,7 +129,7 @@ async fn a_dead_site_is_evacuated_by_failover_and_returns_when_its_nodes_do() {
     assert_eq!(attempt(&stage, RETURN, false).await.errors.len(), 1);
     assert_eq!(roles(&stage), "ddMr");
 
-    // The operator keeps one of them out of service.
+    // The operator keeps one of the site's nodes drained.
     stage.shards.failovers.drain_node(NAMESPACE, CLUSTER, nodes[1].as_str(), false).await.unwrap();
     stage.twin.restart(&nodes[0]);
     complete(&stage, RETURN, false).await;

@@ -1,5 +1,5 @@
-//! A group of three voters in memory. Whatever needs a quorum takes a seeded moment, so changes race, and a leader
-//! can die before its commit, or after it and before it has acted on it.
+//! An in-memory group of three voters. Every operation that needs a quorum takes a seeded random time, so changes race,
+//! and a leader can die before its commit or between the commit and acting on it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -26,7 +26,7 @@ const EPOCH_MS: u64 = 1_700_000_000_000;
 
 /// What a group needs from the simulation around it.
 pub(crate) trait Surroundings: Send + Sync {
-    /// Gets every commit with its events.
+    /// Is called for every commit, with its events.
     fn committed(&self, change: &Txn, events: &[(EventKind, Message)]);
 
     /// Whether one of the three voters is gone.
@@ -34,7 +34,7 @@ pub(crate) trait Surroundings: Send + Sync {
         false
     }
 
-    /// See [`Group::supports`].
+    /// Whether the simulated group has a feature, as in [`Group::supports`].
     fn supports(&self, feature: Feature) -> bool;
 }
 
@@ -42,7 +42,7 @@ pub(crate) struct MemoryGroup {
     /// The last revision, and the records.
     store: Mutex<(Revision, BTreeMap<Key, Record>)>,
     surroundings: Arc<dyn Surroundings>,
-    /// The service of the two voters that do not lead.
+    /// The `Shards` service through which the two non-leading voters probe nodes.
     voter: Mutex<Weak<Shards>>,
     key: ClusterKey,
     random: Mutex<StdRng>,
@@ -61,20 +61,20 @@ impl MemoryGroup {
         }
     }
 
-    /// The service of a member, with the default options.
+    /// Creates the `Shards` service of a member, with the default options.
     pub(crate) fn member(self: &Arc<Self>, engines: Engines) -> Arc<Shards> {
         let (policies, options) = (Arc::new(NoPolicies), ShardsOptions::default());
         Shards::in_group(self.clone(), engines, policies, options, &Registry::new()).unwrap()
     }
 
-    /// The same for the voters that do not lead. They vote until the result is dropped.
+    /// Creates the `Shards` service of the non-leading voters. They vote until the returned value is dropped.
     pub(crate) fn voter(self: &Arc<Self>, engines: Engines) -> Arc<Shards> {
         let voter = self.member(engines);
         *self.voter.lock() = Arc::downgrade(&voter);
         voter
     }
 
-    /// A round trip between members. Now and then one is slow.
+    /// Waits for a simulated round trip between members. Occasionally one is slow.
     async fn round_trip(&self) {
         let most = [8, 150][usize::from(self.random.lock().random_ratio(1, 20))];
         let ms = self.random.lock().random_range(1..=most);
@@ -112,7 +112,7 @@ impl MemoryGroup {
         Ok(*revision)
     }
 
-    /// Whether a voter that does not lead misses a node.
+    /// Whether a non-leading voter cannot reach a node.
     async fn misses(&self, cluster_ref: &ClusterRef, node: &NodeId) -> bool {
         self.round_trip().await;
         let Some(voter) = self.voter.lock().upgrade() else {

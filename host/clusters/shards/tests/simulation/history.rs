@@ -1,4 +1,4 @@
-//! What must hold for each state of the store, and for each step from one state to the next.
+//! The invariants for each state of the store, and for each transition from one state to the next.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,11 +23,13 @@ use crate::trace::Trace;
 
 pub(crate) const CLUSTER_KEY: &str = "cluster/ns/c";
 pub(crate) const QUEUE_KEY: &str = "migrations/ns/c";
-/// How long after its recovery a master may still be replaced: a round that has missed it waits for probes and votes.
+/// How long after its recovery a master may still be replaced: a round whose probe it missed is still waiting for
+/// probes and votes.
 const AFTERMATH: Duration = Duration::from_secs(4);
 /// How many migrations of a cluster may run at the same time.
 const CAP: usize = 1;
-/// Fields that no seed decides, and that decide nothing: times of day, and what is sealed with a random nonce.
+/// The fields that do not follow from the seed and affect no decision: wall-clock times, and values encrypted with a
+/// random nonce.
 const UNSEEDED: [&str; 4] =
     ["\"created_at\"", "\"created_at_ms\"", "\"ended_at_ms\"", "\"sealed_password\""];
 
@@ -42,13 +44,13 @@ impl Document for Queue {}
 /// The reasons for which a master may be replaced.
 #[derive(Default)]
 pub(crate) struct Reasons {
-    /// Nodes with a fault, and when it ended.
+    /// The nodes that have had a fault, each with the time at which the fault ended.
     faulty: BTreeMap<NodeAddr, Option<Instant>>,
     /// Masters that have come back with less data.
     pub(crate) diminished: Vec<NodeAddr>,
-    /// The shard of each requested failover that is not answered yet.
+    /// The shard id of each requested failover that is not answered yet.
     pub(crate) asked: Vec<u64>,
-    /// The shards whose request has died with its member; a leader may complete it.
+    /// The shards whose failover request died with its member. A leader may still complete it.
     pub(crate) orphaned: BTreeSet<u64>,
 }
 
@@ -72,11 +74,11 @@ impl Reasons {
     }
 }
 
-/// Follows the store.
+/// Observes every commit to the store, and checks the invariants.
 pub(crate) struct History {
     pub(crate) reasons: Mutex<Reasons>,
     pub(crate) events: Mutex<Vec<(EventKind, Message)>>,
-    /// Rings when the topology has changed.
+    /// Is notified when the topology has changed.
     pub(crate) changed: Notify,
     /// A planted defect: the events that count lost writes disappear.
     pub(crate) hides_losses: AtomicBool,

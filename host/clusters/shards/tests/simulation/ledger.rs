@@ -1,17 +1,18 @@
-//! The oracle: every acknowledged write, whichever node has acknowledged it, and what has become of it.
+//! The simulation's oracle: it records every acknowledged write, on whichever node, and what has become of it.
 //!
-//! A write that is missing at the end passes in three cases:
+//! A write that is missing at the end is excused in three cases:
 //! * A later `writes-lost` event of its shard counts it. An event for n writes covers n of them.
-//! * A fault took it off a disk, and no living node held it then, or the last one died before it was the master.
-//! * A fault took it off its master's disk, and nobody could keep the replicas from copying that: no member led, or
-//!   the nodes that had the write had a fault of their own, or were waiting to be resynchronised.
+//! * A fault removed it from a disk, and no live node held it then, or the last such node died before it became the
+//!   master.
+//! * A fault removed it from its master's disk, and nothing could keep the replicas from copying that loss: no member
+//!   led, or the nodes that had the write had a fault of their own or were waiting to be resynchronised.
 //!
-//! In the last two cases an event must report a loss all the same if a master was emptied that had had the write for
+//! Even for a write that a fault has destroyed, an event must report a loss if an emptied master had held the write for
 //! long.
 //!
-//! A master that only dies excuses nothing: every node comes back, and then its writes can be counted. No event
-//! covers a write that a handover or a migration leaves behind, or that a healthy replica had when its master came
-//! back without it under a settled leader.
+//! The mere death of a master excuses no missing write: every node comes back, and then its writes can be counted. No
+//! event excuses a write that a handover or a migration leaves behind, or that a healthy replica had when its master
+//! came back without it under a settled leader.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,22 +27,24 @@ use crate::driver::Coverage;
 use crate::stage::{addrs, master};
 use crate::trace::Trace;
 
-/// After this long, even the next leader knows that a master has got a write.
+/// After this long, even the next leader knows that a master has received a write.
 const KNOWN: Duration = Duration::from_secs(15);
-/// After this long, the replicas of a restarted master are held, or have copied it.
+/// This long after a master's restart, its replicas have either been held or have copied it.
 const EXPOSED: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fate {
-    /// It must stay, or be counted.
+    /// The write must be kept, or counted as lost.
     Owed,
-    /// A fault took it from its master while a living node held it. It must come back, or be counted.
+    /// A fault removed the write from its master while a live node held it. It must come back, or be counted as lost.
     Dropped,
-    /// The same, and nothing has kept the leader from saving it. It must come back.
+    /// A fault removed the write from its master while a healthy replica held it, and nothing has kept the leader from
+    /// saving it. It must come back.
     Protected,
-    /// The same, and further faults have kept the leader from saving it.
+    /// A fault removed the write from its master while a live node held it, but further faults have kept the leader
+    /// from saving it.
     Unwatched,
-    /// Faults have left no living node with it.
+    /// Faults have left no live node with the write.
     Destroyed,
 }
 
@@ -49,19 +52,19 @@ struct Write {
     key: String,
     slot: SlotRange,
     by: NodeAddr,
-    /// The id of the shard that has it, and since when.
+    /// The id of the shard that has the write. `since` is when it got there.
     shard: u64,
     since: Instant,
     fate: Fate,
-    /// When a fault last took it from its master, and whether the leader must notice that.
+    /// When a fault last removed the write from its master, and whether the leader must notice that.
     dropped: Option<(Instant, bool)>,
 }
 
-/// The nodes from which the leader can get back what a master loses.
+/// The nodes from which the leader can recover the writes that a master loses.
 pub(crate) struct Witnesses {
-    /// Those that it can reach, hold and promote.
+    /// The nodes that the leader can reach, hold and promote.
     pub(crate) reachable: Vec<NodeAddr>,
-    /// Those among them that it has known as healthy replicas for a while.
+    /// The reachable nodes that the leader has known as healthy replicas for a while.
     pub(crate) settled: Vec<NodeAddr>,
 }
 
@@ -93,7 +96,7 @@ impl Ledger {
         }
     }
 
-    /// The value of a write is its key.
+    /// Records a write that the node `by` has acknowledged. The value of a write equals its key.
     pub(crate) fn acknowledged(&mut self, key: String, by: NodeAddr) {
         self.writes.push(Write {
             slot: SlotRange::single(hash_slot(&key)).unwrap(),
@@ -106,7 +109,8 @@ impl Ledger {
         });
     }
 
-    /// Reads "shard 1 has lost at least 5 writes: …" or "shard 1 has lost up to 5 writes: …".
+    /// Records a `writes-lost` event by parsing its text: "shard 1 has lost at least 5 writes: …" or "shard 1 has lost
+    /// up to 5 writes: …".
     pub(crate) fn reported(&mut self, cluster: &Cluster, text: &str) {
         let words: Vec<&str> = text.split(' ').collect();
         let ["shard", index, "has", "lost", _, _, count, "writes:", ..] = words[..] else {
@@ -119,7 +123,8 @@ impl Ledger {
         });
     }
 
-    /// The master of a shard has taken over from one that answered, so it must have all of that one's writes.
+    /// Checks a handover: the shard's new master must have all writes of the old master `from`, which was still
+    /// answering.
     pub(crate) fn handed_over(&self, shard: &Shard, from: &NodeAddr) {
         let to = &shard.master().unwrap().addr;
         let writes = self.writes.iter().filter(|it| shard.slots.contains(it.slot));
@@ -128,7 +133,7 @@ impl Ledger {
         self.trace.check(self.none(left.collect(), &what));
     }
 
-    /// The source deletes the keys of slots that have another owner, so that one must have them.
+    /// Checks that the new owner of moved slots has their keys, because the source is about to delete them.
     pub(crate) fn slots_moved(&mut self, before: &Cluster, after: &Cluster) {
         for (to, shard) in after.shards.iter().enumerate() {
             let had = before.shards.iter().find(|it| it.id == shard.id);
@@ -190,7 +195,8 @@ impl Ledger {
         }
     }
 
-    /// A fault or a request has hit a shard, or the leader has died: writes that are still waiting to come back may not.
+    /// Records that a fault or a request has hit a shard, or that the leader has died. Writes that are still waiting to
+    /// be recovered are then not guaranteed to come back.
     pub(crate) fn disturbed(&mut self, cluster: &Cluster, shard: Option<u64>, is_fault: bool) {
         let twin = &self.twin;
         for write in &mut self.writes {
@@ -207,7 +213,8 @@ impl Ledger {
         }
     }
 
-    /// A node has died, perhaps the last one with writes that a fault has taken from their master.
+    /// Records the death of a node, which may have been the last holder of writes that a fault removed from their
+    /// master.
     pub(crate) fn died(&mut self, cluster: &Cluster, node: &NodeAddr) {
         let twin = &self.twin;
         for write in self.writes.iter_mut().filter(|it| it.fate == Fate::Dropped) {
@@ -226,7 +233,7 @@ impl Ledger {
     /// Reads every write as a client does, and accounts for those that are missing.
     pub(crate) fn audit(&mut self, cluster: &Cluster) -> Coverage {
         let (mut coverage, mut unprotected, mut uncounted) = (Coverage::new(), vec![], vec![]);
-        // The latest first: the fewest events can count it.
+        // Account for the latest writes first, because the fewest events can cover them.
         for write in self.writes.iter().rev() {
             let found = self.twin.get(master(cluster, 0), &write.key);
             let mut reports = self.reports.iter_mut().filter(|it| it.shard == write.shard);
@@ -285,13 +292,13 @@ impl Write {
         twin.value(node, &self.key).is_some()
     }
 
-    /// Whether a living node of the cluster has it.
+    /// Whether a live node of the cluster has the write.
     fn is_held(&self, twin: &Twin, cluster: &Cluster) -> bool {
         let mut nodes = cluster.nodes().map(|(_, node)| &node.addr);
         nodes.any(|node| twin.is_alive(node) && self.is_at(twin, node))
     }
 
-    /// The master that owns its slot.
+    /// The master that owns the write's slot.
     fn master<'a>(&self, cluster: &'a Cluster) -> &'a NodeAddr {
         let mut shards = cluster.shards.iter();
         master(cluster, shards.position(|it| it.slots.contains(self.slot)).unwrap())

@@ -1,11 +1,13 @@
-//! Random operations and random faults on clusters of twins, under the real controller with its default options. At
-//! the end all faults are repaired: every cluster must recover, and `ledger` accounts for every acknowledged write.
+//! Random operations and random faults on clusters of simulated nodes, under the real controller with its default
+//! options. At the end all faults are repaired: every cluster must recover, and `ledger` accounts for every
+//! acknowledged write.
 //!
 //! One seed is one cluster with its own group, on one thread and on virtual time, so it replays exactly.
 //! `PORTOLAN_SEED=17` runs only that seed and prints what happened, and `PORTOLAN_SEEDS=1000` runs more seeds than
 //! usual. Both together run 1,000 seeds from 17 on.
 //!
-//! `bystanders` adds strangers and a rival controller, and `redis` does all this for Redis and Valkey.
+//! `bystanders` adds foreign servers and a rival controller, and `redis` runs the same kinds of simulation for Redis
+//! and Valkey.
 
 #![allow(
     clippy::expect_used,
@@ -56,7 +58,7 @@ fn whatever_happens_clusters_recover_and_account_for_every_write() {
 }
 
 #[test]
-fn rare_orders_of_faults_lose_nothing_in_silence() {
+fn rare_orders_of_faults_lose_no_write_unreported() {
     for (seed, what) in [
         (321, "a master is emptied while a replica gets a full copy"),
         (630, "the answer to the push that demotes a master is lost"),
@@ -112,7 +114,7 @@ fn seeds(usual: u64) -> std::ops::Range<u64> {
     first.unwrap_or(0)..first.unwrap_or(0) + count
 }
 
-/// Prints the trace of a run that has failed, or that is the only one.
+/// Returns whether a run has failed. Prints the trace if it has, or if it is the only run.
 fn has_failed(seed: u64, failure: Option<String>, trace: &[String]) -> bool {
     if failure.is_some() || seeds(SEEDS).count() == 1 {
         println!("{}", trace.join("\n"));

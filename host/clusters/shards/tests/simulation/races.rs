@@ -1,4 +1,4 @@
-//! Races that random runs have found, made to happen.
+//! Deterministic reproductions of races that random runs have found.
 
 use std::time::Duration;
 
@@ -8,7 +8,8 @@ use portolan_shards::{EventKind, MigrationRequest};
 use crate::driver::fail_over;
 use crate::stage::{CLUSTER, NAMESPACE, Stage, addrs, master};
 
-/// Two shards of two nodes without a leader, and a queued migration from the first one. Returns its nodes.
+/// Creates two shards of two nodes without a leader, and queues a migration from the first shard. Returns the first
+/// shard's nodes.
 async fn queue_migration(stage: &Stage) -> Vec<NodeAddr> {
     let nodes: Vec<_> = (0..4).map(|_| stage.twin.start("").addr).collect();
     stage.create(EngineKind::Kvrocks, &nodes, 2).await;
@@ -42,7 +43,7 @@ async fn a_migration_that_starts_while_a_failover_waits_for_its_replica_keeps_it
 
 /// The failover is tried at every moment around the end of the migration.
 #[tokio::test(start_paused = true)]
-async fn a_source_that_is_replaced_as_it_sends_its_last_key_becomes_a_true_copy() {
+async fn a_source_replaced_as_it_sends_its_last_key_ends_up_equal_to_its_master() {
     /// A key of the slot 8106, which stays in the first shard.
     const STAYS: &str = "{user1}";
     let mut resynced = 0;

@@ -3,9 +3,10 @@
 //! A seed chooses a `layout` and one of four scenarios:
 //!
 //! * `patience`: stalls and cuts that are shorter than the default patience cause no failover and lose no write.
-//! * `faults`, with strangers: other people's servers get the addresses of nodes, and Portolan leaves them alone.
-//! * `faults`, without: kills, restarts with less data, long stalls, moves, requests, and changes of the leader.
-//! * `sentinels`: Portolan follows the Sentinels that have a quorum, and ignores one that was forgotten.
+//! * `faults`, with strangers: foreign servers get the addresses of nodes, and Portolan leaves them alone.
+//! * `faults`, without strangers: kills, restarts with less data, long stalls, address changes, requests, and changes
+//!   of the leader.
+//! * `sentinels`: Portolan follows Sentinels that have a quorum, and ignores a single leftover one.
 //!
 //! `clients` write all the time, and every run ends with the checks of `recovery` and `audit`. A seed repeats its faults
 //! exactly. The controller's part may differ, because the tags of a replica set and Tokio's `select!` are random.
@@ -55,7 +56,7 @@ impl Scenario {
 enum Defect {
     /// The group is at the feature level of 0.3.0, which trusts every server without a tag.
     TrustsUntaggedServers,
-    /// `failover_after` is 3, the default of 0.3.0.
+    /// `failover_after` is set to 3, which removes the default patience and fails over as early as 0.3.0 did.
     Impatient,
     /// The nodes show no sign of the Sentinels.
     SentinelsAreHidden,
@@ -126,7 +127,7 @@ fn no_harm_is_done_to_valkey() {
     run_all(|seed| if seed % 3 == 0 { Release::Valkey8 } else { Release::Valkey9 });
 }
 
-/// In these runs, a stranger gets the address of a dead master, whose replica then follows it by name.
+/// In these runs, a foreign server gets the address of a dead master, whose replica then follows it by host name.
 #[test]
 fn a_replica_neither_stays_with_a_stranger_nor_vouches_for_it() {
     for seed in [166, 216, 231, 311, 411, 1_421, 1_766, 2_101, 2_256, 7_971] {

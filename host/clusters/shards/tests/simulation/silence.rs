@@ -1,5 +1,5 @@
-//! How long a master may be silent, on virtual time and with default options. It falls silent at every point between two
-//! probes.
+//! Tests of how long a master may be silent, on virtual time and with default options. The silence begins at every
+//! point between two probes.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use crate::stage::{Stage, master};
 
-/// One shard of two nodes, and its master.
+/// Sets up one shard of two nodes and lets it run for `ms` milliseconds. Returns the stage and the master.
 async fn after(ms: u64) -> (Stage, NodeAddr) {
     let stage = Stage::new(ms, "");
     let nodes: Vec<_> = (0..2).map(|_| stage.twin.start("").addr).collect();

@@ -1,4 +1,4 @@
-//! The forecast for the loss of a site, beside what the controller does when that site is killed.
+//! Compares the forecast for the loss of a site with what the controller does when that site is killed.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::stage::{CLUSTER, NAMESPACE, Stage, master};
 use crate::{seeds, simulate};
 
 const SEEDS: u64 = 100;
-/// So many seeds meet each of the [`REASONS`]. The usual ones meet all but the last.
+/// With this many seeds, each of the [`REASONS`] occurs. With the usual number, all but the last do.
 const MANY_SEEDS: u64 = 1_000;
 const LOST: &str = "east";
 const SITES: [&str; 5] = ["east", "East", "west", "WEST", "north"];
@@ -33,7 +33,7 @@ const REASONS: [&str; 7] = [
     "safe mode",
 ];
 
-/// What has become of a shard: its master and the number of lost writes, or none if it takes no writes.
+/// What has become of a shard: its master and the number of lost writes, or `None` if it accepts no writes.
 type Fate = Option<(NodeAddr, u64)>;
 
 #[test]
@@ -55,7 +55,7 @@ fn the_forecast_is_what_happens_when_the_site_is_killed() {
 }
 
 #[test]
-fn a_forecast_that_overlooks_a_setting_is_found_out() {
+fn a_forecast_that_overlooks_a_setting_is_detected() {
     let defects: [fn(&mut Cluster); 2] =
         [|it| it.preferred_sites.clear(), |it| it.settings.failover_max_lag = None];
     for defect in defects {
@@ -63,7 +63,7 @@ fn a_forecast_that_overlooks_a_setting_is_found_out() {
     }
 }
 
-/// `defect` changes the cluster that the forecast sees.
+/// Runs one seed, and compares the forecast with the outcome. `defect` changes the cluster that the forecast sees.
 async fn run(seed: u64, defect: fn(&mut Cluster), coverage: &mut Coverage) -> Result<(), String> {
     let (stage, random) = (&Stage::new(seed, ""), &mut StdRng::seed_from_u64(seed));
     configure(stage, random).await;
@@ -172,7 +172,8 @@ fn replicas(stage: &Stage) -> Vec<NodeAddr> {
         .collect()
 }
 
-/// Writes keys, while some replicas stop getting them and others die. Returns each with the master that took it.
+/// Writes keys, while some replicas stop receiving them and others die. Returns each key with the master that accepted
+/// it.
 fn write_and_fall_behind(stage: &Stage, random: &mut StdRng) -> Vec<(String, NodeAddr)> {
     let (twin, cluster, replicas, mut written) =
         (&stage.twin, stage.stored(), replicas(stage), vec![]);
@@ -193,7 +194,7 @@ fn write_and_fall_behind(stage: &Stage, random: &mut StdRng) -> Vec<(String, Nod
     written
 }
 
-/// A site that dies `silently` closes no connection.
+/// Kills the nodes of the lost site. A site that dies `silently` closes no connections.
 fn kill(stage: &Stage, loss: SiteLoss<'_>, silently: bool) {
     stage.trace.note(format!("{loss:?}, silently: {silently}"));
     for (_, node) in stage.stored().nodes() {

@@ -1,4 +1,4 @@
-//! A group, its leader, and a network of twins.
+//! The test fixture: a group, its leader, and a network of simulated nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,12 +26,12 @@ pub(crate) struct Stage {
     pub(crate) twin: Arc<Twin>,
     pub(crate) trace: Arc<Trace>,
     pub(crate) history: Arc<History>,
-    /// The service of every leader.
+    /// The `Shards` service that all successive leaders share.
     pub(crate) shards: Arc<Shards>,
     pub(crate) password: &'static str,
     _voter: Arc<Shards>,
     cluster_ref: ClusterRef,
-    /// What runs on the leader: its controller, and the requests that it serves.
+    /// The tasks that run on the leader: its controller, and the requests that it serves.
     leader: Mutex<JoinSet<()>>,
 }
 
@@ -82,7 +82,8 @@ impl Stage {
         self.shards.provisioner.create_cluster(NAMESPACE, request).await.unwrap();
     }
 
-    /// Ends the leader at once, wherever it is. After an `election`, the next one starts with nothing but the store.
+    /// Kills the leader at once, whatever it is doing. After the time `election`, the next leader starts with nothing
+    /// but the store.
     pub(crate) fn elect(&self, election: Duration) {
         *self.leader.lock() = JoinSet::new();
         let controller = Controller::new(self.shards.clone());

@@ -15,7 +15,7 @@ impl Trace {
         Self { start: Instant::now(), lines: Mutex::default(), failure: Mutex::default() }
     }
 
-    /// Milliseconds from the start of the run to some time.
+    /// Milliseconds from the start of the run to `at`.
     pub(crate) fn ms(&self, at: Instant) -> u128 {
         (at - self.start).as_millis()
     }

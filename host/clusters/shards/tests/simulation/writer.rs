@@ -11,11 +11,11 @@ use tokio::time::{sleep, timeout};
 use crate::stage::Stage;
 
 const PAUSE: Duration = Duration::from_millis(50);
-/// After a change of the topology, when nodes disagree for some milliseconds, this many writes follow quickly.
+/// How many writes are sent in quick succession after a topology change, when nodes disagree for some milliseconds.
 const BURST: usize = 12;
 const SHORT_PAUSE: Duration = Duration::from_millis(2);
 
-/// Writes each key once, for ever.
+/// Writes new keys for ever, each key once.
 pub(crate) async fn write(stage: Arc<Stage>, seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
     let mut burst = 0;

@@ -1,4 +1,4 @@
-//! Gives health checks their credentials, at the moment of each probe.
+//! Adds credentials to health checks at the moment of each probe.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -81,7 +81,7 @@ impl Probes for CredentialProber {
     }
 }
 
-/// An error if the check of a site or a service names a credential.
+/// Fails if the health check of a site or a service uses the credential `name`.
 pub(super) async fn check_unused(member: &Member, name: &str) -> Result<(), SitesError> {
     let state = member.state(Linearizable).await?;
     for prefix in [keys::SITES, keys::SERVICES] {

@@ -1,4 +1,4 @@
-//! The secrets that hooks and health checks send, sealed with the cluster key.
+//! The secrets that hooks and health checks send, encrypted with the cluster key.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -84,7 +84,7 @@ impl Credentials<'_> {
         find::<SealedCredential>(self.0, name).await.map(view)
     }
 
-    /// One credential with its value, which must reach no reply.
+    /// One credential with its secret value, which must never appear in a reply.
     pub async fn open(&self, name: &str) -> Result<Credential, SitesError> {
         let sealed = find::<SealedCredential>(self.0, name).await?.document;
         sealed.unsealed(&self.key()?).ok_or_else(|| {
@@ -95,7 +95,7 @@ impl Credentials<'_> {
         })
     }
 
-    /// The credential that a call names. It is an error if that is for another server.
+    /// The credential that a call names. Fails if that credential is for another origin than the call's URL.
     pub(crate) async fn of(&self, call: &HookCall) -> Result<Option<Credential>, SitesError> {
         let Some(name) = &call.credential else {
             return Ok(None);
@@ -144,7 +144,7 @@ impl Credentials<'_> {
         stored.await.map(view)
     }
 
-    /// Deletes a credential that no hook and no check names.
+    /// Deletes a credential, unless a hook or a health check uses it.
     pub async fn delete(&self, name: &str, if_match: Option<Revision>) -> Result<(), SitesError> {
         for hook in all_hooks(self.0).await? {
             if hook.call.is_some_and(|it| it.credential.as_deref() == Some(name)) {

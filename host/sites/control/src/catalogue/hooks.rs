@@ -1,4 +1,4 @@
-//! The operator's own steps.
+//! Hooks: steps that an operator adds to the plans of sites.
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::Revision;
@@ -19,7 +19,7 @@ impl NamedDocument for Hook {
 pub struct Hooks<'a>(&'a Sites);
 
 impl Sites {
-    /// The operator's own steps.
+    /// The hooks, which are steps that operators add to plans.
     pub fn hooks(&self) -> Hooks<'_> {
         Hooks(self)
     }
@@ -31,12 +31,12 @@ impl Hooks<'_> {
         self.0.store.list(Hook::KEYS, Linearizable).await
     }
 
-    /// One hook.
+    /// The hook with this name.
     pub async fn show(&self, name: &str) -> Result<Stored<Hook>, SitesError> {
         find(&self.0.store, name).await
     }
 
-    /// Creates or replaces a hook. Its credential must exist, and be for its server.
+    /// Creates or replaces a hook. Its credential must exist, and must be for the hook's server.
     pub async fn set(
         &self,
         hook: Hook,
@@ -57,7 +57,8 @@ impl Hooks<'_> {
         put(&self.0.store, &hook.name, if_match, make).await
     }
 
-    /// Sends a hook's request. A plan has its own copy of the hook, so the stored one decides the mode.
+    /// Sends a hook's request, unless the hook is watch-only. The mode is read from the stored hook, because a plan has
+    /// its own older copy.
     pub(crate) async fn send(
         &self,
         hook: &Hook,

@@ -1,4 +1,4 @@
-//! Site resources, as operators set them. Their secrets are sealed with the cluster key.
+//! Site resources, as operators define them. Their secrets are encrypted with the cluster key.
 
 use std::collections::BTreeMap;
 
@@ -22,14 +22,14 @@ use crate::resources::{bind, states};
 use crate::sites::Sites;
 use crate::store::{SPACE, SiteStore};
 
-/// By the paths of their fields.
+/// The secret values of a resource, by the path of their field.
 type SecretValues = BTreeMap<String, Zeroizing<String>>;
 
-/// A resource with [`SET`] in place of each secret.
+/// A stored resource, with the placeholder [`SET`] in place of each secret.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SealedResource {
     pub(crate) resource: SiteResource,
-    /// All of them, as one object in JSON.
+    /// All secrets of the resource as one JSON object, encrypted with the cluster key.
     sealed_secrets: String,
 }
 
@@ -64,7 +64,7 @@ impl SealedResource {
         Ok(Self { resource, sealed_secrets: STANDARD.encode(sealed) })
     }
 
-    /// The resource with its secrets, which must reach no reply.
+    /// The resource with its decrypted secrets, which must never appear in a reply.
     pub(crate) fn open(&self, store: &SiteStore) -> Result<SiteResource, SitesError> {
         let (key, mut resource) = (Credentials(store).key()?, self.resource.clone());
         let name = &self.resource.name;
@@ -87,11 +87,11 @@ impl SealedResource {
     }
 }
 
-/// The site resources.
+/// Lists, changes and moves site resources.
 pub struct Resources<'a>(&'a Sites);
 
 impl Sites {
-    /// What plugins move with a site.
+    /// The site resources: things that plugins move along with a site.
     pub fn resources(&self) -> Resources<'_> {
         Resources(self)
     }
@@ -107,12 +107,12 @@ impl Resources<'_> {
         Ok(views)
     }
 
-    /// One resource.
+    /// The resource with this name, without its secrets.
     pub async fn show(&self, name: &str) -> Result<Stored<ResourceView>, SitesError> {
         self.view(find(&self.0.store, name).await?).await
     }
 
-    /// One resource with its secrets, which must reach no reply.
+    /// One resource with its decrypted secrets, which must never appear in a reply.
     pub async fn open(&self, name: &str) -> Result<SiteResource, SitesError> {
         find::<SealedResource>(&self.0.store, name).await?.document.open(&self.0.store)
     }
@@ -129,7 +129,8 @@ impl Resources<'_> {
         })
     }
 
-    /// Creates or replaces a resource. `version` stands in for the plugin that runs.
+    /// Creates or replaces a resource. If `version` is given, the resource is validated against that plugin instead of
+    /// the running one.
     pub async fn set(
         &self,
         given: SiteResource,
@@ -171,7 +172,8 @@ impl Resources<'_> {
         self.view(put(store, &given.name, if_match, make).await?).await
     }
 
-    /// Files may name a resource that comes later in them.
+    /// Checks that the resources in `after` exist and form no cycle. When files are applied, they may name a resource
+    /// that they define later.
     async fn check_order(&self, given: &SiteResource) -> Result<(), SitesError> {
         let all = self.0.store.list::<SealedResource>(SealedResource::KEYS, Linearizable).await?;
         let others =
@@ -198,7 +200,8 @@ impl Resources<'_> {
         }
     }
 
-    /// Forgets a resource. Its instances stay as they are, and so do the records that point to one.
+    /// Deletes a resource from the store. Its instances are not changed, and neither are the DNS records that point to
+    /// one.
     pub async fn delete(&self, name: &str, if_match: Option<Revision>) -> Result<(), SitesError> {
         check_name("name", name)?;
         let (store, key) = (&self.0.store, &SealedResource::key(name));
@@ -210,7 +213,7 @@ impl Resources<'_> {
         store.documents.change(key, &Message::verbatim(name), if_match, delete).await
     }
 
-    /// Has the leader make another instance active. It does not wait for that.
+    /// Orders the leader to make another instance of a resource active. Does not wait for the move.
     pub async fn order(
         &self,
         name: &str,
@@ -239,7 +242,7 @@ impl Resources<'_> {
         self.show(name).await
     }
 
-    /// Each resource as a user of a plugin, after the name of that.
+    /// For each resource, the name of the plugin that it uses and a phrase that names the resource.
     pub async fn plugin_users(&self) -> Result<Vec<(String, Message)>, SitesError> {
         let all = self.0.store.list::<SealedResource>(SealedResource::KEYS, Stale).await?;
         Ok(all
@@ -249,8 +252,8 @@ impl Resources<'_> {
             .collect())
     }
 
-    /// Tries a version of a plugin for all of its resources, without any request. Returns those for which it does not work,
-    /// and why.
+    /// Validates all resources of a plugin against a version of that plugin, without any network request. Returns the
+    /// resources for which the version does not work, and why.
     pub async fn try_plugin(
         &self,
         version: &Plugin,
@@ -264,7 +267,8 @@ impl Resources<'_> {
     }
 }
 
-/// Puts the stored secrets in place of [`SET`]. One that was given for one plugin is not kept for another.
+/// Replaces each [`SET`] placeholder with the stored secret. A secret that was given for one plugin is not kept for
+/// another.
 fn with_kept_secrets(
     mut given: SiteResource,
     known: Option<SiteResource>,

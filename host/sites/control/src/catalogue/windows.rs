@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 use super::{NamedDocument, check_site, delete, find, put, view};
 use crate::sites::Sites;
 
-/// A window, and how far its schedule has been followed.
+/// A scheduled window, with how far its schedule has been carried out.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ScheduledWindow {
     pub(crate) window: Window,
-    /// It opens at its first time after this. Milliseconds since 1970.
+    /// The window next opens at its first scheduled time after this moment, in milliseconds since 1970.
     pub(crate) after_ms: u64,
     pub(crate) last_plan: Option<u64>,
 }
@@ -36,11 +36,11 @@ impl From<ScheduledWindow> for WindowView {
     }
 }
 
-/// The windows of all sites.
+/// The scheduled windows of all sites.
 pub struct Windows<'a>(&'a Sites);
 
 impl Sites {
-    /// The schedules.
+    /// The scheduled windows for evacuations, drains and drills.
     pub fn windows(&self) -> Windows<'_> {
         Windows(self)
     }
@@ -53,7 +53,7 @@ impl Windows<'_> {
         Ok(all.into_iter().map(view).collect())
     }
 
-    /// One window.
+    /// The window with this name.
     pub async fn show(&self, name: &str) -> Result<Stored<WindowView>, SitesError> {
         find::<ScheduledWindow>(&self.0.store, name).await.map(view)
     }
@@ -73,7 +73,8 @@ impl Windows<'_> {
                     return Ok(same.clone());
                 }
                 let after_ms = now_ms();
-                // Files of the desired state keep windows that are over, and must still apply to a new group.
+                // Accept a past window from desired-state files: they keep windows that are over, and must still apply
+                // to a new group.
                 if window.next_after(after_ms)?.is_none() && !self.0.takes_files {
                     return Err(SitesError::invalid(
                         "at",

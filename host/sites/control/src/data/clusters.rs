@@ -1,4 +1,4 @@
-//! The stored clusters.
+//! A cache of the stored clusters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,16 +10,16 @@ use portolan_site_model::{SitesError, is_same_site};
 use portolan_types::{Message, message};
 use tokio::sync::Mutex;
 
-/// The clusters at one moment.
+/// A snapshot of all stored clusters.
 #[derive(Clone, Default)]
 pub(crate) struct SitedClusters {
     pub(crate) readable: BTreeMap<ClusterRef, Arc<Cluster>>,
-    /// These may have nodes at any site.
+    /// The clusters whose documents cannot be decoded. They may have nodes at any site.
     pub(crate) unreadable: BTreeMap<ClusterRef, DocumentError>,
 }
 
 impl SitedClusters {
-    /// `stored` is none for a cluster that was deleted.
+    /// Updates the entry of one cluster. `stored` is `None` if the cluster was deleted.
     fn set(&mut self, name: &str, stored: Option<Result<Cluster, DocumentError>>) {
         let Ok(cluster_ref) = name.parse() else {
             return;
@@ -38,7 +38,7 @@ impl SitedClusters {
     }
 }
 
-/// Follows the clusters in this member's store. Each is decoded once per change.
+/// Keeps a decoded copy of the clusters in this member's store. Each cluster is decoded once per change.
 pub(crate) struct ClusterCache {
     member: Member,
     known: Mutex<Option<(Watch, Arc<SitedClusters>)>>,
@@ -49,10 +49,10 @@ impl ClusterCache {
         Self { member, known: Mutex::default() }
     }
 
-    /// With all that this member has applied.
+    /// The clusters, including every change that this member has applied.
     pub(crate) async fn current(&self) -> Result<Arc<SitedClusters>, SitesError> {
         let mut known = self.known.lock().await;
-        // A watch that has fallen behind is replaced.
+        // Apply pending changes. If the watch has fallen behind, it is replaced and all clusters are read again.
         while let Some((changes, clusters)) = &mut *known
             && let Ok(change) = changes.try_next()
         {
@@ -90,7 +90,7 @@ pub(crate) fn main_sites<'a>(masters: impl Iterator<Item = &'a Node>) -> BTreeSe
         .collect()
 }
 
-/// How risks and errors name a shard.
+/// The phrase by which risks and errors name a shard.
 pub(crate) fn shard_name(cluster: impl std::fmt::Display, index: usize) -> Message {
     message!("site-shard-of", "shard {index} of {cluster}")
 }

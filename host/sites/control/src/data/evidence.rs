@@ -15,10 +15,10 @@ use portolan_types::{Joined as _, Message, message};
 
 use crate::data::clusters::{SitedClusters, shard_name};
 
-/// How many disks one question may have tried.
+/// The most disks that one request may test.
 const DISKS_AT_ONCE: usize = 64;
 
-/// Adds what the shards of a cluster depend on.
+/// Adds the dependencies of a cluster's shards in a scenario to `evidence`.
 pub(crate) fn add(
     evidence: &mut Evidence,
     (cluster_ref, cluster): (&ClusterRef, &Cluster),
@@ -61,7 +61,7 @@ pub(crate) fn add(
         let shard = &cluster.shards[outlook.index];
         let others = shard.nodes.iter().filter(|it| it.id != successor.id).filter(is_needed);
         let nodes = Vec::from_iter([*successor].into_iter().chain(others));
-        // A return waits until the former master has caught up.
+        // A return needs no live link beforehand, because it waits until the former master has caught up.
         if change != SiteChange::Return {
             evidence.needs.push(Need {
                 kind: DependencyKind::Replication,
@@ -104,7 +104,8 @@ pub(crate) fn add(
         }
         evidence.needs.push(commands(subject, nodes));
     }
-    // The other nodes of Kvrocks send clients to the old master until they are told of the new one.
+    // All other Kvrocks nodes must accept commands too: they redirect clients to the old master until they are told of
+    // the new one.
     if cluster.mode.is_sharded() && !cluster.uses_gossip() && !moves.is_empty() {
         let is_rehearsed = |index: usize| cluster.shards[index].nodes.len() > 1;
         let bystanders = cluster.nodes().filter(|(index, _)| {
@@ -117,7 +118,7 @@ pub(crate) fn add(
     }
 }
 
-/// The findings of this member, in the order of the trials.
+/// Runs the cluster trials on this member, and returns the findings in the order of the trials.
 pub(crate) async fn try_out(
     shards: &Shards,
     clusters: &SitedClusters,
@@ -155,7 +156,7 @@ pub(crate) async fn try_out(
     });
     let tried = Vec::from_iter(disks.enumerate().map(
         |(index, (name, cluster, node, finding))| async move {
-            // A page of the console asks again and again, with less than the full effort.
+            // Test disks only at full effort, because the console repeats its requests with less.
             let room = if index < DISKS_AT_ONCE && effort == Effort::Full {
                 shards.inventory.try_disk(cluster, node).await
             } else {
@@ -193,7 +194,7 @@ fn of_disk(cluster: &str, node: &Node, room: DiskRoom) -> Finding {
     }
 }
 
-/// None if the rehearsal does not tell.
+/// The finding of a trial according to a rehearsal. `None` if the rehearsal has no result for it.
 fn judge(
     shards: &Shards,
     cluster: &Cluster,

@@ -19,9 +19,9 @@ use crate::data::clusters::{SitedClusters, main_sites, shard_name};
 use crate::data::evidence;
 use crate::data::moves::relocation;
 
-/// How many clusters are probed at a time, of those that the rounds have not probed.
+/// How many clusters a forecast probes at a time, if the rounds have not probed them.
 const AT_ONCE: usize = 128;
-/// How long a forecast waits for such probes in all.
+/// The total time that a forecast waits for probes of clusters that the rounds have not probed.
 const PATIENCE: Duration = Duration::from_secs(4);
 
 pub(crate) async fn forecast(
@@ -46,7 +46,7 @@ pub(crate) async fn forecast(
             quorum,
             afresh,
         ));
-        // One that needs no probe is done at its first poll, even after the deadline.
+        // A cluster that needs no probe completes at its first poll, even after the deadline.
         (cluster_ref, cluster, timeout_at(deadline, unconstrained(outlooks)).await)
     });
     let asked: Vec<_> = asked.collect();
@@ -103,7 +103,7 @@ async fn outlooks(
     }
 }
 
-/// Adds what depends on the nodes that are taken to be elsewhere.
+/// Adds the evidence about the nodes that are assumed to be outside `site`.
 fn add_what_stays(
     forecast: &mut DataForecast,
     clusters: &SitedClusters,

@@ -15,11 +15,12 @@ use crate::data::clusters::{ClusterCache, SitedClusters, shard_name};
 
 /// How many clusters are moved, and how many masters are tested, at a time. More would lengthen each stall.
 const AT_ONCE: usize = 10;
-/// How long a return waits for the masters that it has replaced to follow their successors, and how often it looks.
+/// How long a return waits for the replaced masters to follow their successors. `LOOK_AGAIN` is how often it checks.
 const RELINK: Duration = Duration::from_secs(5);
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
-/// None for a scenario in which no master is handed over.
+/// The relocation of masters that a scenario calls for. `None` for a loss or a drain, in which no master is handed
+/// over.
 pub(crate) fn relocation(scenario: &Scenario) -> Option<Relocation<'_>> {
     let (site, to) = (scenario.site.as_str(), scenario.to.as_deref());
     match scenario.change {
@@ -62,7 +63,7 @@ pub(crate) async fn relocate(
     all
 }
 
-/// What the handovers in one cluster have come to.
+/// Converts the report of one cluster's handovers into stalls and errors of the site's plan.
 pub(crate) fn handovers(
     cluster_ref: &ClusterRef,
     report: HandoverReport,
@@ -86,7 +87,7 @@ pub(crate) fn handovers(
     }
 }
 
-/// The result of a change to a cluster. One that was deleted needs no change.
+/// Converts the result of a change to a cluster. A deleted cluster counts as success, because it needs no change.
 pub(crate) fn unless_deleted(
     cluster_ref: &ClusterRef,
     result: Result<(), ShardsError>,
@@ -98,7 +99,8 @@ pub(crate) fn unless_deleted(
     }
 }
 
-/// With `force`, a master may have stayed at an evacuated site, and one that is known to be down is not tested.
+/// Checks that a relocation is complete and that the masters accept writes. With `force`, a master may have stayed at
+/// an evacuated site, and a master that is known to be down is not tested.
 pub(crate) async fn verify(
     shards: &Shards,
     clusters: &SitedClusters,
@@ -136,8 +138,8 @@ pub(crate) async fn verify(
     stream::iter(tests).buffer_unordered(AT_ONCE).try_collect().await
 }
 
-/// Waits a moment until the leader has seen the former masters follow those at `site`. Until then, that site can be
-/// neither lost nor evacuated again. A replica that needs longer shows in the site's readiness.
+/// Waits briefly until the leader has seen the former masters follow the new masters at `site`. Until then, the site
+/// can be neither lost nor evacuated again. A replica that needs longer shows in the site's readiness.
 pub(crate) async fn await_replicas(cache: &ClusterCache, site: &str) -> Result<(), SitesError> {
     let is_waiting = |shard: &Shard| {
         let former = shard.nodes.iter().find(|it| shard.replaced.as_ref() == Some(&it.id));

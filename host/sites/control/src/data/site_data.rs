@@ -1,4 +1,4 @@
-//! The port, for the clusters of a member.
+//! Implements the `Data` interface with the clusters in a member's store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub struct SiteData {
 }
 
 impl SiteData {
-    /// The clusters that `shards` keeps in the store of `member`.
+    /// Creates the view of the clusters that `shards` keeps in the store of `member`.
     pub fn new(member: Member, shards: Arc<Shards>) -> Self {
         Self { shards, clusters: Arc::new(ClusterCache::new(member)) }
     }
@@ -135,7 +135,7 @@ impl Data for SiteData {
         let clusters = self.clusters.current().await?;
         let master = |expected: &MasterMove| {
             let cluster = clusters.readable.get(&expected.cluster.parse().ok()?)?;
-            // Its index changes when a shard before it is removed.
+            // Find the shard by its nodes, because its index changes when an earlier shard is removed.
             let found =
                 cluster.find_node(&expected.to).or_else(|_| cluster.find_node(&expected.from));
             cluster.shards[found.ok()?.0].master()

@@ -1,4 +1,4 @@
-//! Times how long shards take no writes.
+//! Measures how long shards accept no writes.
 
 use std::time::Duration;
 
@@ -9,12 +9,15 @@ use tokio::time::{Instant, sleep};
 
 use crate::data::clusters::ClusterCache;
 
-/// The pause between two probes of a shard: at least this long, and this long for each shard that is watched.
+/// The pause between two probes of a shard: at least the first duration, and at least the second times the number of
+/// watched shards.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_millis(5));
-/// Probes are too rare to time a shorter stall. A handover times itself.
+/// The shortest stall that is reported, because probes are too rare to measure a shorter one. A handover measures its
+/// own stall.
 const SHORTEST: Duration = Duration::from_secs(1);
 
-/// Probes the shards that have a node at a site, and reports each stall again as it grows. It ends when none is left.
+/// Probes the shards that have a node at a site, and reports each stall repeatedly as it grows. Returns when none of
+/// those shards exists any more.
 pub(crate) async fn watch(
     shards: &Shards,
     cache: &ClusterCache,
@@ -38,7 +41,7 @@ pub(crate) async fn watch(
     join_all(Vec::from_iter(each)).await;
 }
 
-/// Ends when the shard is removed.
+/// Probes one shard for write stalls until the shard is removed.
 async fn watch_shard(
     shards: &Shards,
     cache: &ClusterCache,

@@ -1,8 +1,8 @@
 //! Keeps a former leader from acting on a plan.
 //!
-//! A member forwards its writes to whoever leads. One that was paused in the middle of a step could so move a master
-//! long after its plan was taken back. Each leader therefore writes one key before its first step, and guards all
-//! writes of its steps with that revision, in whatever domain they are.
+//! A member forwards its writes to the current leader. So a former leader that was paused in the middle of a step could
+//! move a master long after its plan was rolled back. To prevent that, each leader writes one key before its first
+//! step, and guards all writes of its steps with that key's revision, in DNS steering and clusters too.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::store::{RUNNER, SPACE, SiteStore};
 
-/// The member that carries plans out.
+/// The stored claim of the member that carries out plans.
 #[derive(Default, Serialize, Deserialize)]
 struct Runner {
     member: MemberId,
@@ -28,7 +28,8 @@ impl Document for Runner {}
 pub(crate) struct Fence(Revision);
 
 impl Fence {
-    /// The key is read before the lead is confirmed, so a former leader cannot overwrite its successor's claim.
+    /// Claims the right to carry out plans. The key is read before leadership is confirmed, so a former leader cannot
+    /// overwrite its successor's claim.
     pub(crate) async fn claim(store: &SiteStore) -> Result<Self, SitesError> {
         let (read, _) = store.load_or_default::<Runner>(RUNNER, Linearizable).await?;
         store.member.confirm_leadership().await?;

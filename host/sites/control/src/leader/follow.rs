@@ -1,7 +1,7 @@
 //! Keeps services and the masters that they follow at one site.
 //!
-//! Each domain stores what it needs to know of the other, and decides alone. So neither waits for the other when a site
-//! dies: a cluster knows beforehand which site will take the lines.
+//! DNS steering and cluster control each store what they need to know of the other, and decide alone. So neither waits
+//! for the other when a site dies: a cluster knows beforehand which site will take over the lines.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,10 +14,11 @@ use tokio::time::sleep;
 
 use crate::sites::Sites;
 
-/// How often the domains are compared while a service follows a cluster, and while none does.
+/// How often DNS steering and the clusters exchange their sites while a service follows a cluster. `RARELY` applies
+/// while none does.
 const OFTEN: Duration = Duration::from_millis(200);
 const RARELY: Duration = Duration::from_secs(2);
-/// A handover that fails may have stalled writes, so it is not tried again at once.
+/// The pause after a failed handover. It may have stalled writes, so it is not retried at once.
 const AFTER_FAILURE: Duration = Duration::from_secs(15);
 const CLUSTERS_AT_ONCE: usize = 16;
 
@@ -47,7 +48,7 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
     tokio::join!(exchanges, handovers);
 }
 
-/// Tells each domain where the other is.
+/// Tells the clusters at which sites their services are, and DNS steering at which sites the masters are.
 pub(super) async fn exchange(sites: &Sites) -> Result<AllFollowers, SitesError> {
     let (traffic, data) = (&sites.forecaster.traffic, &sites.forecaster.data);
     let followers = traffic.followers().await?;
@@ -65,7 +66,8 @@ pub(super) async fn exchange(sites: &Sites) -> Result<AllFollowers, SitesError> 
     Ok(followers)
 }
 
-/// Returns whether writes were stalled in vain.
+/// Moves a cluster's masters to the site of the services that follow it. Returns whether writes were stalled and a
+/// handover failed.
 async fn join(sites: &Sites, cluster: ClusterName, followers: Followers) -> bool {
     let handovers = sites.forecaster.data.join_followers(&cluster, &followers).await;
     for error in &handovers.errors {

@@ -1,4 +1,4 @@
-//! The metrics of sites. Only the leader has them.
+//! The metrics of sites. Only the leader exports them.
 
 use portolan_consensus::Consistency::Stale;
 use portolan_site_model::SitesError;
@@ -37,7 +37,7 @@ impl Gauges {
         })
     }
 
-    /// Shows what is stored. No later turn is due.
+    /// Sets the gauges from the stored state. Always returns `None`, because no timed update is needed.
     pub(super) async fn update(&self, store: &SiteStore) -> Result<Option<u64>, SitesError> {
         let (_, state) = store.state(Stale).await?;
         let (_, readiness) = store.load_or_default::<StoredReadiness>(READINESS, Stale).await?;

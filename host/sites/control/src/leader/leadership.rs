@@ -7,10 +7,11 @@ use portolan_types::{Message, message, now_ms};
 use crate::quorum::{members_at, without};
 use crate::sites::Sites;
 
-/// When a leader that has found no successor looks again.
+/// How long a leader that has found no successor waits before it looks again, in milliseconds.
 const LOOK_AGAIN_MS: u64 = 5_000;
 
-/// Hands the lead over if this member is at the site, to the site `to` if that has a voter. Says who leads then.
+/// Transfers Raft leadership if this member is at `site`, preferably to a voter at the site `to`. Returns a note that
+/// says who leads afterwards.
 pub(super) async fn leave(
     sites: &Sites,
     site: &str,
@@ -21,7 +22,7 @@ pub(super) async fn leave(
     let quorum = without(&member.view(), &all, members_at(&all, site), 0);
     if quorum.lost.contains(&leader) {
         let preferred = to.map(|to| members_at(&all, to)).unwrap_or_default();
-        // A voter without a site is a witness, and may be too small to lead.
+        // Prefer voters that have a site: one without is a witness, and may be too small to lead.
         let best = quorum
             .left
             .iter()
@@ -39,7 +40,8 @@ pub(super) async fn leave(
     })
 }
 
-/// A member at an evacuated site still votes, and may win an election.
+/// Transfers leadership away from the evacuated site whenever needed, because a member there still votes and may win an
+/// election.
 pub(super) async fn stay_away(sites: &Sites) -> Result<Option<u64>, SitesError> {
     let (_, state) = sites.store.state(Stale).await?;
     let Some(out) =

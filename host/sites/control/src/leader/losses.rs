@@ -22,7 +22,8 @@ use crate::resources::states;
 use crate::sites::Sites;
 use crate::store::{EVENTS, LOSSES, SPACE};
 
-/// A hook is called after so long, even if not all has left the site. Milliseconds.
+/// A loss hook is called this many milliseconds after the loss at the latest, even if lines or masters are still at the
+/// site.
 const LATEST_MS: u64 = 120_000;
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
@@ -37,8 +38,8 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
     }
 }
 
-/// `known` has the hooks of the turn before. One that is added while a site is down waits for the next loss. Returns whether
-/// there is any.
+/// Calls the loss hooks that are due, and returns whether any loss hook exists. `known` holds the hooks of the previous
+/// turn: a hook that is added while a site is down waits for the next loss.
 async fn turn(sites: &Sites, known: &mut Option<BTreeSet<String>>) -> Result<bool, SitesError> {
     let store = &sites.store;
     let hooks = store.list::<Hook>(Hook::KEYS, Stale).await?.into_iter().map(|it| it.document);
@@ -103,7 +104,8 @@ async fn turn(sites: &Sites, known: &mut Option<BTreeSet<String>>) -> Result<boo
     Ok(!hooks.is_empty())
 }
 
-/// Whether a site has no lines any more, or no master and no active instance.
+/// Whether a phase has left a site: for traffic, the site serves no lines, and otherwise it has no master and no active
+/// instance.
 async fn has_left(sites: &Sites, site: &str, phase: Phase) -> Result<bool, SitesError> {
     let all = sites.forecaster.sites().await?;
     let SiteView { lines, nodes, .. } = find(&all, site)?;

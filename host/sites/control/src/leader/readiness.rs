@@ -1,4 +1,4 @@
-//! Evaluates, again and again, whether each site could be lost.
+//! Periodically evaluates whether each site could be lost without an outage.
 
 use std::time::Duration;
 
@@ -13,10 +13,12 @@ use crate::forecaster::loss_of;
 use crate::sites::Sites;
 use crate::store::{READINESS, StoredReadiness};
 
-/// A new leader may have been elected because a site has died.
+/// The pause before a new leader's first evaluation. It is short, because the leader may have been elected because a
+/// site has died.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
 const INTERVAL: Duration = Duration::from_secs(5);
-/// In a large installation, the pause is so many times as long as an evaluation, up to the longest.
+/// In a large installation, the pause between evaluations is this many times the duration of one evaluation, up to
+/// `LONGEST_PAUSE`.
 const REST: u32 = 20;
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 const KEPT_RISKS: usize = 10;
@@ -33,7 +35,7 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
     }
 }
 
-/// `last` is what the evaluation before has found.
+/// Evaluates all sites and stores the changes. `last` is the result of the previous evaluation.
 async fn update(sites: &Sites, last: &mut Vec<Readiness>) -> Result<(), SitesError> {
     let found = evaluate(sites).await?;
     let (read, before) = sites.store.load_or_default::<StoredReadiness>(READINESS, Stale).await?;
@@ -50,7 +52,8 @@ async fn update(sites: &Sites, last: &mut Vec<Readiness>) -> Result<(), SitesErr
     Ok(())
 }
 
-/// Nothing while there is only one site, or one is out of service: that no other can be lost then is no news.
+/// Forecasts the loss of each site. Returns nothing while there is only one site or a site is evacuated, because it is
+/// then expected that no site can be lost.
 async fn evaluate(sites: &Sites) -> Result<Vec<Readiness>, SitesError> {
     sites.forecaster.locate().await?;
     let (all, (_, state)) = (sites.forecaster.sites().await?, sites.store.state(Stale).await?);
@@ -67,8 +70,8 @@ async fn evaluate(sites: &Sites) -> Result<Vec<Readiness>, SitesError> {
     Ok(found)
 }
 
-/// What to store. A site is at risk from the second evaluation that says so, and unknown after the first. Figures that
-/// change within the messages cost no write.
+/// The readiness to store for a site. A site is unknown after the first evaluation that finds a risk, and at risk from
+/// the second. A change of only the figures in the messages causes no write.
 fn settle(
     stored: Option<&Readiness>,
     last: Option<&Readiness>,

@@ -1,4 +1,5 @@
-//! Carries the open plan out. The beginning of a step is stored before it acts, and its end before the next begins.
+//! Carries out the open plan. The start of a step is stored before the step acts, and its end before the next step
+//! starts.
 
 use std::sync::Arc;
 
@@ -23,7 +24,7 @@ pub(super) async fn run(sites: &Sites, term: &CancellationToken, worker: Worker)
     }
 }
 
-/// Returns when the next turn is due, unless a document changes first.
+/// Advances the open plan by one step. Returns when the next turn is due, unless a document changes first.
 async fn turn(
     sites: &Sites,
     term: &CancellationToken,
@@ -80,7 +81,8 @@ async fn take_step(sites: &Sites, id: u64, term: &CancellationToken) -> Result<(
         return Ok(());
     }
     if let StepEnd::Failed(reason) = &end {
-        // A leader that is cut off fails at everything, and the next one may not.
+        // Confirm leadership before storing a failure: every step fails on a leader that is cut off, and the next
+        // leader may succeed.
         store.member.confirm_leadership().await?;
         tracing::warn!(
             plan = id,

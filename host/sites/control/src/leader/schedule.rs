@@ -8,11 +8,12 @@ use portolan_types::{Message, ToMessage as _, message, now_ms};
 use crate::catalogue::{NamedDocument as _, ScheduledWindow};
 use crate::sites::Sites;
 
-/// A window opens late for as long as it lasts, within these bounds. After that, nobody expects it any more.
+/// A missed window may still open late by up to its duration, but at least this long and at most `MOST_GRACE_MS`. After
+/// that, nobody expects it any more.
 const LEAST_GRACE_MS: u64 = 60_000;
 const MOST_GRACE_MS: u64 = 600_000;
 
-/// Returns when the next window opens or closes.
+/// Opens and closes the windows that are due. Returns when the next window opens or closes.
 pub(super) async fn turn(sites: &Sites) -> Result<Option<u64>, SitesError> {
     let mut times = Vec::from_iter(close(sites).await?);
     for stored in sites.store.list::<ScheduledWindow>(ScheduledWindow::KEYS, Stale).await? {
@@ -24,7 +25,7 @@ pub(super) async fn turn(sites: &Sites) -> Result<Option<u64>, SitesError> {
     Ok(times.into_iter().min())
 }
 
-/// The window and its plan are stored together, so no leader opens it twice.
+/// Opens a window by starting its plan. The window and the plan are stored together, so no leader opens it twice.
 async fn open(
     sites: &Sites,
     stored: Stored<ScheduledWindow>,
@@ -36,7 +37,7 @@ async fn open(
     plan.window = Some(window.name.clone());
     plan.is_drill = window.action == WindowAction::Drill;
     plan.return_at_ms = window.duration_ms.map(|it| due_ms + it);
-    // A window takes no other plan back.
+    // A window's plan is never the rollback of another plan.
     plan.rolls_back = None;
     let grace_ms = window.duration_ms.unwrap_or(MOST_GRACE_MS).clamp(LEAST_GRACE_MS, MOST_GRACE_MS);
     let is_missed = now_ms() > due_ms + grace_ms;
@@ -49,7 +50,8 @@ async fn open(
         draft.progress.refuse(refusal.to_message());
     }
     let key = ScheduledWindow::key(&window.name);
-    // Openings that were missed in a row leave one report, and do not hide one that is due now.
+    // Skip all missed openings at once, so that they leave one report, but not an opening that is still within its
+    // grace time.
     let after_ms = if is_missed { now_ms() - grace_ms } else { now_ms() };
     let opened = ScheduledWindow { window, after_ms, last_plan: Some(draft.progress.plan.id) };
     sites.plans.save(guarded_put(&key, stored.modified, &opened), draft).await.map(drop)
@@ -78,7 +80,8 @@ async fn close(sites: &Sites) -> Result<Option<u64>, SitesError> {
     Ok(None)
 }
 
-/// When the site of a plan returns by itself. A plan that is moving ends first, and a paused one is its operator's.
+/// When the site of a plan returns by itself. `None` for a running plan, which ends first, and for a paused plan, which
+/// is left to its operator.
 fn returns_at(plan: &Plan) -> Option<u64> {
     match plan.state {
         _ if plan.undone_by.is_some() => None,

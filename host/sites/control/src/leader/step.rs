@@ -1,4 +1,4 @@
-//! Does what one step of a plan says, again and again until it succeeds, fails for good, or is stopped.
+//! Runs one step of a plan, and retries until the step succeeds, fails permanently, or is stopped.
 
 use std::time::Duration;
 
@@ -18,26 +18,29 @@ use crate::progress::{Findings, StepEnd, millis};
 use crate::sites::Sites;
 use crate::{resources, stalls};
 
-/// The first and the longest pause between two attempts: of Portolan's own steps, and of calls. It doubles.
+/// The first and the longest pause between two attempts of one of Portolan's own steps. The pause doubles after each
+/// attempt. `CALL_PAUSES` is the same for hook calls.
 const OWN_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 pub(super) const CALL_PAUSES: (Duration, Duration) =
     (Duration::from_secs(1), Duration::from_secs(30));
 pub(super) const CALL_ATTEMPTS: u32 = 3;
-/// How long the check of an evacuation waits for a risk to pass. A new leader does not know everything at once.
+/// How long the check step of an evacuation waits for a risk to clear. A new leader does not have all information at
+/// once.
 const CHECK_PATIENCE: Duration = Duration::from_secs(20);
-/// Providers that were asked for a forecast so lately are not asked again.
+/// If a plan's forecast asked the DNS providers within this many milliseconds, the check step does not ask them again.
 const FRESH_MS: u64 = 10_000;
-/// Resolvers count whole seconds, and may serve an answer during the one in which its TTL is 0.
+/// An extra second on top of the TTL: resolvers count whole seconds, and may serve an answer during the second in which
+/// its TTL is 0.
 const TTL_ROUNDING: Duration = Duration::from_secs(1);
-/// How often a step says what it waits for.
+/// How often a step stores a note about what it is waiting for.
 const NOTE_EVERY: Duration = Duration::from_secs(2);
 
-/// A step that has begun.
+/// The execution of one step of a plan.
 pub(super) struct StepRun<'a> {
     pub(super) sites: &'a Sites,
     pub(super) plan: &'a Plan,
     pub(super) index: usize,
-    /// The revision at which its beginning was stored.
+    /// The store revision at which the start of the step was recorded. Hooks get it as their fencing token.
     pub(super) fence: Revision,
     pub(super) stop: &'a CancellationToken,
     pub(super) findings: Findings,
@@ -57,7 +60,8 @@ impl<'a> StepRun<'a> {
         if !self.sites.store.keeps_evidence() {
             self.findings.unproven.clear();
         }
-        // A server that has answered was called, and its refusal stands.
+        // A forced plan passes over a failed hook only if its server cannot be reached. A refusal from a server that
+        // answers still fails the step.
         if let (StepEnd::Failed(_), Some(hook), true) = (&end, &step.hook, self.plan.force)
             && let Err(reason) = self.sites.forecaster.witness.try_hook(hook).await
         {
@@ -94,7 +98,8 @@ impl<'a> StepRun<'a> {
         loop {
             attempts += 1;
             let result = match kind {
-                // What changes something is not dropped halfway, or it might overtake the step that undoes it.
+                // An attempt that changes something is never cancelled halfway, or its effect might arrive after the
+                // step that undoes it.
                 StepKind::MoveLines
                 | StepKind::MoveMasters
                 | StepKind::MoveResource
@@ -114,7 +119,7 @@ impl<'a> StepRun<'a> {
                 let note = self.sites.store.change(self.plan.id, |it| {
                     it.plan.steps[self.index].note = Some(reason.clone())
                 });
-                // The step goes on without its note.
+                // If the note cannot be stored, the step goes on without it.
                 let _ = note.await;
                 noted = (Instant::now(), reason);
             }
@@ -166,7 +171,8 @@ impl<'a> StepRun<'a> {
         }
     }
 
-    /// The other sites may have failed while the plan was paused, or waited for a person.
+    /// Checks again that a healthy site can take over: the other sites may have failed while the plan was paused or
+    /// waited for an approval.
     async fn check_successor(&self) -> Result<(), SitesError> {
         match self.sites.forecaster.check_successor(&self.plan.scenario).await {
             Err(SitesError::Conflict(reason)) => Err(SitesError::Unavailable(reason)),
@@ -186,7 +192,8 @@ impl<'a> StepRun<'a> {
         let forecast = sites.forecaster.one(&plan.scenario, effort_of(!is_fresh)).await?;
         self.note_unproven(forecast.unproven());
         let objection = objection(plan, &forecast);
-        // The report compares with what the operator has seen, unless that could not have been carried out.
+        // The final report compares the outcome with the forecast that the operator has seen. Replace that forecast
+        // only if there is none, or if its risks have since cleared.
         if shown.is_none_or(|it| !it.risks.is_empty() && objection.is_none()) {
             sites.store.commit(sites.store.put_forecast(plan.id, forecast)).await?;
         }
@@ -209,7 +216,7 @@ impl<'a> StepRun<'a> {
         Ok(())
     }
 
-    /// How long resolvers may still send clients to the site, by what was changed before the plan or by the plan.
+    /// How long resolvers may still send clients to the site, given the DNS changes made before and by the plan.
     async fn lingering(&self) -> Result<Duration, SitesError> {
         match self.plan.direction() {
             Direction::Evacuate => {
@@ -223,7 +230,7 @@ impl<'a> StepRun<'a> {
         let step = self.step();
         let until_ms = match step.until_ms {
             Some(until_ms) => until_ms,
-            // The verification was skipped.
+            // The step that verifies the answers was skipped, so derive the wait from the forecast's TTLs.
             None => {
                 let lines = self.sites.store.forecast(self.plan.id).await?.map(|it| it.lines);
                 let longest_ms = lines.iter().flatten().map(|it| it.old_answer_ms()).max();
@@ -279,7 +286,7 @@ impl<'a> StepRun<'a> {
         Ok(())
     }
 
-    /// Runs the checks of the sites that have got the lines. Returns those that fail.
+    /// Runs the health checks of the sites that have taken over the lines. Returns the failures.
     async fn try_services(&mut self, lines: &[LineMove]) -> Result<Vec<Message>, SitesError> {
         let forecaster = &self.sites.forecaster;
         let (needs, own) =

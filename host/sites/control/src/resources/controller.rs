@@ -1,4 +1,4 @@
-//! The leader observes each resource, and carries out its orders and its rule.
+//! The leader observes each resource, and carries out its move orders and its loss rule.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,16 +23,19 @@ use crate::progress::millis;
 use crate::sites::Sites;
 use crate::store::SPACE;
 
-/// The pause between two observations: as a rule, and while another instance is about to be active.
+/// The usual pause between two observations of a resource. `ALERT` applies while another instance is about to become
+/// active.
 const CALM: Duration = Duration::from_secs(1);
 const ALERT: Duration = Duration::from_millis(200);
-/// An outage that lasts longer is watched at the usual pace. Milliseconds.
+/// After an outage has lasted this many milliseconds, the resource is observed at the usual pace again.
 const ALERT_FOR_MS: u64 = 120_000;
-/// Figures and wording that have changed are stored so rarely. Milliseconds.
+/// An observation in which only figures or wording have changed is stored at most once in this many milliseconds.
 const FIGURES_EVERY_MS: u64 = 30_000;
-/// How long no instance has been active before the rule `automatic` acts, and how long it rests after a failure.
+/// How long no instance must have been active before the loss rule `automatic` acts, and how long the rule pauses after
+/// an order.
 pub(super) const AUTOMATIC_AFTER: Duration = Duration::from_secs(10);
-/// How long an order is tried: until the plugin is asked to move, and in all. Milliseconds.
+/// For how many milliseconds a move order is retried until its plugin is asked to move. `MOVED_WITHIN_MS` limits the
+/// whole order.
 const ADMITTED_WITHIN_MS: u64 = 10_000;
 const MOVED_WITHIN_MS: u64 = 120_000;
 
@@ -55,7 +58,7 @@ pub(crate) async fn run(sites: &Sites, worker: Worker) {
     }
 }
 
-/// Returns the name once the resource is deleted.
+/// Observes one resource and carries out its orders. Returns the resource's name once it is deleted.
 async fn tend(sites: &Sites, name: String, worker: &Worker) -> String {
     let turn = sites.forecaster.fleet.turn(&name);
     let report = |result: &Result<_, SitesError>| match result {
@@ -91,8 +94,8 @@ async fn tend(sites: &Sites, name: String, worker: &Worker) -> String {
     name
 }
 
-/// Stores an observation if it is news, and returns the pause before the next. The state is read before the plugin is
-/// called, so a former leader cannot store what it has seen long ago.
+/// Observes a resource, stores the result if it has changed, and returns the pause before the next observation. The
+/// stored state is read before the plugin is called, so a former leader cannot store a stale observation.
 async fn observe(sites: &Sites, name: &str) -> Result<Duration, SitesError> {
     let (store, forecaster) = (&sites.store, &sites.forecaster);
     let resource_read = states::revision(store, name, Stale).await?;
@@ -147,7 +150,8 @@ async fn act(sites: &Sites, name: &str, rested: &mut Instant) -> Result<(), Site
     {
         return Ok(());
     }
-    // A manager that is told whom to promote skips its own checks of that candidate's data.
+    // If the resource's own manager would replace the instance, leave it to that: a manager that is told whom to
+    // promote skips its own checks of the candidate's data.
     let (standbys, gone) = (state.standbys(), [lost.name.clone()]);
     let assessed = choose(&handle, &standbys, (None, &gone), Effort::Routine).await;
     if assessed.is_ok_and(|it| it.is_some_and(|(_, it)| it.recovery_ms.is_some())) {
@@ -166,7 +170,7 @@ async fn act(sites: &Sites, name: &str, rested: &mut Instant) -> Result<(), Site
         .map(drop)
 }
 
-/// Those that an order can make active. None if it is fulfilled.
+/// The instances that a move order can make active. `None` if the order is already fulfilled.
 fn successors<'a>(state: &'a ResourceState, to: Option<&str>) -> Option<Vec<&'a Instance>> {
     let is_wanted = |it: &Instance| {
         to.is_none_or(|to| it.name == to || state.instance(to).is_none() && it.is_at(to))
@@ -175,7 +179,8 @@ fn successors<'a>(state: &'a ResourceState, to: Option<&str>) -> Option<Vec<&'a 
     (!state.sole_active().is_some_and(is_wanted)).then(|| all.filter(|it| is_wanted(it)).collect())
 }
 
-/// Returns the successor as it was before the move, if data may have been lost. A later order ends this one.
+/// Carries out a move order. If data may have been lost, returns the successor as it was before the move. A later order
+/// ends this one.
 async fn carry_out(
     sites: &Sites,
     name: &str,
@@ -187,7 +192,7 @@ async fn carry_out(
         (_, false) => Terms::Lossless,
     };
     let (moved, mut progress) = (Move { sites, name, terms, leaves: None }, Progress::default());
-    // No step of the clock ends an order that is under way.
+    // Measure with the monotonic clock from here on, so that a jump of the wall clock cannot end a running order.
     let (waited_ms, begun) = (now_ms().saturating_sub(order.at_ms), Instant::now());
     let is_late = |within_ms| waited_ms + millis(begun.elapsed()) > within_ms;
     loop {
@@ -224,7 +229,8 @@ async fn conclude(
     result: Result<Option<Instance>, SitesError>,
 ) -> Result<(), SitesError> {
     let store = &sites.store;
-    // A leader that is cut off fails at everything, and the next one may not.
+    // Confirm leadership before storing the result: every move fails on a leader that is cut off, and the next leader
+    // may succeed.
     store.member.confirm_leadership().await?;
     let (_, state) = states::load(&store.member, name).await?;
     if state.order.as_ref() != Some(order) {

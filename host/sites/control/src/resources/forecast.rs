@@ -18,13 +18,13 @@ use super::{Fleet, Handle};
 use crate::progress::millis;
 use crate::store::SiteStore;
 
-/// Plugins that hang must not keep the forecast from being made.
+/// The time limit for all plugins in one forecast, so that a hanging plugin cannot block it.
 const WITHIN: Duration = Duration::from_secs(12);
 const AT_ONCE: usize = 8;
-/// How many standbys are assessed, until one is ready.
+/// The most standbys that are assessed in search of one that is ready.
 const CANDIDATES: usize = 4;
 
-/// What a forecast assumes.
+/// The assumptions under which a forecast is made.
 #[derive(Clone, Copy)]
 pub(crate) struct Assumed<'a> {
     pub(crate) scenario: &'a Scenario,
@@ -38,11 +38,11 @@ pub(crate) struct Assumed<'a> {
 struct Outlook {
     evidence: Evidence,
     moved: Option<ResourceMove>,
-    /// The site of the active instance afterwards.
+    /// The site of the active instance after the scenario.
     site: Option<String>,
 }
 
-/// Adds the resources to the forecast of the clusters. To steering, each is a cluster with one shard.
+/// Adds the resources to the forecast of the clusters. DNS steering treats each resource as a cluster with one shard.
 pub(crate) async fn add(
     fleet: &Fleet,
     store: &SiteStore,
@@ -81,7 +81,8 @@ pub(crate) async fn add(
             from: node_address(&it.from),
             to: node_address(&it.to),
             to_site: it.to.site.clone(),
-            // Without a bound on it, a loss of data cannot be within an objective of none.
+            // A move that may lose data counts as a lag of at least 1, so that it cannot satisfy an objective of no
+            // data loss.
             lag: if it.may_lose_data { it.to.lag.unwrap_or(0).max(1) } else { 0 },
             lag_unit: "bytes".to_owned(),
             detection_ms: it.detection_ms,
@@ -110,7 +111,8 @@ pub(super) fn successors<'a>(
     Some(standbys)
 }
 
-/// The first of the candidates against which the plugin finds nothing, or else the first. None if there is no candidate.
+/// The first candidate for which the plugin reports no failed check, or else the first candidate. `None` if there is no
+/// candidate.
 pub(super) async fn choose<'a>(
     handle: &Handle,
     candidates: &[&'a Instance],
@@ -154,7 +156,8 @@ pub(super) fn cannot_fence() -> Message {
     )
 }
 
-/// A plugin marks a finding that it has not tried by the end of its topic.
+/// Splits a finding's topic from its grounds. A plugin marks a finding that it has not tried with the suffix
+/// ` (stated)` or ` (read)`.
 fn grounds_of(topic: &str) -> (&str, Grounds) {
     let mut marks = [(" (stated)", Grounds::Stated), (" (read)", Grounds::Read)].into_iter();
     marks
@@ -280,7 +283,8 @@ impl Outlook {
         Ok(())
     }
 
-    /// Doubts an instance that `must_be_elsewhere`, and has no site or an address of this one.
+    /// For an instance that `must_be_elsewhere`, records a doubt if it has no site or has an address of the scenario's
+    /// site.
     fn check_place(
         &mut self,
         name: &str,
@@ -305,7 +309,8 @@ impl Outlook {
         self.evidence.decided.extend(doubt);
     }
 
-    /// How long its rule takes to replace a lost instance. None if it does not.
+    /// How many milliseconds it takes to replace a lost instance under the resource's loss rule. `None` if nothing
+    /// replaces it automatically.
     fn recovery_ms(
         &mut self,
         name: &str,

@@ -14,14 +14,14 @@ use portolan_site_model::{
 use portolan_types::{ToMessage as _, now_ms};
 use tokio::time::Instant;
 
-/// How long the leader's routine forecasts use an assessment again.
+/// How long the leader's routine forecasts reuse a plugin's assessment.
 const REUSED: Duration = Duration::from_secs(15);
 
-/// The target, the lost site, and the lost instances.
+/// The cache key of an assessment: the target, the lost site, and the lost instances.
 type Question = (String, Option<String>, Vec<String>);
 
 pub(crate) struct Handle {
-    /// Without its secrets.
+    /// The resource's definition, without its secrets.
     pub(crate) resource: SiteResource,
     pub(crate) revision: Revision,
     plugin: ResourcePlugin,
@@ -40,7 +40,8 @@ impl Handle {
         Self { resource, revision, plugin, assessed: Mutex::default() }
     }
 
-    /// The instances as they are now. What the plugin does not know of one stays as it was `before`.
+    /// Asks the plugin for the current instances. Whatever the plugin does not know about an instance is kept from
+    /// `before`.
     pub(crate) async fn observe(
         &self,
         before: &ResourceState,
@@ -50,7 +51,7 @@ impl Handle {
         Ok(reported.into_iter().map(|it| self.place(it, before, book)).collect())
     }
 
-    /// A state after an observation of this moment.
+    /// The state `before`, updated with a fresh observation.
     pub(crate) async fn refreshed(
         &self,
         before: &ResourceState,
@@ -59,7 +60,8 @@ impl Handle {
         Ok(before.observed(Ok(self.observe(before, book).await?), now_ms()))
     }
 
-    /// Only an address that the operator knows of is taken, so that a plugin cannot send the clients of a name elsewhere.
+    /// Gives a reported instance its site and address. Only an address that the operator has configured is accepted, so
+    /// that a plugin cannot redirect the clients of a DNS name.
     fn place(
         &self,
         reported: wit::Instance,
@@ -95,14 +97,14 @@ impl Handle {
                 wit::Role::Unknown => InstanceRole::Unknown,
             },
             is_healthy: reported.healthy,
-            // Clients read 64 bits with a sign.
+            // Cap the lag, because clients read it as a signed 64-bit integer.
             lag: reported.lag.map(|it| it.min(i64::MAX.unsigned_abs())),
             note: reported.note,
             name: reported.name,
         }
     }
 
-    /// The plugin's evidence that a target can be active without the lost site and instances.
+    /// The plugin's assessment of whether `target` can become active without the lost site and instances.
     pub(crate) async fn assess(
         &self,
         target: &str,
@@ -129,14 +131,15 @@ impl Handle {
         Ok(assessment)
     }
 
-    /// Returns whether the plugin says that the move may lose data.
+    /// Asks the plugin to move the resource. Returns whether the plugin says that the move may lose data.
     pub(super) async fn send(&self, order: wit::Order) -> Result<bool, SitesError> {
         self.resource.check_managed()?;
         self.assessed.lock().clear();
         Ok(self.plugin.move_to(order).await.map_err(failed)?.may_lose_data)
     }
 
-    /// Why this member does not see an instance answer. It is an error if it cannot observe at all.
+    /// Why an instance does not answer this member, or `None` if it does. Fails if this member cannot observe the
+    /// resource at all.
     pub(crate) async fn silence_of(
         &self,
         instance: &str,

@@ -11,42 +11,43 @@ use super::forecast::{cannot_fence, choose, has_own_manager, may_lose_data, no_s
 use super::states;
 use crate::sites::Sites;
 
-/// How long an attempt waits for the result, and how often it looks.
+/// How long an attempt waits to observe the result of a move. `LOOK_EVERY` is how often it checks.
 const RESULT_WITHIN: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// What a move may cost.
+/// How much data a move may lose.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Terms {
-    /// Nothing: the active instance hands over.
+    /// No data may be lost: the active instance hands over.
     Lossless,
-    /// What the lost instance alone had, if that is fenced.
+    /// The data that only the lost instance had may be lost, provided that this instance is fenced.
     AfterLoss,
-    /// Whatever it takes, on a person's word.
+    /// Any data may be lost, because an operator has forced the move.
     Forced,
 }
 
-/// What has become of a move.
+/// How far a move has got, across its attempts.
 #[derive(Default)]
 pub(super) struct Progress {
-    /// The instance that the plugin was last asked for.
+    /// The instance that the plugin was last asked to make active.
     pub(super) target: Option<Instance>,
     /// Whether the plugin has said that the move may lose data.
     pub(super) may_have_lost: bool,
 }
 
-/// A move.
+/// The move of one resource to another instance.
 pub(super) struct Move<'a> {
     pub(super) sites: &'a Sites,
     pub(super) name: &'a str,
     pub(super) terms: Terms,
-    /// The site that is evacuated. The instance that is active there is stored for its return.
+    /// The site that is being evacuated. The instance that is active there is stored for the site's return.
     pub(super) leaves: Option<&'a str>,
 }
 
 impl Move<'_> {
-    /// `successors` names those that may take over, the best first, or none if the resource is where it should be. It
-    /// succeeds once that holds for an observation of its own, and the stored state has the same active instance.
+    /// Makes one attempt at the move. `successors` returns the instances that may take over, the best first, or `None`
+    /// if the resource is where it should be. The attempt succeeds once a fresh observation shows the resource in
+    /// place, and the stored state has the same active instance.
     pub(super) async fn attempt(
         &self,
         successors: impl for<'s> Fn(&'s ResourceState) -> Option<Vec<&'s Instance>> + Send + Sync,
@@ -71,7 +72,8 @@ impl Move<'_> {
                 .leaves
                 .zip(now.active.clone())
                 .map(|(site, instance)| Home { site: site.to_owned(), instance });
-            // The write is refused to a former leader, and its revision is higher than that of any earlier order.
+            // This write gives the fencing token: it is refused to a former leader, and its revision is higher than
+            // that of any earlier order.
             let fence = states::change(store, name, &[], |it| {
                 it.moved_ms = Some(now_ms());
                 it.home = home.clone().or(it.home.take());
@@ -116,7 +118,7 @@ impl Move<'_> {
         }
     }
 
-    /// The candidate that may be made active now.
+    /// The candidate that may be made active under the move's terms. Fails if there is none.
     async fn admit<'s>(
         &self,
         handle: &super::Handle,

@@ -23,7 +23,7 @@ pub(crate) fn events_key(name: &str) -> String {
     format!("{EVENTS}resource/{name}")
 }
 
-/// The state of a resource as this member has it, with its revision.
+/// The state of a resource from this member's copy of the store, with its revision.
 pub(crate) async fn load(
     member: &Member,
     name: &str,
@@ -32,7 +32,7 @@ pub(crate) async fn load(
     Ok(stored.map_or_else(Default::default, |it| (it.modified, it.document)))
 }
 
-/// All resources as this member has them, by name.
+/// All resources from this member's copy of the store, ordered by name.
 pub async fn all(member: &Member) -> Result<Vec<ResourceView>, SitesError> {
     let mut views = Vec::new();
     for stored in
@@ -44,7 +44,7 @@ pub async fn all(member: &Member) -> Result<Vec<ResourceView>, SitesError> {
     Ok(views)
 }
 
-/// Stores a state, unless that or its resource has changed since they were read.
+/// Stores a resource's state, unless the state or the resource has changed since they were read.
 pub(super) async fn save(
     store: &SiteStore,
     name: &str,
@@ -71,7 +71,7 @@ pub(super) async fn revision(
     if revision == Revision::ZERO { Err(gone(name)) } else { Ok(revision) }
 }
 
-/// Changes a state, again if another change comes first.
+/// Changes a resource's stored state, and retries after a write conflict.
 pub(crate) async fn change(
     store: &SiteStore,
     name: &str,
@@ -88,7 +88,7 @@ pub(crate) async fn change(
     .await
 }
 
-/// The address that the records of a service hold.
+/// The address of a resource's active instance, which the DNS records of a following service hold.
 pub async fn address(member: &Member, name: &str) -> Result<IpAddr, NodesUnknown> {
     let unknown = |error: SitesError| NodesUnknown(error.to_message());
     revision(&SiteStore::new(member.clone()), name, Stale).await.map_err(unknown)?;
@@ -110,7 +110,7 @@ pub(crate) fn lacks_address(name: &str, instance: &Instance) -> Message {
     )
 }
 
-/// What stands for an instance where steering expects the address of a node.
+/// The text that represents an instance where DNS steering expects the address of a node.
 pub(super) fn node_address(instance: &Instance) -> String {
     instance
         .address

@@ -13,13 +13,13 @@ use crate::progress::Findings;
 use crate::sites::Sites;
 use crate::store::SiteStore;
 
-/// The resources that a plan has a step for, in their order: all that may have an instance at the site.
+/// The resources that get a step in a site's plan, in their order: all that may have an instance at the site.
 pub(crate) async fn of_site(store: &SiteStore, site: &str) -> Result<Vec<String>, SitesError> {
     let all = states::all(&store.member).await?;
     let may_be_here = |view: &ResourceView| {
         view.state.instances.is_empty() || view.state.instances.iter().any(|it| it.is_at(site))
     };
-    // Two operators can make a circle at the same moment.
+    // Fall back on the order by name if `after` has a cycle, which two concurrent changes can create.
     let order = in_order(all.iter().map(|it| &it.resource))
         .unwrap_or_else(|_| all.iter().map(|it| &*it.resource.name).collect());
     let here = order
@@ -38,7 +38,8 @@ pub(crate) async fn attempt(
     let (store, scenario, is_return) =
         (&sites.store, &plan.scenario, plan.direction() == Direction::Return);
     let (_, before) = states::load(&store.member, name).await?;
-    // A plugin that is broken does not keep a plan from being taken back, unless it was asked to move.
+    // A return skips a resource whose plugin was never asked to move it, so that a broken plugin cannot block a
+    // rollback.
     if is_return && before.home.as_ref().is_none_or(|it| !is_same_site(&it.site, &scenario.site)) {
         return Ok(());
     }

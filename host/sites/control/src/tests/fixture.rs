@@ -1,4 +1,5 @@
-//! `tests/level-N.json` has the documents of each feature level, with all their fields. Every later release reads them.
+//! Tests that every later release reads the fixtures `tests/level-N.json`, which hold the documents of each feature
+//! level with all their fields.
 
 use portolan_consensus::Txn;
 use portolan_consensus::documents::decode;

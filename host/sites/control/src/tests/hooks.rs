@@ -9,7 +9,7 @@ use super::*;
 
 type Requests = Arc<Mutex<Vec<(HeaderMap, Value)>>>;
 
-/// Answers with these statuses in turn, repeating the headers in its body, and then hangs.
+/// Starts a server that answers with these statuses in turn, echoing the request headers in its body, and then hangs.
 async fn server(statuses: &'static [u16]) -> (String, Requests) {
     let requests = Requests::default();
     let seen = requests.clone();
@@ -34,7 +34,7 @@ async fn set_hook(stage: &Stage, fields: Value) -> Result<(), SitesError> {
 }
 
 #[tokio::test]
-async fn a_call_is_repeated_with_its_key_and_a_growing_fence_and_its_secret_is_nowhere() {
+async fn a_retried_call_keeps_its_key_raises_its_fence_and_leaks_no_secret() {
     let (stage, (origin, requests)) = (Stage::new().await, server(&[503, 409, 200, 204]).await);
     let credential = json!({"name": "db", "origin": origin, "value": "Bearer hunter2"});
     stage.sites.credentials().set(parsed(credential), None).await.unwrap();

@@ -37,7 +37,7 @@ async fn a_site_leaves_in_the_chosen_order_and_returns_in_the_reverse() {
 }
 
 #[tokio::test]
-async fn of_two_sites_that_are_asked_for_at_once_one_leaves() {
+async fn of_two_concurrent_evacuations_of_different_sites_only_one_starts() {
     let stage = Stage::new().await;
     let [east, west] =
         ["east", "west"].map(|site| stage.create(site, Evacuate, json!({"apply": true})));
@@ -68,7 +68,7 @@ async fn force_overrides_a_risk_and_does_not_empty_the_last_site() {
 }
 
 #[tokio::test]
-async fn a_wait_outlasts_its_leader_and_a_pause_and_only_what_has_moved_is_taken_back() {
+async fn a_ttl_wait_survives_a_new_leader_and_a_pause_and_can_be_rolled_back() {
     let mut stage = Stage::new().await;
     *stage.twin.ttl.lock() = Duration::from_secs(3_600);
     let id = stage.start(Evacuate).await;
@@ -112,7 +112,7 @@ async fn a_failed_step_stops_the_plan_until_it_is_resumed() {
 }
 
 #[tokio::test]
-async fn a_return_that_is_taken_back_leaves_the_site_evacuated() {
+async fn a_rolled_back_return_leaves_the_site_evacuated() {
     let stage = Stage::new().await;
     stage.ends(stage.start(Evacuate).await, Done).await;
     *stage.twin.ttl.lock() = Duration::from_secs(3_600);
@@ -127,7 +127,7 @@ async fn a_return_that_is_taken_back_leaves_the_site_evacuated() {
 }
 
 #[tokio::test]
-async fn proposals_push_out_one_another_and_no_report() {
+async fn new_proposals_displace_old_proposals_but_no_applied_plan() {
     let stage = Stage::new().await;
     stage.ends(stage.start(Evacuate).await, Done).await;
     stage.ends(stage.start(Return).await, Done).await;

@@ -3,7 +3,7 @@ use portolan_consensus::{GroupView, MemberView};
 use super::*;
 use crate::quorum::{members_at, without};
 
-/// Whether three voters, of which 1 leads, outlive `east`.
+/// Whether a group of three voters, led by member 1, keeps its quorum without the site `east`.
 fn is_kept(east: &[u64], west: &[u64], silent: Option<u64>) -> bool {
     let sites = [("east", east), ("west", west)].map(|(name, members)| TrafficSite {
         name: name.into(),
@@ -25,7 +25,7 @@ fn is_kept(east: &[u64], west: &[u64], silent: Option<u64>) -> bool {
 }
 
 #[test]
-fn the_quorum_counts_voters_that_answer_and_stand_elsewhere() {
+fn the_quorum_counts_only_answering_voters_at_other_sites() {
     assert!(is_kept(&[1], &[2], None));
     assert!(!is_kept(&[1, 3], &[2, 4], None), "a learner does not help");
     assert!(!is_kept(&[1], &[2], Some(3)), "the witness is down");

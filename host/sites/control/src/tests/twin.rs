@@ -1,4 +1,4 @@
-//! Three sites, of which `east` has a line and a master.
+//! A fake of DNS steering and the clusters, with three sites. The site `east` has a line and a master.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ pub(super) struct Twin {
     pub(super) down: Mutex<Vec<&'static str>>,
     pub(super) risks: Mutex<Vec<Risk>>,
     pub(super) ttl: Mutex<Duration>,
-    /// Why the master cannot leave.
+    /// The error that keeps the master from leaving its site, if any.
     pub(super) obstacle: Mutex<Option<fn() -> SitesError>>,
 }
 

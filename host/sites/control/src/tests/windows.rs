@@ -15,7 +15,7 @@ fn window(fields: Value) -> Window {
     parsed(window)
 }
 
-/// Stores a window as if it had been set long ago, and had become due so many seconds ago.
+/// Stores a window as if it had been set long ago and had become due `ago_s` seconds ago.
 async fn due(stage: &Stage, ago_s: i64, fields: Value) {
     let at = DateTime::from_timestamp(now_ms() as i64 / 1_000 - ago_s, 0).unwrap();
     let window =
@@ -53,7 +53,7 @@ async fn a_drill_that_fails_returns_its_site_at_once_and_is_reported() {
 }
 
 #[tokio::test]
-async fn a_window_neither_opens_hours_late_nor_returns_what_an_operator_has_taken_out() {
+async fn a_window_neither_opens_hours_late_nor_undoes_an_operators_drain() {
     let stage = Stage::new().await;
     due(&stage, 7_200, json!({})).await;
     assert!(stage.ends(1, Refused).await.reason.unwrap().contains("no leader"));
@@ -83,7 +83,7 @@ fn a_daily_window_opens_once_on_the_days_when_clocks_change() {
             assert_eq!(daily.next_after(ms(pair[0]) + 7).unwrap(), Some(ms(pair[1])), "{pair:?}");
         }
     }
-    // Within the hour that comes twice.
+    // This time is within the hour that repeats when the clocks go back.
     assert!(daily.next_after(ms("10-26T01:10")).unwrap().is_some());
 }
 

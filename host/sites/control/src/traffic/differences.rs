@@ -1,4 +1,4 @@
-//! Compares where lines are with where a forecast has seen them.
+//! Compares where lines are with where a forecast expected them.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use portolan_types::{Message, message};
 
 use crate::traffic::nodes;
 
-/// One sentence for each move, and for each other place where its services are.
+/// One sentence for each expected move and each other place at which some of its services have ended up.
 pub(crate) async fn find(
     steering: &Steering,
     expected: &[LineMove],

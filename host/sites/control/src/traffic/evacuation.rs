@@ -1,4 +1,4 @@
-//! Takes a site out of service, and back into it.
+//! Takes a site out of DNS service, and puts it back.
 
 use std::time::Duration;
 
@@ -11,10 +11,11 @@ use portolan_steering_store::{SnapshotHealth, SteeringSnapshot, keys, put_if};
 use portolan_types::{Revision, message, now_ms};
 use tokio::time::{Instant, timeout_at};
 
-/// How long one call waits for steering. Its caller repeats it.
+/// How long one call waits for DNS steering to move the lines. The caller retries after that.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(3);
 
-/// The document that a scenario needs. None if the snapshot has it, or steering does not know the site.
+/// The evacuation document that a scenario needs. `None` if the snapshot already has it, or steering does not know the
+/// site.
 pub(crate) fn document(snapshot: &SteeringSnapshot, scenario: &Scenario) -> Option<EvacuatedSite> {
     let code = |name: &str| snapshot.site(name).map(|it| it.code.clone());
     let current = snapshot.evacuated();
@@ -83,7 +84,7 @@ async fn readable(store: &SteeringStore) -> Result<SteeringSnapshot, SteeringErr
     Ok(snapshot)
 }
 
-/// Whether a site is among those of an owner.
+/// Whether a site is among the sites that own a line.
 pub(crate) fn is_at(owner: &Owner, site: &str) -> bool {
     owner.sites.iter().any(|it| is_same_site(it.as_str(), site))
 }
@@ -120,7 +121,7 @@ fn first_unsettled<'a>(
     let (sites, addresses) = (snapshot.all_sites(), snapshot.addresses());
     let (health, advices) =
         (SnapshotHealth::new(snapshot, &addresses, now_ms()), steering.policies.advices());
-    // The evaluator stores the last services last.
+    // Search from the end: the evaluator stores services in order, so the last ones settle last.
     snapshot.owners.iter().rev().find_map(|(name, before)| {
         let service = &snapshot.services.get(name)?.document;
         let after = health.assign(service, &sites, &before.document, advices.of(name));

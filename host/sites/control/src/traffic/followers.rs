@@ -1,4 +1,4 @@
-//! What the services that follow clusters need of them, and where the masters of those clusters are.
+//! Tells which sites suit the services that follow a cluster, and stores where the masters of those clusters are.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -16,19 +16,20 @@ use portolan_steering::{Steering, SteeringError, SteeringStore};
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot, keys, revision_of};
 use portolan_types::{Revision, now_ms};
 
-/// How many clusters one transaction is about.
+/// The most clusters whose master sites are stored in one transaction.
 const BATCH: usize = 500;
 
 type AllFollowers = BTreeMap<ClusterName, Followers>;
 
-/// The followers in the last snapshot. They do not depend on the time.
+/// A cache of the followers in the last snapshot. It can be reused because they do not depend on the time.
 #[derive(Default)]
 pub(crate) struct FollowerCache(Mutex<(Arc<SteeringSnapshot>, AllFollowers)>);
 
 impl FollowerCache {
     pub(crate) async fn get(&self, store: &SteeringStore) -> Result<AllFollowers, SteeringError> {
         let mut snapshot = store.snapshot();
-        // Nothing is loaded yet. Without any followers, all masters would be forgotten.
+        // No snapshot is loaded yet, so load one. An empty snapshot has no followers, and all stored master sites would
+        // be deleted.
         if snapshot.revision == Revision::ZERO {
             snapshot = Arc::new(store.current_snapshot().await?);
         }
@@ -55,12 +56,12 @@ fn all(snapshot: &SteeringSnapshot) -> AllFollowers {
     each.collect()
 }
 
-/// How well a site suits the followers of a cluster, in lines. The greater one is better.
+/// How well a site suits the services that follow a cluster, counted in their lines. A greater value is better.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Suitability {
     serves: usize,
     could_serve: usize,
-    /// The sum of its places in the orders of those lines.
+    /// The sum of the site's positions in the preference orders of the lines that it could serve.
     places: Reverse<usize>,
 }
 
@@ -99,7 +100,7 @@ fn of_cluster(services: &[&Service], sites: &[Site], view: &SnapshotHealth<'_>) 
     }
 }
 
-/// The health of a service at a site, in the better of its families.
+/// The health of a service at a site, in the healthier of its address families.
 fn health_at(service: &Service, site: &Site, view: &SnapshotHealth<'_>) -> Health {
     let families = service.types.iter().map(|it| it.family());
     let each = families.filter(|it| view.has_address(site, *it)).map(|family| match site.intent {
@@ -110,7 +111,7 @@ fn health_at(service: &Service, site: &Site, view: &SnapshotHealth<'_>) -> Healt
     each.min().unwrap_or(Health::Unknown)
 }
 
-/// Stores where the masters are, and forgets the other clusters.
+/// Stores the sites of each cluster's masters, and deletes the entries of all other clusters.
 pub(crate) async fn store_masters(
     steering: &Steering,
     sites: &DataSites,
@@ -123,7 +124,7 @@ pub(crate) async fn store_masters(
     Ok(())
 }
 
-/// None if there was nothing to store.
+/// Stores one batch of changed master sites. Returns `None` if there was nothing to store.
 async fn store_batch(
     store: &SteeringStore,
     sites: &DataSites,

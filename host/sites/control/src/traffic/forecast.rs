@@ -1,5 +1,6 @@
-//! The forecast for DNS: which `lines` move, by the group or by `survivors`, and whether the `providers` would make
-//! the changes. `outcome` collects what is found. Fixed `records` stay, and services have `objectives`.
+//! The forecast for DNS: which `lines` are moved, by the group or by `survivors`, and whether the `providers` would
+//! make the changes. `outcome` collects the results. `records` finds fixed records, which do not move, and `objectives`
+//! checks the recovery objectives of services.
 
 mod aliases;
 pub(crate) mod lines;
@@ -30,14 +31,15 @@ pub(crate) use self::providers::Providers;
 use crate::traffic::sites::PlaceValues;
 use crate::traffic::{nodes, spares};
 
-/// How long the moves of lines are used again while nothing but the time changes.
+/// For how many milliseconds the forecast of line moves is reused while nothing but the time changes.
 const REUSED_MS: u64 = 60_000;
-/// How often, and how many times, a forecast looks for missing verdicts.
+/// How often, and how many times, a forecast checks whether missing health verdicts have arrived.
 const FIRST_VERDICTS: (Duration, u32) = (Duration::from_millis(250), 20);
 
 pub(crate) struct TrafficForecaster {
     steering: Arc<Steering>,
-    /// By site. The leader asks every few seconds, and thousands of services take a while.
+    /// The last forecast of each site, with its assumptions. It is cached because the leader asks every few seconds,
+    /// and thousands of services take a while.
     last: Mutex<BTreeMap<String, (Assumptions, Outcome)>>,
 }
 
@@ -154,7 +156,8 @@ impl TrafficForecaster {
     }
 }
 
-/// Waits some seconds for the verdicts on checks that were set a moment ago. Without them, a healthy spare would not count.
+/// Waits a few seconds for the first verdicts of health checks that were just configured. Without a verdict, a healthy
+/// spare would not count.
 async fn await_first_verdicts(steering: &Steering) -> Result<(), SteeringError> {
     let (pause, looks) = FIRST_VERDICTS;
     for _ in 0..looks {

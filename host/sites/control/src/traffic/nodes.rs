@@ -1,4 +1,4 @@
-//! Services whose records point to the nodes of a cluster. Pure.
+//! Forecasts for services whose records point to the nodes of a cluster. This module does no I/O.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ pub(crate) fn stands_at(node: &PlacedNode, site: &str) -> bool {
     node.site.as_ref().is_some_and(|it| is_same_site(it, site))
 }
 
-/// The nodes that the records hold.
+/// The nodes whose addresses a service's records hold, for the given role.
 pub(crate) fn answered(nodes: &[PlacedNode], role: NodeRole) -> Vec<&PlacedNode> {
     let is_read =
         move |it: &PlacedNode| role == NodeRole::Replica && it.is_readable && !it.is_drained;
@@ -21,7 +21,7 @@ pub(crate) fn answered(nodes: &[PlacedNode], role: NodeRole) -> Vec<&PlacedNode>
     each.collect()
 }
 
-/// The sites of some nodes. The address stands for a node without one.
+/// The sites of some nodes. A node without a site is represented by its address.
 pub(crate) fn sites(nodes: &[&PlacedNode]) -> Vec<String> {
     let names = nodes.iter().map(|it| it.site.as_ref().unwrap_or(&it.addr));
     BTreeSet::from_iter(names).into_iter().cloned().collect()

@@ -1,4 +1,4 @@
-//! Tries from this member what a failover needs of a provider.
+//! Tests, from this member, the operations that a failover needs from a DNS provider.
 
 use std::time::Duration;
 
@@ -14,17 +14,19 @@ use portolan_steering_store::Scope;
 use portolan_types::{Message, ToMessage as _, message};
 use tokio::time::{sleep, timeout};
 
-/// How long the read may take, and then the writes.
+/// The time limits of the trial's read and of its writes.
 const WITHIN: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(5));
-/// About as many requests as the writes take. A trial that would have to wait for the quota is not made.
+/// About how many requests the trial's writes take. They are skipped if they would have to wait for the quota.
 const REQUESTS: u32 = 8;
 const QUOTA_WAIT: Duration = Duration::from_secs(1);
-/// Several members write at once, and some servers take one change of a zone at a time.
+/// The base pause before a failed write is retried. Several members write at once, and some servers accept only one
+/// change of a zone at a time.
 const AGAIN: Duration = Duration::from_millis(150);
-/// Every provider takes this one, or raises it. Seconds.
+/// The TTL of the trial record, in seconds. Every provider accepts it or raises it.
 const TTL: u32 = 600;
 
-/// Reads `name`. With full effort, it also creates a TXT record of its own and deletes it, since a read needs fewer rights.
+/// Reads `name` at the provider. With full effort, it also creates and deletes a TXT record of its own, because a read
+/// needs fewer rights than a write.
 pub(crate) async fn run(
     steering: &Steering,
     [binding, zone, name]: [&str; 3],
@@ -86,7 +88,7 @@ pub(crate) async fn run(
         return Finding::proven();
     };
     let written = own.clone();
-    // In a task of its own, so that no record is left behind if nobody waits for it.
+    // The writes run in their own task, so that no record is left behind if the caller stops waiting.
     let writes = tokio::spawn(async move {
         if write(&provider, &zone, &written).await.is_ok() {
             return Ok(());
@@ -94,7 +96,8 @@ pub(crate) async fn run(
         sleep(AGAIN * u32::try_from(id % 4 + 1).unwrap_or(1)).await;
         write(&provider, &zone, &written).await
     });
-    // Its rights may be limited to the names of services, so a refusal does not show that a failover would fail.
+    // The provider account's rights may be limited to the names of services, so a refused trial record does not show
+    // that a failover would fail.
     let reason = match timeout(WITHIN.1, writes).await {
         Ok(Ok(Ok(()))) => return Finding::proven(),
         Ok(Ok(Err(error))) => error.to_message(),
@@ -124,7 +127,7 @@ async fn connect(
     stored.map(|it| steering.connections.connect(&name, &it)).transpose()
 }
 
-/// Creates the record, unless a trial that was cut off has left it, and deletes it.
+/// Creates the trial record, unless an interrupted trial has left it behind, and deletes it.
 async fn write(
     provider: &ProviderCalls,
     zone: &ZoneName,

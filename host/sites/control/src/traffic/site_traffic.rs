@@ -1,4 +1,4 @@
-//! The port `Traffic`.
+//! The implementation of the interface `Traffic`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub struct SiteTraffic {
 }
 
 impl SiteTraffic {
-    /// The port on top of this member's steering, which must be running for lines to move.
+    /// Creates the interface on top of this member's DNS steering, which must be running for lines to move.
     pub fn new(steering: Arc<Steering>) -> Self {
         Self {
             forecaster: Arc::new(TrafficForecaster::new(Arc::clone(&steering))),

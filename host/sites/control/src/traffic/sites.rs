@@ -1,4 +1,4 @@
-//! The sites, with the lines that they serve and what stands at their addresses.
+//! The sites of DNS steering, with the lines that they serve and the members at their addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,8 @@ use portolan_steering::{SteeringError, SteeringStore};
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
 use portolan_types::{MemberId, now_ms};
 
-/// The addresses of a site with a host name are those of a CDN or a balancer, where nothing else stands.
+/// Maps addresses to their sites. Sites with a host name are left out: their addresses are those of a CDN or a load
+/// balancer, where no member or node runs.
 pub(crate) fn address_book(snapshot: &SteeringSnapshot) -> AddressBook {
     let sites = snapshot.sites.values().map(|it| &it.document);
     let all = snapshot.addresses_at(sites.filter(|it| it.host.is_none()));
@@ -18,7 +19,7 @@ pub(crate) fn address_book(snapshot: &SteeringSnapshot) -> AddressBook {
         .collect()
 }
 
-/// The values with which records lead to one site, and to the others.
+/// The record values (addresses and host names) that point to one site, and those that point to the other sites.
 pub(crate) struct PlaceValues {
     here: BTreeSet<String>,
     elsewhere: BTreeSet<String>,
@@ -46,8 +47,9 @@ impl PlaceValues {
         self.here.iter().any(|it| text.contains(it))
     }
 
-    /// How long resolvers may still hold a former answer of a zone that leads to the site. That of a service counts unless it
-    /// leads to another site: it may be that of a node, or an address that the site has had.
+    /// For how many milliseconds resolvers may still cache an earlier answer of a zone that points to the site. An
+    /// earlier answer of a service counts unless it points to another site, because it may be a node's address or a
+    /// former address of the site.
     pub(crate) async fn lingering_ms(
         &self,
         store: &SteeringStore,
@@ -62,7 +64,8 @@ impl PlaceValues {
     }
 }
 
-/// A member that no site names stands at the one that has its address.
+/// All sites, with their health, lines and members. A member that no site names belongs to the site that has its
+/// address.
 pub(crate) fn all(
     snapshot: &SteeringSnapshot,
     mut members: BTreeMap<MemberId, String>,
@@ -105,7 +108,7 @@ pub(crate) fn all(
     sites.collect()
 }
 
-/// Whether the checks of the site with this name call it down.
+/// Whether the health checks of the site with this name report it as down.
 pub(super) fn is_down(snapshot: &SteeringSnapshot, name: &str) -> bool {
     let addresses = snapshot.addresses();
     let health = SnapshotHealth::new(snapshot, &addresses, now_ms());

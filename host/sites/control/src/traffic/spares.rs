@@ -1,4 +1,5 @@
-//! Whether the sites that get lines serve the application: the checks that would prove it, and their trials.
+//! Whether the sites that take over lines really serve the application: the checks that would prove it, and their
+//! trials.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -13,10 +14,11 @@ use portolan_steering::Steering;
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
 use portolan_types::{Message, message, now_ms};
 
-/// How many checks one question may have this member run. For the others, their last results count.
+/// The most checks that one request may make this member run. For further checks, their last results are used.
 const CHECKS_AT_ONCE: usize = 64;
 
-/// One need for each check at each address that these moves lead clients to, one for each such site without a check, and the visits.
+/// The trials for the spares of these moves: one for each check at each address that clients would be sent to, one for
+/// each such address without a check, and the visits that compare spares with active servers.
 pub(crate) fn needs(
     steering: &Steering,
     snapshot: &SteeringSnapshot,
@@ -35,7 +37,7 @@ pub(crate) fn needs(
             .filter(|it| moved.types.iter().any(|rtype| rtype == it.record_type()));
         let sites = moved.to.iter().filter_map(|it| snapshot.site(it));
         for (site, family) in sites.flat_map(|site| families.clone().map(move |it| (site, it))) {
-            // Services without a check of their own are all alike.
+            // Services without a check of their own are equivalent here, so one of them stands for all.
             let is_checked = |service: &Service| service.check_at(&site.code).is_some();
             let plain = services.iter().find(|it| !is_checked(it));
             for service in services.iter().filter(|it| is_checked(it)).chain(plain) {
@@ -65,7 +67,8 @@ pub(crate) fn needs(
     needs
 }
 
-/// Records leave out the addresses that are down, unless all are.
+/// The addresses of a site that a service's records would hold. Addresses that are down are left out, unless all are
+/// down.
 pub(super) fn served(
     health: &SnapshotHealth<'_>,
     service: &Service,
@@ -99,7 +102,7 @@ fn unchecked(snapshot: &SteeringSnapshot, moved: &LineMove, site: &Site, address
     }
 }
 
-/// The findings of this member, in the order of the trials.
+/// Runs the spare trials on this member, and returns the findings in the order of the trials.
 pub(crate) async fn try_out(
     steering: &Steering,
     snapshot: &SteeringSnapshot,
@@ -121,7 +124,8 @@ pub(crate) async fn try_out(
             Trial::Check(id) => run(steering, &all.get(&TargetId(id.clone()))?.0).await,
             Trial::Unchecked { address, like, .. } => {
                 let target = targets::of_site_at(snapshot.site(like.as_ref()?)?, Some(*address))?;
-                // Another site's check can show that it is down, but is not known to mean that it serves.
+                // A check borrowed from another site can show that this site is down, but its success does not prove
+                // that the site serves.
                 Some(run(steering, &target).await).filter(|it| it.state == Proof::Failed)?
             }
             _ => return None,

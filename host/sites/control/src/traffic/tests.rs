@@ -1,4 +1,4 @@
-//! Tests of the port as a whole.
+//! Tests of the `Traffic` implementation as a whole.
 
 mod configuration;
 mod rig;

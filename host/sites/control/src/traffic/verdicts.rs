@@ -8,7 +8,8 @@ use portolan_steering::Steering;
 
 use super::sites;
 
-/// The verdicts of steering. The handle is weak, because steering holds the clusters.
+/// DNS steering's verdicts on the health of sites. The handle is weak to avoid a cycle, because steering holds the
+/// clusters.
 pub struct SiteVerdicts(Weak<Steering>);
 
 impl SiteVerdicts {

@@ -37,7 +37,7 @@ pub(crate) async fn verify(
         (SiteChange::Return, _) | (_, Services::Following) => BTreeSet::new(),
         _ => still_written(steering, &PlaceValues::of(snapshot, &scenario.site)).await?,
     };
-    // Its line has left before the plan, and the provider does not have that yet.
+    // A service is overdue if its line left the site before the plan, but the provider still has the old record.
     let is_overdue = |service: &Service| {
         let owners = snapshot.owners.get(service.name.as_str());
         !written.is_empty()
@@ -72,7 +72,7 @@ pub(crate) async fn verify(
     Ok(longest)
 }
 
-/// The names at which a provider was last given one of a site's addresses.
+/// The names whose last write to a provider contained one of a site's addresses.
 async fn still_written(
     steering: &Steering,
     values: &PlaceValues,
@@ -93,7 +93,7 @@ async fn still_written(
     Ok(names)
 }
 
-/// How long resolvers may still hold an answer of any zone that leads to a site.
+/// How long resolvers may still cache an answer, in any zone, that points to a site.
 pub(crate) async fn lingering(steering: &Steering, site: &str) -> Result<Duration, SteeringError> {
     let values = PlaceValues::of(&steering.store.current_snapshot().await?, site);
     let mut longest_ms = 0;
@@ -103,7 +103,7 @@ pub(crate) async fn lingering(steering: &Steering, site: &str) -> Result<Duratio
     Ok(Duration::from_millis(longest_ms))
 }
 
-/// Finds the services of one step among those that run at sites.
+/// Selects the services that one verification step covers, among those that point to sites.
 struct Selection<'a> {
     snapshot: &'a SteeringSnapshot,
     scenario: &'a Scenario,
@@ -113,7 +113,7 @@ struct Selection<'a> {
 }
 
 impl Selection<'_> {
-    /// Whether the answers of a service may have changed. It fails for a line that should have left, and has not.
+    /// Whether the answers of a service may have changed. Fails if a line should have left the site but has not.
     fn is_touched(&self, service: &Service) -> Result<bool, SteeringError> {
         let (name, site) = (&service.name, self.scenario.site.as_str());
         let masters = service.followed().and_then(|it| self.snapshot.masters.get(&it));
@@ -136,7 +136,7 @@ impl Selection<'_> {
         };
         let is_following = self.services == Services::Following;
         if self.scenario.change == SiteChange::Return {
-            // Where the masters are tied, the end of the evacuation moves the line, too.
+            // If the masters are split evenly between sites, the end of the evacuation also moves the line.
             let by_masters_alone = has_masters && masters.is_some_and(|it| it.sites.len() == 1);
             return Ok(if is_following {
                 has_masters

@@ -1,4 +1,4 @@
-//! Compares each spare with the server whose place it would take, as a visitor of their names sees them.
+//! Compares each spare with the server that it would replace, as a web visitor of their DNS names would see them.
 
 mod ports;
 
@@ -25,15 +25,18 @@ use super::spares::served;
 use crate::progress::millis;
 
 const AT_ONCE: usize = 32;
-/// A question starts comparisons for so long, the oldest first. For the other names, the last result counts.
+/// For how long one request keeps starting comparisons, those with the oldest results first. For the remaining names,
+/// the last result is used.
 const STARTING: Duration = Duration::from_secs(1);
-/// How many names a routine question compares, and how long it waits for them. Slower results serve the next question.
+/// How many names a routine request compares at most, and how long it waits for them. Results that arrive later are
+/// used by the next request.
 const ROUTINE: (usize, Duration) = (64, Duration::from_millis(250));
 const FORGOTTEN: Duration = Duration::from_secs(86_400);
 /// How many differences one finding shows.
 const SHOWN: usize = 8;
 
-/// One need for each spare's address that these moves lead clients to. Only addresses that a check dials are visited.
+/// One visit trial for each spare address that these moves send clients to. Only addresses that a health check connects
+/// to are visited.
 pub(super) fn needs(health: &SnapshotHealth<'_>, moves: &[LineMove]) -> Vec<Need> {
     let (snapshot, mut pairs) = (health.snapshot, BTreeMap::<ServerPair, BTreeSet<String>>::new());
     for moved in moves {
@@ -77,7 +80,7 @@ fn pairs_of(
     sites: [&Site; 2],
     family: Family,
 ) -> Option<Vec<ServerPair>> {
-    // The last resort serves something else on purpose.
+    // Skip a last resort, because it serves different content on purpose.
     let [theirs, ours] = sites.map(|site| {
         let check = service.check.as_ref().or(site.check.as_ref()).map(|it| &it.kind);
         check.filter(|it| {
@@ -85,7 +88,7 @@ fn pairs_of(
                 && service.last_resort.as_ref() != Some(&site.code)
         })
     });
-    // Sites that are checked at different ports share only the usual ones.
+    // If the two sites are checked at different ports, only the usual web ports are compared.
     let (check, port) = (theirs?, ours?.port());
     let port = port.filter(|it| check.port() == Some(*it));
     let is_secure = match check {
@@ -117,7 +120,7 @@ fn key(pair: &ServerPair, host: &str) -> Key {
 pub(super) struct Visits(Mutex<HashMap<Key, (Instant, Comparison)>>);
 
 impl Visits {
-    /// The findings of this member, in the order of the trials.
+    /// Runs the visit trials on this member, and returns the findings in the order of the trials.
     pub(super) async fn try_out(
         self: &Arc<Self>,
         steering: &Steering,
@@ -157,7 +160,7 @@ impl Visits {
         let before = self.0.lock().get(&key).map(|it| it.1.clone()).unwrap_or_default();
         let scheme = before.scheme.filter(|_| effort < Effort::Full);
         let mut found = ports::compare(visitor, pair, host, scheme).await;
-        // A single bad answer must neither raise an alert nor end one.
+        // Compare again if the result has changed: a single bad answer must neither raise an alert nor end one.
         if effort == Effort::Routine && found.differences.len() != before.differences.len() {
             found = ports::compare(visitor, pair, host, scheme).await;
         }
@@ -224,7 +227,7 @@ impl Visits {
                 ),
             )
         } else if missing > 0 {
-            // The routine comes to the other names by itself, so they raise no alert.
+            // Routine requests reach the remaining names in time, so their missing results raise no alert.
             Finding {
                 abstains: effort == Effort::Routine,
                 ..Finding::untried(message!(

@@ -1,8 +1,8 @@
-//! Takes back a failover in a replica set whose successor does not become the master. No client was sent there, and
-//! no other node was told to follow it. The next rounds try another replica.
+//! Reverts a failover in a replica set if the successor does not become the master. No client was sent to the
+//! successor, and no other node was told to follow it. The next rounds try another replica.
 //!
-//! In the cluster mode of Redis and Valkey, the same happens where a late takeover would destroy data: the successor was
-//! restarted, or it is down and the old master serves clients again.
+//! In the cluster mode of Redis and Valkey, a failover is also reverted if a late takeover would destroy data: the
+//! successor was restarted, or the successor is down and the old master serves clients again.
 
 use portolan_engine::{NodeError, Role};
 use portolan_types::{ToMessage as _, message};
@@ -12,7 +12,7 @@ use crate::events::EventKind;
 use crate::model::Node;
 use crate::probed::ProbedShard;
 
-/// How many probes a successor gets at least.
+/// How many probes a successor may take to become the master, unless `failover_after` is lower.
 const LEAST_PROBES: u32 = 3;
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
@@ -34,7 +34,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         Ok(_) => message!("cluster-is-still-replica", "is still a replica"),
         Err(error) => error.to_message(),
     };
-    // A successor that is no longer held would copy a stranger at the old master's address.
+    // Revert only if there is another replica to try. Once released from its hold, the successor would copy any foreign
+    // server at the old master's address.
     let has_choice = is_pending
         || shard.replicas().any(|(_, seen)| matches!(seen, Ok(_) | Err(NodeError::Stranger(_))));
     if has_choice && let Some(old) = plan.cluster.revert_failover(shard.index, id) {

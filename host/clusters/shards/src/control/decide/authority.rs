@@ -1,4 +1,5 @@
-//! Stores whether Sentinels decide for a replica set, so that the door of every member knows it.
+//! Stores whether Sentinels are in charge of a replica set's failovers, so that every member knows which commands it
+//! may send to the nodes.
 
 use portolan_types::message;
 

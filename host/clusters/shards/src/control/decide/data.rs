@@ -3,9 +3,9 @@
 //! A replica can become the master only after it was seen with all data of its master. One that was added
 //! while the master was down has nothing, and looks like the replica of an empty master.
 //!
-//! Writes that only one node has are found when the node learns which master to follow (`Nodes::push`).
-//! They are gone when the node's sequence number is lower than it was then, which only emptying it or a full
-//! copy does, or when a resynchronisation that the leader began is complete.
+//! Writes that only one node has are detected when the node is told which master to follow (`Nodes::push`). They count
+//! as gone when the node's sequence number drops below its value at that time, which only a flush or a full copy
+//! causes, or when a resynchronisation that the leader started is complete.
 
 use portolan_engine::{ClusterState, NodeError, NodeId, Probe, Role};
 use portolan_types::message;
@@ -15,11 +15,12 @@ use crate::events::EventKind;
 use crate::model::{Cluster, Loss, Node};
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// After so many probes without a link, a replica has missed slots that are arriving. One is not enough: its master
-/// may have died between the two probes.
+/// After this many probes without a replication link, a replica counts as having missed data of slots that are being
+/// imported. One probe is not enough: the master may have died between its own probe and the replica's.
 const APART: u32 = 2;
 
-/// After so many probes in which a linked replica is unlike its master, replication is not going to mend that.
+/// After this many probes in which a linked replica's data is unlike its master's, the replica needs a full copy:
+/// replication will not repair the difference.
 const UNLIKE_MASTER: u32 = 3;
 
 /// What a round of probes says about a node's data.
@@ -27,19 +28,19 @@ const UNLIKE_MASTER: u32 = 3;
 enum DataFinding {
     /// The node has all data that its master had at the last probe, or is the master.
     CaughtUp,
-    /// The node has no data any more, and starts again.
+    /// The node has lost all its data and starts empty.
     Fresh,
-    /// The node had writes of its own, and has less data now. They may be among what is left.
+    /// The node had stray writes and has less data than before. The stray writes may still be in the remaining data.
     Shortened,
     /// The node had writes of its own, and has copied its master's data since.
     Copied,
     /// The node has copied another server that runs in its master's place.
     Overwritten,
-    /// The node does not follow its master while slots arrive there.
+    /// The node is not replicating while its master imports slots.
     MissesImport,
     /// The node is linked, and has far fewer keys than its master, or another history.
     UnlikeMaster,
-    /// The node is a replica that has come back with less data, or that somebody has given another master.
+    /// The replica has come back with less data, or was pointed at another master outside Portolan.
     WentBack,
 }
 
@@ -78,7 +79,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         };
         plan.cluster.change_node(&node.id, |node| match finding {
             DataFinding::CaughtUp => (node.has_synced, node.synced_at) = (true, cluster.version),
-            // What a master takes from now on is the shard's, and is counted if it is replaced.
+            // A master keeps `synced_at`: its further writes belong to the shard, and are counted if it is replaced.
             DataFinding::Fresh if node.role == Role::Master => node.has_synced = false,
             DataFinding::Fresh => {
                 (node.has_synced, node.synced_at, node.needs_resync) = (false, 0, false);
@@ -141,8 +142,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Whether a new Kvrocks replica has got further than all proven ones before its master ended. A replica that was ahead of
-/// them all along has a history of its own.
+/// Whether a new Kvrocks replica overtook all synced replicas before its master died. A replica that was ahead of them
+/// all along does not count: its history has diverged.
 pub(super) fn has_overtaken_copies(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -163,7 +164,8 @@ pub(super) fn has_overtaken_copies(
     })
 }
 
-/// Whether a replica of Redis or Valkey is linked to the stranger at its master's address, as its replication id shows.
+/// Whether a Redis or Valkey replica is replicating from a foreign server at its master's address, as its replication
+/// id shows.
 fn has_copied_stranger(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, replica: &Probe) -> bool {
     let Some((master, Err(NodeError::Stranger(_)))) = shard.master() else {
         return false;
@@ -192,8 +194,8 @@ pub(super) fn was_replaced(node: &Node, probe: &Probe) -> bool {
     node.needs_resync && probe.sequence < node.strayed_at
 }
 
-/// What a probe says about a node's data that is new. `before` is its sequence number one probe ago, and `goal` what
-/// a replica must have: what the master had then, or has now.
+/// What a probe newly shows about a node's data. `before` is the node's sequence number at the previous probe. `goal`
+/// is the sequence number that a replica must reach: the lower of the master's previous and current one.
 fn finding(
     version: u64,
     probed: ProbedShard<'_>,
@@ -218,7 +220,7 @@ fn finding(
     }
     if probe.cluster_state == ClusterState::Outside {
         let has_less = probe.sequence == 0 || goes_back || was_replaced(node, probe);
-        // A node that compares histories writes one entry when it starts, so it is empty at 1.
+        // Servers that compare replication histories write one entry at start, so sequence 1 means empty.
         if node.needs_resync && node.role == Role::Slave && probe.sequence > 1 {
             return has_less.then_some(DataFinding::Shortened);
         }
@@ -229,7 +231,8 @@ fn finding(
         let is_copy = was_replaced(node, probe) && shard.is_followed_by(probe);
         return is_copy.then_some(DataFinding::Copied);
     }
-    // A Redis or Valkey replica that has read an append-only file counts from 0, whatever it has.
+    // A Redis or Valkey replica that has loaded an append-only file restarts its offset at 0, so a lower offset proves
+    // no loss there.
     let is_apart = node.role == Role::Slave && !probe.is_linked && probe.lineage.is_none();
     if node.has_synced && goes_back && is_apart {
         return Some(DataFinding::WentBack);
@@ -271,7 +274,7 @@ mod tests {
         shard.nodes().filter_map(about).collect()
     }
 
-    /// What is found about the first of two nodes; the second one is its master at version 2.
+    /// The finding about the first of two nodes. The second node is its master, at version 2.
     fn found(cluster: &Cluster, old: ProbeResult, before: Option<u64>) -> Option<DataFinding> {
         let master = says(ClusterState::At(2), Role::Master, 150);
         let first = &cluster.shards[0].nodes[0].id;
@@ -283,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn who_had_strayed_counts_again_once_its_data_was_replaced() {
+    fn a_node_with_stray_writes_is_synced_again_once_its_data_was_replaced() {
         let mut cluster = cluster(1, 2);
         let replica = cluster.shards[0].nodes[1].id.clone();
         cluster.promote(0, &replica, Some(100)).unwrap();
@@ -311,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_was_emptied_counts_for_nothing_until_it_has_caught_up() {
+    fn an_emptied_replica_is_unsynced_until_it_has_caught_up() {
         let mut cluster = cluster(1, 2);
         let replica = cluster.shards[0].nodes[1].id.clone();
         cluster.promote(0, &replica, Some(100)).unwrap();
@@ -331,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_goes_back_with_a_stranger_in_its_masters_place_has_copied_it() {
+    fn a_replica_that_goes_back_under_a_foreign_master_counts_as_overwritten() {
         let cluster = cluster(1, 2);
         let stranger = || Err(NodeError::Stranger("another".into()));
         let found = |master: ProbeResult, sequence: u64| {
@@ -346,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_counts_once_it_has_what_its_master_had() {
+    fn a_replica_is_synced_once_it_reaches_its_masters_previous_sequence() {
         let mut cluster = cluster(1, 2);
         cluster.shards[0].nodes[1].has_synced = false;
         let seen = |sequence| {
@@ -375,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_version_goes_beyond_what_any_node_was_told() {
+    fn the_next_version_exceeds_the_version_of_every_node() {
         let mut cluster = cluster(1, 2);
         let replica = cluster.shards[0].nodes[1].id.clone();
         let seen = |version| {

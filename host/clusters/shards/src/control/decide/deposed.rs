@@ -1,7 +1,8 @@
-//! Counts what a master of a Redis or Valkey cluster has taken after it was replaced.
+//! Counts the writes that a master of a Redis or Valkey cluster accepted after it was replaced.
 //!
-//! That master hears of its successor from the other nodes, and drops its own writes without asking Portolan. The writes
-//! can be counted while it waits for its full copy. Afterwards, only the fact of the copy shows that there may have been some.
+//! A replaced master learns of its successor by gossip, and drops its own writes without asking Portolan. The writes
+//! can be counted while the old master waits for its full copy. Afterwards, only the fact that it needed a full copy
+//! shows that there may have been such writes.
 
 use portolan_engine::{NodeError, Probe, Role, SHORTEST_WRITE};
 use portolan_types::{Message, message};
@@ -12,7 +13,7 @@ use crate::events::{unknown_amount, writes_lost};
 use crate::model::Node;
 use crate::probed::ProbedShard;
 
-/// Notes that the master of a shard, which is being replaced, may go on from the sequence number `shared`.
+/// Records that a master that is being replaced may accept further writes beyond the sequence number `shared`.
 pub(super) fn expect(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -29,13 +30,15 @@ pub(super) fn expect(
     }
 }
 
-/// Whether the successor was still a replica when it was probed. Until it takes over, it may get more from its master.
+/// Whether the successor was still a replica when it was probed. Until it takes over, it may receive more writes from
+/// the old master.
 pub(super) fn is_undecided(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> bool {
     let is_replica = matches!(shard.master(), Some((_, Ok(probe))) if probe.role == Role::Slave);
     inputs.cluster.uses_gossip() && is_replica
 }
 
-/// Reports the writes of former masters that have become replicas. `data` clears their `shared_up_to` in the same round.
+/// Reports the lost writes of former masters that have become replicas. The `data` step clears their `shared_up_to` in
+/// the same round.
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     if is_undecided(inputs, shard) {
         return;
@@ -60,7 +63,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Whether each change since a reading has removed a key. A master does that itself with the keys of slots that it has lost.
+/// Whether every change since the reading `was` has removed a key. A master deletes the keys of slots that it has lost,
+/// and those deletions are not client writes.
 fn has_only_dropped_keys(was: &DataReading, now: &Probe) -> bool {
     let both = was.lineage.as_ref().zip(now.lineage.as_ref());
     both.is_some_and(|(was, is)| {
@@ -68,7 +72,8 @@ fn has_only_dropped_keys(was: &DataReading, now: &Probe) -> bool {
     })
 }
 
-/// How much a former master has that its successor lacks. Both have the history up to `shared`.
+/// How much data a former master has that its successor lacks. Both share the history up to the sequence number
+/// `shared`.
 fn own_writes(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -81,8 +86,8 @@ fn own_writes(
     let has_joined =
         probe.is_linked || successor.is_some_and(|it| it.id == own.id && it.parent.is_some());
     if has_joined {
-        // A full copy leaves no parent, and a node that has nothing of its own needs none.
-        // A further failover gives it a parent again.
+        // A node without a parent replication id has made a full copy, which only a node with writes of its own needs.
+        // A later failover sets a parent id again and hides that evidence.
         let is_last = shard.shard.replaced.as_ref() == Some(&node.id);
         return (own.parent.is_none() || !is_last).then(unknown_amount);
     }

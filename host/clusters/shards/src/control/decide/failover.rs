@@ -18,7 +18,7 @@ use crate::probed::ProbedShard;
 const SAFE_MODE_ABOVE: usize = 10;
 /// How long a replica may take to catch up with a master that refuses writes, in milliseconds.
 const CATCH_UP_MS: u64 = 2_000;
-/// The sequence number of a node without data, at most: some servers write one entry when they start.
+/// The highest sequence number that a node without data can have: some servers write one entry when they start.
 const NOTHING: u64 = 1;
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     let Some((master, seen)) = shard.master().filter(|(it, _)| !it.is_appointed()) else {
@@ -72,8 +72,9 @@ fn has_replica_in_doubt(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> boo
     })
 }
 
-/// Whether a silent replica was seen with writes that its dead master's other replicas lack. Passing over it loses them for
-/// certain, so it gets the usual patience however quick the probes are.
+/// Whether failover should wait for a silent replica that was seen with writes that the other replicas of its dead
+/// master lack. Skipping that replica certainly loses the writes, so it gets the default patience even if probes are
+/// fast.
 fn is_worth_waiting_for(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, replica: &Node) -> bool {
     let best = shard.copies().map(|(_, probe)| probe.sequence).max();
     let is_ahead = inputs
@@ -135,7 +136,8 @@ fn replace_absent(
     }
     let is_stranger = matches!(shard.master(), Some((_, Err(NodeError::Stranger(_)))));
     if is_stranger && !cluster.mode.is_sharded() && !probe.is_linked && !probe.is_held {
-        // The replica is held first. Otherwise it might take over with the stranger's data.
+        // Hold the replica before promoting it. Otherwise it might first copy the foreign server at its master's
+        // address.
         plan.is_urgent = true;
         return Ok(());
     }
@@ -207,8 +209,8 @@ fn why_this_release(shard: ProbedShard<'_>, chosen: &Probe) -> Option<Message> {
     ))
 }
 
-/// How many nodes safe mode looks at, and how many of them are down. It leaves out drained nodes, and the master's
-/// site if no node there answers: the voters decide whether that site is lost.
+/// Counts the nodes that safe mode considers, and how many of them are down. Drained nodes are left out. So are the
+/// nodes at the master's site if none of them answers, because the voters decide whether that site is lost.
 fn unexplained_outages(inputs: &RoundInputs<'_>, master: &Node) -> (usize, usize) {
     let nodes = || inputs.cluster.nodes().map(|(_, node)| node);
     let is_beside = |node: &Node| master.site().is_some_and(|site| node.is_at(site));
@@ -217,7 +219,8 @@ fn unexplained_outages(inputs: &RoundInputs<'_>, master: &Node) -> (usize, usize
     (counted().count(), counted().filter(|node| inputs.health.is_down(&node.id)).count())
 }
 
-/// Replaces a master that refuses writes. It hands over, so nothing is lost. The error is the reason why the master stays.
+/// Replaces a master that refuses writes, by a handover that loses nothing. The error is the reason why the master is
+/// not replaced.
 fn replace_refusing(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -277,8 +280,8 @@ fn replace_refusing(
     Ok(())
 }
 
-/// The sequence number that `successor` needs in order to have all that its master had. A replica that must not become
-/// the master may have more than the master was seen with.
+/// The sequence number that `successor` needs in order to have all of its master's data. The other replicas count too:
+/// one that cannot be promoted may be ahead of the master's last probe.
 pub(super) fn master_had<'a>(
     known: Option<&DataReading>,
     successor: &Probe,
@@ -288,8 +291,8 @@ pub(super) fn master_had<'a>(
     known.and_then(|it| it.goal_for(successor)).max(ahead.max())
 }
 
-/// How much is lost with a master whose last known sequence number is `had`: the end of a sentence, and the event
-/// that counts it.
+/// Describes how much data a failover loses, given the old master's last known sequence number `had`. Returns the end
+/// of the failover message and, if writes are lost, the event that counts them.
 pub(crate) fn given_up(
     kind: EngineKind,
     index: usize,
@@ -324,7 +327,7 @@ pub(crate) fn given_up(
     (text, event)
 }
 
-/// Whether a replica's operator does not want it to be chosen as a master.
+/// Whether the operator has excluded a replica from promotion, in Portolan or in the node's own configuration.
 pub(crate) fn is_barred(node: &Node, probe: &Probe, views: &BTreeMap<NodeId, Vec<Peer>>) -> bool {
     let mut own = views.get(&node.id).into_iter().flatten();
     let abstains =
@@ -332,8 +335,8 @@ pub(crate) fn is_barred(node: &Node, probe: &Probe, views: &BTreeMap<NodeId, Vec
     node.is_barred() || probe.is_barred || abstains
 }
 
-/// The replica of a shard with the most data, and its sequence number; the error says why there is none. A replica
-/// without data is not chosen if the old master is known to have had some (`master_had`).
+/// The replica of a shard with the most data, and its sequence number. The error says why there is no candidate. An
+/// empty replica is not chosen if the old master is known to have had data (`master_had`).
 pub(crate) fn candidate<'a>(
     shard: ProbedShard<'a>,
     views: &BTreeMap<NodeId, Vec<Peer>>,
@@ -396,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn the_replica_that_goes_furthest_takes_over_and_never_one_of_another_shard() {
+    fn the_most_advanced_replica_of_the_same_shard_takes_over() {
         let cluster = cluster(2, 3);
         let chosen = |seen: &[ProbeResult], had: u64| most_advanced(&cluster, seen, Some(had));
         let others = || [at(99), at(99), at(99)];
@@ -418,7 +421,7 @@ mod tests {
     }
 
     #[test]
-    fn only_who_follows_the_master_can_be_compared_with_it() {
+    fn only_replicas_that_follow_the_current_master_are_candidates() {
         let mut cluster = cluster(1, 3);
         cluster.version = 4;
         cluster.shards[0].forks.add(4, 1);

@@ -1,6 +1,6 @@
-//! Redis and Valkey nodes can replace a master on their own. The store then follows them, because undoing the
-//! change would lose the writes made since. It does so whatever the options say, and without a vote of the
-//! other members: the change has already happened.
+//! Redis and Valkey nodes can replace a master on their own. The stored topology then follows their choice, because
+//! undoing it would lose the writes made since. This ignores the options and needs no vote of the other members: the
+//! change has already happened.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         old = old.map_or("nobody", |old| old.addr.as_str())
     );
     plan.events.push((EventKind::Failover, text));
-    // An old master that answers has handed over, or has gone on with a history of its own.
+    // Count lost writes only if the old master is gone. If it answers, it has either handed over or continued with its
+    // own history.
     let is_gone = shard.master().is_some_and(|(_, seen)| seen.is_err());
     let had = old.filter(|_| is_gone).and_then(|old| inputs.health.reading(&old.id));
     let lineage = shard.node(&new.id).and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref());
@@ -39,7 +40,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     if let Some((_, sequence)) = parent {
         let had = had.map(|had| had.written);
 
-        // An old master that has handed over can take over again from the first moment.
+        // An old master that has handed over has all data, so it is a failover candidate at once.
         if let Some((old, Ok(probe))) = shard.master()
             && probe.role == Role::Slave
             && (probe.is_linked || probe.sequence == *sequence)
@@ -51,8 +52,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Gives a shard the master that its nodes have chosen, and returns that if it is another one. A master that was
-/// chosen here and has not taken over yet is not given up for the one that it replaces.
+/// Records the master that a shard's nodes have chosen, and returns that node if the master has changed. A successor
+/// that Portolan chose and that has not taken over yet is not dropped in favour of the old master.
 fn follow<'a>(after: &mut Cluster, probed: ProbedShard<'a>, views: &Views) -> Option<&'a Node> {
     let ProbedShard { index, shard, .. } = probed;
     let master = master_by_nodes(probed, views)?;
@@ -68,8 +69,8 @@ fn follow<'a>(after: &mut Cluster, probed: ProbedShard<'a>, views: &Views) -> Op
     Some(master)
 }
 
-/// The master that the nodes of a shard have chosen: of those that report to be one, the one with the newest claim on
-/// its slots. A shard without slots has no claims; there the old master must have become a replica.
+/// The master that the nodes of a shard have chosen: of the nodes that report the master role, the one with the newest
+/// claim on the shard's slots. A shard without slots has no claims, so there the old master must have become a replica.
 fn master_by_nodes<'a>(shard: ProbedShard<'a>, views: &Views) -> Option<&'a Node> {
     let slots = &shard.shard.slots;
     let masters = shard.nodes().filter_map(|(node, seen)| {
@@ -100,7 +101,7 @@ mod tests {
     use crate::model::samples::cluster;
     use crate::probed::ProbeResult;
 
-    /// The cluster afterwards, and whether its first shard has another master; none if nothing changes.
+    /// The cluster after `follow`, and whether its first shard has a new master. `None` if nothing changes.
     fn followed(cluster: &Cluster, seen: &[ProbeResult], views: &Views) -> Option<(Cluster, bool)> {
         let mut after = cluster.clone();
         let is_news = follow(&mut after, cluster.probed(seen).next()?, views).is_some();
@@ -115,8 +116,8 @@ mod tests {
         Err(NodeError::Unreachable("gone".into()))
     }
 
-    /// The claims of the nodes of the first shard, by their index in it: an epoch, and all slots of the
-    /// shard.
+    /// Builds views in which nodes of the first shard claim all its slots. Each entry of `epochs` is a node's index and
+    /// the epoch of its claim.
     fn claims<const N: usize>(cluster: &Cluster, epochs: [(usize, u64); N]) -> Views {
         let shard = &cluster.shards[0];
         let claim = |(position, epoch): (usize, u64)| {
@@ -168,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shard_without_slots_changes_its_master_when_the_old_one_has_stepped_back() {
+    fn a_shard_without_slots_changes_master_once_the_old_master_is_a_replica() {
         let mut cluster = cluster(1, 2);
         cluster.shards[0].slots = SlotSet::default();
         let none = Views::new();
@@ -179,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_appointed_here_is_waited_for_unless_the_nodes_have_chosen_a_third() {
+    fn an_appointed_successor_is_awaited_unless_the_nodes_elect_a_third_node() {
         let mut cluster = cluster(1, 3);
         let replica = cluster.shards[0].nodes[1].id.clone();
         cluster.promote(0, &replica, Some(1)).unwrap();

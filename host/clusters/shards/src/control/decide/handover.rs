@@ -1,4 +1,5 @@
-//! Ends the handovers that the leader has begun, and those whose request has lost its member or its client.
+//! Completes or aborts handovers: those that the leader started, and those whose API request has lost its member or its
+//! client.
 
 use std::time::Duration;
 
@@ -10,7 +11,8 @@ use crate::events::{EventKind, NewEvent};
 use crate::model::Cluster;
 use crate::probed::ProbedShard;
 
-/// The leader waits this much longer than the request, which can tell its client what happened.
+/// The leader aborts a handover this long after its timeout, so that the API request that started it can abort first
+/// and tell its client.
 const GRACE: Duration = Duration::from_secs(1);
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
@@ -69,7 +71,7 @@ pub(crate) fn complete_handover(
         reason = handover.reason
     );
     cluster.promote(index, &handover.to, Some(successor.sequence)).ok()?;
-    // The old master has all data of the new one, so it can take over again from the first moment.
+    // The old master has all data of the new one, so it is a failover candidate at once.
     cluster.change_node(&old.id, |node| node.has_synced = true);
     Some((EventKind::Failover, text))
 }

@@ -1,7 +1,7 @@
 //! Checks a Kvrocks replica that did not answer while its restarted master was checked.
 //!
-//! The replica may have the master's last writes, which no probe has seen and the master has lost. It would keep them
-//! and miss as many new ones, and neither node would notice.
+//! A replica that missed the check of its restarted master may have writes that the master lost and no probe saw. It
+//! would keep those writes and skip the same number of new ones, and neither node would notice.
 
 use portolan_engine::{LogComparison, Role};
 use portolan_types::{Message, message};
@@ -11,11 +11,11 @@ use crate::events::recounted_strays;
 use crate::model::{Loss, Node};
 use crate::probed::ProbedShard;
 
-/// For so many probes a held replica waits for its comparison.
+/// How many probes a held replica waits for its log comparison before it gets a full copy instead.
 const PATIENCE: u32 = 20;
 
-/// Notes the replicas that were not compared with a master that is trusted from now on. Before its restart, it was last
-/// seen at the sequence number `known`.
+/// Marks for a later log comparison the replicas that were not compared before their restarted master became trusted.
+/// `known` is the master's last known sequence number before the restart.
 pub(super) fn expect(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -39,12 +39,12 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         return;
     }
     for (node, seen) in shard.nodes().filter(|(it, _)| it.compare_from.is_some()) {
-        // The own writes of a former master may have been counted by sequence numbers alone.
+        // The stray writes of a former master may have been counted by sequence numbers alone, and then need a recount.
         let was_counted = !node.has_synced && node.strayed_at > 0;
         let is_moot = node.role == Role::Master || node.needs_resync && !was_counted;
         let compared = inputs.evidence(shard).comparisons.get(&node.id);
         if !is_moot && compared.is_none() {
-            // If the replica answers and the comparison keeps failing, only a full copy is certain.
+            // If the replica answers but the log comparison keeps failing, only a full copy is safe.
             let has_waited = inputs.health.apart(&node.id) >= PATIENCE;
             if seen.as_ref().is_ok_and(|it| it.is_linked || has_waited) {
                 plan.cluster.change_node(&node.id, Node::require_resync);
@@ -72,8 +72,9 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Notes the former masters that are about to be demoted while their successor does not answer. Each may have lost writes and
-/// taken others in their place, which its sequence number does not show.
+/// Marks for a later log comparison the former masters that are about to be demoted while their successor does not
+/// answer. Such a node may have lost writes and accepted others in their place, which its sequence number does not
+/// show.
 fn expect_former_masters(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     for (node, seen) in shard
         .replicas()

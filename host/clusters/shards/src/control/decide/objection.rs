@@ -13,15 +13,18 @@ use crate::model::{Cluster, Node};
 use crate::patience::Patience;
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// How long after its last write a master stays because a replica hears it. Its replication runs in a thread of its
-/// own, so a master that hangs for good may be heard for ever.
+/// How long after its last write a silent master is kept because a replica still hears from it. Replication runs in its
+/// own thread, so a master that hangs for good may keep pinging its replicas for ever.
 const HEARD: Duration = Duration::from_secs(30);
-/// How long a replica may have heard nothing from a master that accepts connections, in seconds. An idle Kvrocks master
-/// pings every 2.1 s. It counts sleeps for that, so the pings come later on a busy machine, as during a long script.
+/// For how many seconds after the last contact a Kvrocks replica counts as hearing a master that accepts connections.
+/// An idle Kvrocks master pings every 2.1 s. It measures that time by counting sleeps, so pings come later on a busy
+/// machine, for example during a long script.
 const SILENT_S: u64 = 6;
-/// How long a replica may have heard nothing from a master that accepts no connection. Such a master is not just busy.
+/// For how many seconds after the last contact a Kvrocks replica counts as hearing a master that accepts no connection.
+/// Such a master is not merely busy.
 const UNREACHABLE_S: u64 = 3;
-/// How long a replica of Redis or Valkey may have heard nothing. Their masters ping too rarely, so only a stream of writes counts.
+/// For how many seconds after the last contact a Redis or Valkey replica counts as hearing its master. These masters
+/// ping too rarely, so only a stream of writes shows that they are alive.
 const STREAMING_S: u64 = 1;
 
 /// Why a master that is down must not be replaced yet.
@@ -38,7 +41,7 @@ pub(super) fn against_failover(
         .or_else(|| may_be_stalled(inputs, shard, master, seen))
 }
 
-/// The objection while there is a sign that a silent master is still working.
+/// Objects to a failover while there is a sign that the silent master is still working.
 fn may_be_at_work(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -53,7 +56,8 @@ fn may_be_at_work(
             "slots are moving from or to it, and it may be busy with a large key"
         ));
     }
-    // Kvrocks answers nobody while it ends its replication, and takes writes right after. No replica can vouch for it yet.
+    // A Kvrocks replica that is being promoted answers nobody while it stops replicating, and accepts writes right
+    // after. It has no replica yet that could confirm that it is alive.
     let is_taking_over =
         cluster.mode.is_sharded() && !cluster.uses_gossip() && health.was_replica(&master.id);
     if is_taking_over && silence.as_secs() < SILENT_S && may_be_busy {
@@ -76,7 +80,7 @@ fn may_be_at_work(
     ))
 }
 
-/// The objection while nothing proves that a master is dead, and its [`Patience`] is not used up.
+/// Objects to a failover while nothing proves that the master is dead and its [`Patience`] has not run out.
 fn may_be_stalled(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -85,7 +89,8 @@ fn may_be_stalled(
 ) -> Option<Message> {
     let evidence = inputs.evidence(shard);
     let is_other_process = matches!(seen, Err(NodeError::Stranger(_) | NodeError::Loading));
-    // The nodes would elect one of these replicas now, if a migration had not kept it from their elections.
+    // Do not wait if the nodes would already elect one of these replicas, had a migration not excluded it from their
+    // elections.
     let is_election_due = shard.answering().any(|(replica, _)| {
         let mut peers = evidence.views.get(&replica.id).into_iter().flatten();
         replica.is_kept_from_elections
@@ -109,7 +114,8 @@ fn may_be_stalled(
     })
 }
 
-/// Whether the answer at a master's address shows that it serves nobody, whatever the other nodes hear of it.
+/// Whether the probe result proves that the master serves no clients, whatever the other nodes report: a foreign server
+/// has its address, or the master is stuck.
 fn is_certain(seen: &ProbeResult) -> bool {
     seen.as_ref().is_err_and(|error| matches!(error, NodeError::Stranger(_)) || error.is_stuck())
 }
@@ -129,8 +135,8 @@ fn hears_master(replica: &Probe, is_silent: bool) -> bool {
     replica.is_linked && replica.last_contact_s.is_some_and(|ago_s| ago_s <= limit_s)
 }
 
-/// Why a shard's master must not be replaced although it does not answer as itself, as the replicas see it in their
-/// `views`; none if they do not watch it.
+/// Why a shard's master must not be replaced although its probe fails, according to the replicas' gossip `views`.
+/// `None` if no replica objects or has a view of the master.
 pub(crate) fn peers_object(
     cluster: &Cluster,
     shard: ProbedShard<'_>,
@@ -146,7 +152,8 @@ pub(crate) fn peers_object(
     })
 }
 
-/// The objection of one replica. `is_certain` says that the master is no longer at its address, whatever the `peers` report.
+/// Why one replica's gossip view (`peers`) speaks against replacing the master. `is_certain` says that the master is
+/// known to be gone from its address, whatever the view reports.
 fn objection(
     cluster: &Cluster,
     index: usize,
@@ -183,7 +190,7 @@ fn objection(
     })
 }
 
-/// Whether two addresses certainly differ. A name and an IP address can be the same.
+/// Whether two addresses certainly differ. A host name and an IP address may denote the same host.
 fn is_elsewhere(one: &NodeAddr, other: &NodeAddr) -> bool {
     let ip = |addr: &NodeAddr| addr.host().parse::<IpAddr>().ok();
     let ips = ip(one).zip(ip(other));
@@ -212,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_master_that_its_nodes_still_have_is_busy_and_not_dead() {
+    fn a_master_that_its_peers_do_not_mark_as_failed_is_busy_not_dead() {
         let cluster = cluster(2, 2);
         let master = &cluster.shards[0].nodes[0];
         let slots = &cluster.shards[0].slots;

@@ -6,7 +6,8 @@ use super::{RoundInputs, RoundPlan};
 use crate::model::{Node, Outage};
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// After so many probes without a link, a replica is behind. A new master costs it one.
+/// After this many probes without a replication link, a replica counts as behind. One such probe is normal after a
+/// change of master.
 const APART: u32 = 2;
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
@@ -20,7 +21,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     if inputs.cluster.uses_gossip() {
         return fit_fences(inputs, shard, plan);
     }
-    // The fence of a master that is cut off, or has lost data, stays as it is.
+    // Adjust the write fence only on a reachable, trusted master. A master that is cut off or has lost data keeps its
+    // fence.
     if let Some((master, Ok(probe))) = shard.master()
         && inputs.health.is_trusted(&master.id, probe)
         && probe.cluster_state == ClusterState::At(plan.cluster.version)
@@ -33,7 +35,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// The masters of a sharded cluster get their fences with each new version.
+/// Adjusts the number of replicas that the masters of a sharded cluster require for writes. A change bumps the topology
+/// version, because masters receive that fence with each new version.
 fn fit_fences(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     let (before, cluster) = (inputs.cluster, &mut plan.cluster);
     let is_lifted = before.min_replicas == Some(0)
@@ -81,11 +84,11 @@ fn is_behind(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, node: &Node, prob
     else {
         return was_out;
     };
-    // The two probes are not simultaneous, so the replica is compared with the master's probe before.
+    // The two probes are not simultaneous, so the replica is compared with the master's previous probe.
     let goal = health.sequence_before(&master.id).unwrap_or(u64::MAX).min(theirs.sequence);
     let limit =
         inputs.cluster.settings.replica_max_lag.unwrap_or_default().of(inputs.cluster.engine);
-    // A replica that was out must halve the limit to return, so that it does not come and go.
+    // A replica that is marked as behind returns only at half the lag limit, so that it does not flap.
     limit.is_some_and(|limit| {
         goal.saturating_sub(probe.sequence) > if was_out { limit / 2 } else { limit }
     })

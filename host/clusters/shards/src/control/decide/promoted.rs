@@ -1,5 +1,6 @@
-//! Sentinels that still run, or an operator, may promote a replica of a replica set. The store follows where clients
-//! have gone to that node: undoing it would lose their writes. A second master beside a working one is demoted.
+//! Handles a replica of a replica set that a Sentinel or an operator has promoted. If clients may have moved to that
+//! node, the stored topology follows, because undoing the promotion would lose their writes. A second master beside a
+//! working master is demoted.
 
 use portolan_engine::{ClusterState, Probe, Role};
 use portolan_types::message;
@@ -41,7 +42,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     plan.events.extend(given_up(cluster.engine, shard.index, had, shared).1);
 }
 
-/// The replica that Sentinels with a quorum have made the master, whatever Portolan knows of its data.
+/// The replica that Sentinels with a quorum have promoted. It is accepted even if Portolan does not know it to have all
+/// data.
 fn chosen_by_sentinels<'a>(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'a>,
@@ -56,13 +58,14 @@ fn chosen_by_sentinels<'a>(
     })
 }
 
-/// The replica that somebody has promoted, if clients may have gone there.
+/// The replica that was promoted outside Portolan, if clients may have moved to it.
 fn promoted_replica<'a>(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'a>,
     plan: &mut RoundPlan,
 ) -> Option<(&'a Node, &'a Probe)> {
-    // A node with one of these versions knows that it should be a replica, so it is no former master.
+    // A node at one of these topology versions was told to be a replica. If it reports the master role, it was promoted
+    // since and is not a former master.
     let current = shard.shard.forks.newest()..=inputs.cluster.version;
     let is_promoted = |probe: &Probe| {
         probe.role == Role::Master

@@ -1,4 +1,5 @@
-//! Picks the next command for each node, from the treatment of its state and from what the node already has.
+//! Picks the next command for each node, from the treatment for the node's state and from the restraints and topology
+//! that the node already has.
 
 use std::time::Duration;
 
@@ -13,26 +14,28 @@ use crate::events::EventKind;
 use crate::model::{Cluster, Node, Rival, Shard};
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// How many probes in a row a master must have been well before a replica gives up its own data for a copy.
+/// How many probes in a row a master must have been healthy before a replica's own data is replaced by a full copy.
 const STABLE: u32 = 3;
-/// A Kvrocks replica that is further behind catches up first, because it has to overtake its master to get a full copy.
+/// The largest lag, in sequence numbers, at which a Kvrocks replica is resynchronised. A replica that is further behind
+/// catches up first, because it has to overtake its master to get a full copy.
 const NEAR: u64 = 1_000_000;
 /// The pause between two attempts to resynchronise a node.
 const RESYNC_AGAIN: Duration = Duration::from_secs(20);
 
-/// A replica of Redis or Valkey that lacks keys again after a full copy drops them itself. It gets the next copy after this long.
+/// The pause between two full copies for a Redis or Valkey replica. A replica that lacks keys again after a full copy
+/// is dropping them itself, so copying sooner would not help.
 const RECOPY_AGAIN: Duration = Duration::from_secs(3_600);
 
-/// What is done at a node.
+/// A command that a round sends to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::control) enum Repair {
-    /// Give the node its topology. The argument is what the node knows now.
+    /// Push the topology to the node. The argument is the node's current cluster state.
     Push(ClusterState),
     /// Compare the content of the node's topology.
     Compare(ClusterState),
-    /// Keep the replica from its master.
+    /// Keep the replica from connecting to its master.
     Hold,
-    /// Keep the master from taking writes until the next version.
+    /// Keep the master from accepting writes until the next topology version.
     Fence,
     /// Keep the master from sending a copy of its data, or let it send one again.
     Withhold(bool),
@@ -42,7 +45,7 @@ pub(in crate::control) enum Repair {
     Resync,
 }
 
-/// What a node's topology needs.
+/// The action that a node's topology calls for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Need {
     /// The node is behind: push the topology.
@@ -60,7 +63,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
         renew_version(inputs, plan);
     }
     let (cluster, observation) = (&plan.cluster, inputs.observation);
-    // The probes of a round in which somebody else has changed the cluster may show an outdated topology.
+    // If the cluster was changed from outside the round while it probed, the probes may show an outdated topology.
     let is_current = observation.is_settled || cluster.version != inputs.cluster.version;
     let (mut repairs, mut notices, mut suspects) = (vec![], vec![], vec![]);
     for shard in cluster.probed(&observation.seen) {
@@ -85,7 +88,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
     plan.notices.extend(notices);
 }
 
-/// Publishes the same topology under the next version, if a node needs that.
+/// Publishes the same topology under the next version, if a node has differing content or a fence that must be lifted.
 fn renew_version(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
     if !inputs.differing.is_empty() && plan.cluster.version == inputs.cluster.version {
         // Nodes ignore a version that they already have. A forced push could undo a failover: by the time it arrives,
@@ -99,7 +102,7 @@ fn renew_version(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
         );
         plan.events.push((EventKind::TopologyPushed, text));
     }
-    // Only a later version lifts the fence of a master that has been checked.
+    // Only a higher topology version lifts the fence of a restarted master whose data has been checked.
     let is_stuck = |(id, version): (&NodeId, &u64)| {
         *version == plan.cluster.version && !plan.unchecked.contains(id)
     };
@@ -108,7 +111,7 @@ fn renew_version(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
     }
 }
 
-/// A node that is being treated.
+/// A node for which the next repair is being chosen, with its probe and the round's inputs.
 #[derive(Clone, Copy)]
 struct Patient<'a> {
     inputs: &'a RoundInputs<'a>,
@@ -118,7 +121,7 @@ struct Patient<'a> {
 }
 
 impl Patient<'_> {
-    /// The repair that imposes a restraint, unless the node has it, or the danger that it averts is absent.
+    /// The repair that imposes a restraint. `None` if the node already has the restraint or does not need it.
     fn impose(self, restraint: Restraint) -> Option<Repair> {
         let (holds, id) = (&self.inputs.observation.holds, &self.node.id);
         match (restraint, self.seen) {
@@ -143,7 +146,7 @@ impl Patient<'_> {
         }
     }
 
-    /// The first repair that the node needs, among those that `care` includes.
+    /// The first repair that the node needs, among the repairs that the `care` level allows.
     fn follow_up(self, care: Care) -> Option<Repair> {
         let Self { inputs, shard, node, seen } = self;
         let probe = seen.as_ref().ok().filter(|_| care >= Care::Topology)?;
@@ -167,8 +170,8 @@ impl Patient<'_> {
     }
 }
 
-/// Whether a replica with writes of its own can give them up. After a loss they may be the last copy, so they stay
-/// until an operator has accepted it.
+/// Whether a replica with stray writes may be overwritten by a full copy. After a data loss the replica may hold the
+/// last copy of some writes, so it is left alone until an operator accepts the loss.
 fn is_due_for_resync(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -211,14 +214,14 @@ fn need(
     let Ok(probe) = seen else {
         return Need::Nothing;
     };
-    // The probe says that the node is not what it should be, or is just changing.
+    // The node reports another id or role than the stored one: it is misconfigured, or is in the middle of a change.
     let is_odd = probe.id.as_ref() != Some(&node.id) || probe.role != node.role;
     match probe.cluster_state {
         ClusterState::Outside => Need::Push,
         ClusterState::At(version) if version < cluster.version => Need::Push,
         ClusterState::At(version) if version > cluster.version => Need::Explain,
         ClusterState::At(_) if !cluster.mode.is_sharded() => {
-            // Outside cluster mode, the probe shows all that a node knows.
+            // Outside cluster mode, the probe shows the node's whole topology, so no separate comparison is needed.
             let differs = |shard: &Shard| {
                 shard.is_left_by(probe)
                     || probe.is_fenced != (shard.is_handing_over() && node.role == Role::Master)
@@ -229,7 +232,7 @@ fn need(
             }
         }
         ClusterState::At(_) if compare || is_odd => Need::Compare,
-        // A node that misses a master may look for it at an old address.
+        // Also push if the node reports the cluster as down: it may be looking for a master at an old address.
         ClusterState::Gossip
             if compare || is_odd || !was_pushed || probe.is_cluster_down && !probe.is_held =>
         {
@@ -247,7 +250,7 @@ mod tests {
     use crate::model::samples::cluster;
 
     #[test]
-    fn who_is_behind_is_pushed_and_who_is_ahead_is_not() {
+    fn a_node_with_an_older_version_is_pushed_and_one_with_a_newer_is_not() {
         let mut cluster = cluster(1, 1);
         cluster.version = 7;
         let node = cluster.shards[0].nodes[0].clone();

@@ -1,8 +1,9 @@
 //! Checks a master that was restarted. It keeps its id and its slots, and may have less data: nothing, an old
 //! snapshot, or a log without its end. Its replicas would copy that, so they are held until the master is checked.
 //!
-//! A master whose history went back, or that cannot show that it has all that a replica has, has failed. The replica
-//! with the most data replaces it at once. No vote is needed: the evidence is what the nodes have said, not their silence.
+//! A restarted master counts as failed if its history went back, or if it cannot prove that it has all data of a
+//! replica. The replica with the most data replaces it at once. No vote is needed: the evidence is what the nodes have
+//! said, not their silence.
 //!
 //! `ahead` and `lineage` measure what is missing, this module gives the [`Verdict`], and `replace` carries out a failover.
 
@@ -25,10 +26,11 @@ use crate::events::{EventKind, writes_lost};
 use crate::model::{Loss, Node};
 use crate::probed::ProbedShard;
 
-/// A replica that waits for a full copy has logged at least this much padding, which no client has written.
+/// A lead of this many log entries or more is not counted as lost writes: it is padding that a replica logs in order to
+/// get a full copy.
 const PADDING: u64 = 50_000;
 
-/// What becomes of a restarted master. The first that applies counts.
+/// What happens to a restarted master. The first variant that applies is chosen.
 enum Verdict<'a> {
     /// An operator has accepted the loss, so the master is trusted as it is.
     Accepted,
@@ -40,7 +42,7 @@ enum Verdict<'a> {
     AwaitKeeper(&'a Node, Amount),
     /// The master has lost data that no failover can bring back.
     Lost(Amount),
-    /// Nothing is missing.
+    /// The master has lost nothing.
     Whole,
 }
 
@@ -50,13 +52,14 @@ struct Restart<'a> {
     shard: ProbedShard<'a>,
     master: &'a Node,
     probe: &'a Probe,
-    /// The last reading of the former process.
+    /// The last reading of the master before its restart.
     known: Option<&'a DataReading>,
-    /// How much the master has lost since that reading.
+    /// How much the master has lost since its last reading before the restart.
     lost: Option<Amount>,
     /// The replicas with more data that could replace the master.
     successors: Vec<ReplicaAhead<'a>>,
-    /// The replicas with more data that cannot, because they have other writes by now.
+    /// The replicas that have data that the master lacks, but cannot replace it because they have received other writes
+    /// since.
     witnesses: Vec<ReplicaAhead<'a>>,
 }
 
@@ -75,7 +78,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     match restart.verdict() {
         Verdict::Accepted => {
             restart.trust(plan);
-            // The loss was not counted while a replica could still undo it.
+            // Count the loss at its acceptance. It was not counted earlier, while a replica could still undo it.
             let kept = shard.shard.loss.as_ref().filter(|_| restart.earlier_loss().is_some());
             plan.events.extend(kept.map(|it| writes_lost(shard.index, &it.amount(), &it.reason)));
         }
@@ -188,11 +191,11 @@ impl<'a> Restart<'a> {
         }
     }
 
-    /// The most that any evidence says the master has lost.
+    /// The largest loss of the master that any of the evidence shows.
     fn missing(&self) -> Option<Amount> {
         let seen_now = self.witnesses.iter().map(|it| it.missing).chain(self.lost).max();
         match self.probe.lineage {
-            // Clients may have deleted keys since, so the first count is the better one.
+            // With Redis and Valkey, prefer the loss that was recorded first: clients may have deleted keys since.
             Some(_) => self.earlier_loss().or(seen_now),
             None => self.earlier_loss().max(seen_now),
         }
@@ -205,8 +208,8 @@ impl<'a> Restart<'a> {
         Some((loss.count, unit.unwrap_or("bytes")))
     }
 
-    /// A replica that is down, had the data, and will not be overwritten when it returns. A master of Redis or Valkey can
-    /// withhold its copy. A Kvrocks replica must have been held in time.
+    /// A replica that is down, had the data, and will not be overwritten when it returns. That requires a Redis or
+    /// Valkey master, which can withhold full copies, or a Kvrocks replica that was held in time.
     fn keeper(&self) -> Option<&'a Node> {
         let kept_by = self.shard.shard.loss.as_ref().and_then(|it| it.kept_by.as_ref());
         let is_held = |node: &Node| {
@@ -220,7 +223,8 @@ impl<'a> Restart<'a> {
         found.filter(|_| self.inputs.is_upgraded).map(|(node, _)| node)
     }
 
-    /// Makes the master's data the shard's.
+    /// Accepts the restarted master's data as the shard's data, and marks Kvrocks replicas that may differ for a
+    /// resync.
     fn trust(&self, plan: &mut RoundPlan) {
         let Self { inputs, shard, probe, .. } = *self;
         plan.trusted.push((self.master.id.clone(), probe.into()));
@@ -281,7 +285,7 @@ impl<'a> Restart<'a> {
     }
 }
 
-/// Reports a loss that no failover can undo. It is trouble until an operator accepts it.
+/// Reports a data loss that no failover can undo. The loss is shown as a trouble until an operator accepts it.
 pub(super) fn record(inputs: &RoundInputs<'_>, index: usize, loss: Loss, plan: &mut RoundPlan) {
     plan.events.push(writes_lost(index, &loss.amount(), &loss.reason));
     if inputs.is_upgraded {
@@ -309,7 +313,7 @@ pub(in crate::control) fn awaits_replica(
         _ if !node.has_synced => false,
         Err(NodeError::Loading) => true,
         Err(error) => error.is_absence() && !health.is_down(&node.id),
-        // A node that has forgotten its role is held and made a replica first.
+        // Wait for a replica that has forgotten its role: it must first be held and made a replica again.
         Ok(probe) => {
             !shard.cluster.mode.is_sharded() && probe.cluster_state == ClusterState::Outside
         }

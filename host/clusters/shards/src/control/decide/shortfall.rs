@@ -1,5 +1,5 @@
-//! Counts what a successor lacks once it has taken over. Until then, a replica of Redis or Valkey that is still linked may get
-//! writes that were on their way.
+//! Counts the writes that a successor lacks once it has taken over. They cannot be counted earlier: a Redis or Valkey
+//! replica that is still linked may yet receive writes that are in transit.
 
 use portolan_engine::Role;
 
@@ -15,7 +15,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         seen => seen.as_ref().ok().and_then(|it| it.lineage.as_ref()),
     };
     plan.cluster.shards[shard.index].shortfall = None;
-    // A failover that was taken back has given up nothing.
+    // If the failover was reverted, no writes were lost.
     if master.id != shortfall.of {
         let forked_at = lineage.and_then(|it| it.parent.as_ref()).map_or(0, |it| it.1);
         let got = shortfall.got.max(forked_at);

@@ -6,21 +6,21 @@ use super::{RoundInputs, RoundPlan};
 use crate::model::{Node, Rival};
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// What a node is to its shard. `treatment` says what it gets for that.
+/// The state of a node in its shard. `treatment` maps each state to restraints and repairs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NodeState {
     /// The node does not answer.
     Absent,
     /// Another server answers at the node's address.
     Stranger,
-    /// Somebody else decides the node's role, or has just changed it.
+    /// Another controller decides the node's role, or the role was just changed outside Portolan.
     Contested,
     /// Sentinels decide the node's role, and the store agrees with them.
     Delegated,
 
     /// A master with the shard's data.
     Serving,
-    /// A master that was chosen, and has not been seen in that role.
+    /// A newly chosen master that has not been seen in that role yet.
     TakingOver,
     /// A restarted master that is about to be compared with its replicas.
     Unproven,
@@ -33,9 +33,10 @@ pub(super) enum NodeState {
     Following,
     /// A replica with data that its master may have lost, or that might copy another server at its master's address.
     Keeper,
-    /// A replica of whose master too little is known, or that has to be compared with its master first.
+    /// A replica that must wait: too little is known about its master, or its log has to be compared with the master's
+    /// first.
     Waiting,
-    /// A former master that still calls itself one.
+    /// A former master that still reports the master role.
     Deposed,
     /// A replica whose data only a full copy can mend.
     NeedsCopy,
@@ -46,9 +47,9 @@ pub(super) enum NodeState {
 pub(super) enum MasterData {
     /// The master has the shard's data.
     Sound,
-    /// The master may have less than its replicas, now or when it returns.
+    /// The master may have less data than its replicas, at present or when it returns.
     InDoubt,
-    /// The master does not answer here, a majority does not miss it, and nothing has suggested a restart.
+    /// The master does not answer the leader, but no majority of voters finds it down, and nothing suggests a restart.
     Elsewhere,
     Unknown,
 }
@@ -77,7 +78,8 @@ impl MasterData {
 }
 
 impl NodeState {
-    /// `shard` is as `plan` has it. `rival` is that of its cluster.
+    /// Derives the state of a node. `shard` must be the shard as it stands in `plan`, and `rival` the other controller
+    /// of its cluster, if any.
     pub(super) fn of(
         shard: ProbedShard<'_>,
         (node, seen): (&Node, &ProbeResult),
@@ -124,7 +126,8 @@ impl NodeState {
         data: MasterData,
         plan: &RoundPlan,
     ) -> Self {
-        // In cluster mode, a master without a topology serves nobody, and so cannot go on serving.
+        // In cluster mode, a master without a topology serves no clients, so it cannot be `Diminished`, the state of a
+        // master that keeps serving.
         let can_serve =
             probe.cluster_state != ClusterState::Outside || !shard.cluster.mode.is_sharded();
         match data {
@@ -139,7 +142,8 @@ impl NodeState {
     fn of_replica(node: &Node, probe: &Probe, master: MasterData) -> Self {
         let may_follow =
             probe.is_linked || matches!(master, MasterData::Sound | MasterData::Elsewhere);
-        // A replica that is ahead of its master would get a full copy before it is compared.
+        // A replica that awaits a log comparison must wait: if it is ahead of its master, it would get a full copy
+        // before it is compared.
         if !may_follow || node.compare_from.is_some() {
             Self::Waiting
         } else if probe.role == Role::Master {

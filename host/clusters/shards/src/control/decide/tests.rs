@@ -1,4 +1,4 @@
-//! Whole decisions, over several rounds.
+//! Tests of the complete decision, over several rounds.
 
 mod last_copy;
 mod placement;
@@ -18,7 +18,7 @@ use crate::group::DownVotes;
 use crate::model::samples::cluster;
 use crate::probed::ProbeResult;
 
-/// A leader whose decisions are always stored.
+/// A test leader that runs rounds and always succeeds in storing its decisions.
 struct Leader {
     cluster: Cluster,
     health: ProbeHistory,
@@ -26,15 +26,15 @@ struct Leader {
     now: Instant,
     comparison: Option<LogComparison>,
     since_start: SinceStart,
-    /// Whether a master that does not answer here listens, and the other voters reach it.
+    /// Whether a master that does not answer the leader is listening and reachable for the other voters.
     is_reached_by_others: bool,
-    /// Whether its address accepts no connection.
+    /// Whether the master's address accepts no connection.
     is_silent: bool,
     holds: HoldState,
 }
 
 impl Leader {
-    /// Shards of a master and a replica that have been seen with 100 writes.
+    /// A leader with `shards` shards. Each has a master and a replica that were probed at sequence number 100.
     fn of(shards: usize) -> Self {
         let mut leader = Self::new(cluster(shards, 2));
         let well = vec![[master("first", 100), replica(true, 100)]; shards].concat();
@@ -59,7 +59,7 @@ impl Leader {
         }
     }
 
-    /// A round, a second after the last one.
+    /// Runs a round, one second after the previous one.
     fn round(&mut self, seen: &[ProbeResult]) -> RoundPlan {
         self.now += Duration::from_secs(1);
         let mut seen = seen.to_vec();
@@ -216,7 +216,7 @@ fn a_replica_that_misses_one_probe_is_waited_for() {
 }
 
 #[test]
-fn what_a_successor_has_got_before_it_took_over_is_no_loss_of_the_former_master() {
+fn writes_that_reach_the_successor_before_its_takeover_are_not_lost() {
     let node = |role, sequence, id: &str, forked_at: Option<u64>| {
         let lineage = Lineage {
             id: id.into(),
@@ -254,7 +254,7 @@ fn what_a_successor_has_got_before_it_took_over_is_no_loss_of_the_former_master(
 }
 
 #[test]
-fn what_a_linked_successor_lacks_is_counted_when_it_has_taken_over() {
+fn the_shortfall_of_a_linked_successor_is_counted_after_its_takeover() {
     let with_history = |seen: ProbeResult, parent| {
         let lineage = Lineage {
             id: "new".into(),
@@ -321,7 +321,7 @@ fn voters_that_reach_a_master_release_its_replicas_only_if_it_was_never_gone() {
 }
 
 #[test]
-fn a_master_that_is_back_with_less_is_replaced_at_once() {
+fn a_master_that_returns_with_less_data_is_replaced_at_once() {
     let mut leader = Leader::of(1);
     let plan = leader.round(&[master("second", 60), held(100)]);
     assert_eq!(kinds(&plan.events), [EventKind::Failover]);
@@ -376,7 +376,7 @@ fn a_loss_that_is_seen_too_late_is_counted_once() {
 }
 
 #[test]
-fn a_redis_master_is_judged_by_what_it_has_loaded() {
+fn a_restarted_redis_master_is_judged_by_the_data_it_has_loaded() {
     let lineage = |id: &str, keys, log_bytes: Option<u64>| Lineage {
         id: id.into(),
         parent: None,
@@ -512,7 +512,7 @@ fn a_master_that_has_handed_over_can_replace_its_successor_at_once() {
 }
 
 #[test]
-fn a_replica_that_comes_back_with_less_does_not_replace_its_master() {
+fn a_replica_that_returns_with_less_data_does_not_replace_its_master() {
     for sequence in [1, 40] {
         let mut leader = Leader::of(1);
         leader.rounds(2, &[gone(), gone()]);

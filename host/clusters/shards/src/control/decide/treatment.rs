@@ -1,4 +1,4 @@
-//! What a node gets in each state: one table for each kind of server.
+//! The restraints and repairs that a node gets in each state, with one table for each kind of server.
 //!
 //! | Restraint | Kvrocks | Redis and Valkey |
 //! |---|---|---|
@@ -6,8 +6,9 @@
 //! | `Withhold` | not possible | delays full copies for decades |
 //! | `Fence` | gives up its slots, or follows a master that does not exist | pauses its writes; in cluster mode, waits for replicas |
 //!
-//! A deposed master is fenced too, by the push that demotes it, because requests push as well. Two more restraints follow from
-//! what an operator or a migration has stored, and not from a state: `is_kept_from_elections` and `is_volatile`.
+//! A deposed master is also fenced, but by the push that demotes it, because API requests push topologies too. Two more
+//! restraints, `is_kept_from_elections` and `is_volatile`, follow from what an operator or a migration has stored and
+//! not from a node's state.
 
 use portolan_engine::{ClusterMode, EngineKind};
 
@@ -24,7 +25,7 @@ pub(super) enum Restraint {
     Fence,
 }
 
-/// How far a round goes with a node once the node has its restraints. Each step includes those before it.
+/// Which repairs a round may make on a node once its restraints are in place. Each level includes the levels before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Care {
     /// The node gets no other command.
@@ -37,7 +38,7 @@ pub(super) enum Care {
     Copy,
 }
 
-/// The restraints to impose, in their order, and what follows.
+/// The restraints to impose on a node, in order, and the level of repairs that may follow.
 pub(super) type Treatment = (&'static [Restraint], Care);
 
 pub(super) fn of(kind: EngineKind, mode: ClusterMode, state: NodeState) -> Treatment {
@@ -82,7 +83,8 @@ fn of_redis_set(state: NodeState) -> Treatment {
     }
 }
 
-/// In cluster mode, a master takes no writes in its first two seconds, so an unproven one needs no fence.
+/// The treatment of the nodes of a Redis or Valkey cluster. In cluster mode a master accepts no writes in its first two
+/// seconds, so an unproven master needs no fence.
 #[rustfmt::skip]
 fn of_redis_cluster(state: NodeState) -> Treatment {
     use NodeState::*;

@@ -1,7 +1,7 @@
 //! Decides for a cluster that is only watched. The store follows the nodes, and no node gets a command.
 //!
-//! The steps that would act work on a copy of the cluster, as if Portolan alone were in charge. What they find out about the data
-//! counts, and the successors that they choose are only reported.
+//! The decision steps that would act run on a copy of the cluster, as if Portolan alone were in charge. Their findings
+//! about the data are kept, but the successors that they choose are only reported.
 
 use std::collections::BTreeMap;
 
@@ -63,7 +63,8 @@ fn successor(plan: &RoundPlan, shard: ProbedShard<'_>) -> Option<NodeAddr> {
     Some(node.addr.clone())
 }
 
-/// Removes an accepted loss, and the mark of a Redis or Valkey replica to which somebody else has given a full copy.
+/// Removes an accepted loss, and clears `needs_resync` on a Redis or Valkey replica that was given a full copy outside
+/// Portolan.
 fn forget_mended(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     let Some((master, Ok(_))) = shard.master() else {
         return;

@@ -2,11 +2,11 @@
 
 use portolan_engine::{Lineage, Probe};
 
-/// What a node has said about its data.
+/// What a node reported about its data in one probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct DataReading {
     pub(crate) sequence: u64,
-    /// See [`Probe::written`].
+    /// The sequence number of the node's last write, as given by [`Probe::written`].
     pub(crate) written: u64,
     pub(crate) process: Option<String>,
     pub(crate) lineage: Option<Lineage>,
@@ -24,7 +24,7 @@ impl From<&Probe> for DataReading {
 }
 
 impl DataReading {
-    /// Whether the replication ids of Redis or Valkey show that a node has a part of this history.
+    /// Whether the Redis or Valkey replication ids show that a node shares history with this reading.
     pub(crate) fn is_related_to(&self, node: &Probe) -> bool {
         self.lineage
             .as_ref()
@@ -32,7 +32,8 @@ impl DataReading {
             .is_some_and(|(ours, theirs)| ours.is_related_to(theirs))
     }
 
-    /// The sequence number that a replica needs in order to have all of this data; none if it counts another history.
+    /// The sequence number that a replica needs in order to have all data of this reading. `None` if the replica's
+    /// offset belongs to an unrelated history.
     pub(crate) fn goal_for(&self, replica: &Probe) -> Option<u64> {
         match self.lineage.as_ref().zip(replica.lineage.as_ref()) {
             Some((ours, theirs)) if theirs.keys > 0 && !ours.is_related_to(theirs) => None,
@@ -40,8 +41,8 @@ impl DataReading {
         }
     }
 
-    /// Gives the probe of a replica the position that this reading of its former process had, if its append-only file is
-    /// as long as it was. The server itself forgets the position. Returns none otherwise.
+    /// Writes the replication position from before a replica's restart into its probe, because the server itself
+    /// forgets the position. Returns `None` and changes nothing if the append-only file has shrunk or keys are missing.
     pub(super) fn restore_position(&self, probe: &mut Probe) -> Option<()> {
         let (was, is) = (self.lineage.as_ref()?, probe.lineage.as_mut()?);
         let grown = u64::try_from(is.log_growth(was)?).ok()?;

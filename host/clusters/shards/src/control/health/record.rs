@@ -22,7 +22,8 @@ fn is_deposed(node: &Node, probe: &Probe) -> bool {
 }
 
 impl ProbeHistory {
-    /// Corrects the probes of replicas that were restarted with their files, and have not been linked since.
+    /// Restores the replication position in the probes of replicas that were restarted from their files and have not
+    /// been linked since.
     pub(in crate::control) fn restore_positions(
         &mut self,
         cluster: &Cluster,
@@ -77,7 +78,7 @@ impl ProbeHistory {
         }
     }
 
-    /// Counts a miss beside the one that the round is about to record.
+    /// Counts one extra missed probe, in addition to the miss that the round is about to record.
     pub(in crate::control) fn record_further_miss(&mut self, id: &NodeId) {
         self.nodes.entry(id.clone()).or_default().misses.count += 1;
     }
@@ -96,8 +97,7 @@ impl ProbeHistory {
         match seen {
             Err(error) if error.is_absence() || node.role == Role::Master && error.is_stuck() => {
                 health.misses.note(true, self.now, spacing);
-                // A node that is silent may answer again. A node that was replaced does not come back by
-                // waiting.
+                // A silent node may answer again, but a node whose address another server has taken is down at once.
                 let is_certain = matches!(error, NodeError::Stranger(_));
                 if (is_certain || health.misses.count >= failover_after) && !health.is_down {
                     health.is_down = true;
@@ -114,7 +114,7 @@ impl ProbeHistory {
                     self.events.extend((!node.is_resting()).then_some((EventKind::NodeDown, text)));
                 }
             }
-            // The node is alive; it counts neither as down nor as back.
+            // A node that is loading its data is alive, but counts neither as down nor as back.
             Err(NodeError::Loading) => {}
             _ => {
                 (health.misses, health.has_accepted) = (Streak::default(), false);
@@ -129,7 +129,8 @@ impl ProbeHistory {
         }
     }
 
-    /// Reports the restart of a replaced Redis or Valkey master that may have gone on taking writes. Only its process could count them.
+    /// Reports the restart of a replaced Redis or Valkey master that may have kept accepting writes. The restart has
+    /// destroyed the evidence for counting them.
     fn report_restart_of_deposed(
         &mut self,
         shard: ProbedShard<'_>,
@@ -166,7 +167,8 @@ impl ProbeHistory {
         health.has_only_ended = is_leading;
     }
 
-    /// The event for a successor that has copied its restarted master between its last probe as a replica and its takeover.
+    /// The event that reports lost writes if a successor made a full copy of its restarted master between its last
+    /// probe as a replica and its takeover.
     fn loss_by_late_copy(
         &self,
         shard: ProbedShard<'_>,
@@ -180,11 +182,12 @@ impl ProbeHistory {
             && self.was_replica(&node.id)
             && self.is_trusted(&node.id, probe)
             && !shard.shard.has_handed_over(old);
-        // A replica that has forgotten its position begins another history without any copy.
+        // A replica that has forgotten its replication position starts a new history without a full copy, so a new id
+        // proves nothing.
         if known.sequence <= 1 || self.of(&node.id, |it| it.has_restored_position) {
             return None;
         }
-        // Two failovers between two probes also leave no id in common, but they never go back.
+        // Two failovers between two probes also leave no replication id in common, but they never lower the offset.
         let copied_up_to = is.parent.as_ref().map_or(probe.sequence, |(_, at)| *at);
         (is_successor && was.keys > 0 && !was.is_related_to(is) && copied_up_to < known.written)
             .then(|| {
@@ -224,7 +227,8 @@ impl ProbeHistory {
         if node.role == Role::Master {
             health.as_master = Some((probe.into(), slots.clone()));
         }
-        // A restart can remove the mark of a resynchronisation, as the full copy would.
+        // Forget a running resynchronisation after a restart: a restart can remove the completion mark just as the full
+        // copy would.
         health.resync.take_if(|_| is_restarted);
         (health.is_suspect, health.read_at) = (false, Some(self.now));
         health.has_restored_position = health.before_restart.is_some();

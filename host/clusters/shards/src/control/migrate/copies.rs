@@ -1,5 +1,5 @@
-//! Sees to it that migrated keys have more than one copy. The source deletes its own when the slots get their new
-//! owner, so from then on only the target's replicas can replace the target.
+//! Ensures that migrated keys have more than one copy. The source deletes its keys when the slots get their new owner,
+//! so from then on only the target's replicas can replace the target.
 
 use std::time::Duration;
 
@@ -41,8 +41,8 @@ impl Migrator<'_> {
         })
     }
 
-    /// Before slots get their new owner, finds out which of its replicas have their keys. A replica that has not
-    /// cannot become the master until it has caught up.
+    /// Before slots get their new owner, finds out which of the target's replicas have the migrated keys. A replica
+    /// without them cannot become the master until it has caught up.
     pub(super) async fn count_copies(
         &self,
         cluster: &Cluster,
@@ -56,7 +56,7 @@ impl Migrator<'_> {
         let (Some(master), replicas) = (shard.master(), replicas(shard)) else {
             return (next, vec![]);
         };
-        // Nodes that gossip have moved the slots already.
+        // In a Redis or Valkey cluster, the keys have already left the source at this point.
         let source_has_keys = !cluster.uses_gossip();
         if source_has_keys && shard.loss.as_ref().is_some_and(|loss| loss.kept_by.is_some()) {
             let reason = message!(
@@ -80,7 +80,8 @@ impl Migrator<'_> {
         }
         let goal = match seen {
             Ok(probe) => probe.sequence,
-            // The rounds have marked the replicas that did not follow it to the end.
+            // The target does not answer. The rounds have cleared `has_synced` on the replicas that missed part of the
+            // import.
             Err(error) if source_has_keys && !replicas.iter().any(|node| node.has_synced) => {
                 let reason = message!(
                     "cluster-target-no-replica-keys",
@@ -93,7 +94,7 @@ impl Migrator<'_> {
         };
         let reached = replicas.iter().map(|node| self.reaches(cluster, shard, node, goal));
         let reached = join_all(reached).await;
-        // The target may have ended while its replicas were catching up.
+        // Check the target again: it may have exited while its replicas were catching up.
         if source_has_keys && reached.contains(&false) {
             let seen = self.nodes.probe(cluster, master).await;
             if let Some(reason) = self.may_have_lost_import(cluster, master, &seen).await {
@@ -104,7 +105,8 @@ impl Migrator<'_> {
         (next, ids.zip(reached).collect())
     }
 
-    /// The reason to wait if the process that has got the keys has ended. Its last keys may be on no disk and at no replica.
+    /// The reason to wait if the target's process has exited since it received the keys. The last keys may be neither
+    /// on its disk nor on a replica.
     async fn may_have_lost_import(
         &self,
         cluster: &Cluster,

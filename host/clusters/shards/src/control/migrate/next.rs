@@ -16,33 +16,34 @@ use crate::model::{Cluster, Shard};
 pub(super) enum NextStep {
     /// Look again later; the text says what the job waits for.
     Wait(Message),
-    /// It cannot start yet, for this reason; others may.
+    /// The job cannot start yet, for this reason. Other jobs may go first.
     Postpone(Message),
     /// Ask the source to start.
     Start {
         source: NodeId,
-        /// Whether either end remembers an earlier migration of the same slots: then such a memory proves
-        /// nothing.
+        /// Whether either end remembers an earlier migration of the same slots. If so, a remembered migration does not
+        /// prove that this attempt succeeded.
         was_there: bool,
-        /// Whether the source persists its topology, which it must not meanwhile.
+        /// Whether the source persists its topology. Persistence must be switched off during the migration.
         persists: bool,
-        /// The target; none in a group that cannot store that yet.
+        /// The target's process. `None` while some members run a release that cannot store it.
         receiver: Option<ImportProcess>,
     },
-    /// Enter this state.
+    /// Move the job to this state.
     State(JobState),
-    /// All slots have arrived, and their new owner forbids writes to these.
+    /// All slots have arrived, but their new owner forbids writes to this range.
     WriteForbidden(SlotRange),
     /// The migration continues; this is its progress.
     Progress(Migration),
     /// Move slots from one shard to another in the topology. The job is done when all of its slots are at its
     /// target.
     Move { slots: SlotSet, from: usize, to: usize, keys: Option<u64> },
-    /// So many keys existed at both ends with different values.
+    /// This many keys existed at both ends with different values.
     Conflicts(u64),
     /// This attempt has failed.
     Retry(Message),
-    /// The source refuses to send the slots again until this detour is done.
+    /// Retry after this detour: the source refuses to send the slots again until another slot has left it and come
+    /// back.
     RetryAfter(Detour, Message),
     /// No further attempt can help.
     GiveUp(Message),
@@ -104,7 +105,8 @@ impl Migrator<'_> {
         if let Err(error) = self.close_leftovers(cluster, job, target).await {
             return NextStep::Postpone(error.to_message());
         }
-        // No key moves before the slots are reopened: it might overwrite one that has moved already.
+        // Reopen half-moved slots before any key moves. Otherwise a key might overwrite its copy that has already
+        // moved.
         let reopened = door.reopen(&ends.transfer).await;
         let next = match job.state {
             _ if let Ok(conflicts @ 1..) = reopened => return NextStep::Conflicts(conflicts),
@@ -133,7 +135,7 @@ impl Migrator<'_> {
         // If slots move one by one, those that moved before the failure stay where they are.
         let has_failed = matches!(next, NextStep::Retry(_) | NextStep::GiveUp(_));
         if has_failed && cluster.uses_gossip() {
-            // A slot that stays open is a trouble, so a failure here needs no report.
+            // A slot that stays open is reported as a trouble, so a failure to close it needs no report here.
             let _ = door.close_untouched(&ends.transfer).await;
             let moved = moved(engine, &ends.transfer).await;
             if let Ok(slots) = moved
@@ -171,7 +173,8 @@ impl Migrator<'_> {
             Ok(Arrived::Not { was_there }) => was_there,
             Err(reason) => return NextStep::Retry(reason),
         };
-        // A master of Redis is paused while it hands over, and aborts if its slots change meanwhile.
+        // Wait for a change of master to finish. A Redis master is paused while it hands over, and aborts if its slots
+        // change meanwhile.
         let is_changing =
             |shard: &Shard| shard.handover.is_some() || shard.is_switching && cluster.uses_gossip();
         if let Some(index) = [from, to].into_iter().find(|at| is_changing(&cluster.shards[**at])) {
@@ -249,7 +252,7 @@ impl Migrator<'_> {
         let started = match asked.await {
             Ok(Started::Accepted) => return NextStep::State(JobState::Running),
             Ok(started) => started,
-            // The failover takes care of a master that is down.
+            // Just wait if the source is down: the failover deals with that.
             Err(error) if error.is_absence() => {
                 return NextStep::Wait(message!("{source} {error}"));
             }
@@ -283,8 +286,8 @@ impl Migrator<'_> {
         }
     }
 
-    /// Finds the slots that the source has sent to `holder` although no topology says so. Somebody sent them
-    /// by hand, or they came back since, together with others.
+    /// Looks for slots that the source has sent to `holder` although no topology records that. Either they were
+    /// migrated by hand, or they have since come back together with other slots.
     async fn look_for_keys(
         &self,
         cluster: &Cluster,
@@ -301,7 +304,7 @@ impl Migrator<'_> {
             let transfer =
                 Transfer { target: access, target_id: master.id.clone(), ..ends.transfer.clone() };
             match engine.arrival(&transfer).await {
-                // They can continue only from there.
+                // The holder serves the slots, so the migration can continue only from its shard.
                 Ok(Arrival::Served) => {
                     return NextStep::moving(ends.transfer.slots.into(), ends.from, at);
                 }
@@ -339,7 +342,7 @@ impl Migrator<'_> {
         let (status, is_silent) =
             match self.nodes.door(cluster).poll_migration(&ends.transfer).await {
                 Ok(status) => (status, None),
-                // The source has come back without its topology. Its keys may have left all the same.
+                // The source has restarted without its topology. Its keys may have been sent nevertheless.
                 Err(NodeError::Refused(_)) if !cluster.uses_gossip() => (None, None),
                 Err(NodeError::Refused(reason)) => {
                     return NextStep::Retry(message!("{source}: {reason}"));
@@ -398,11 +401,11 @@ impl Migrator<'_> {
         }
     }
 
-    /// Whether the keys that a node has received are at the target's master.
+    /// Whether the keys that the node `holder` has received are on the current master of the target shard.
     ///
-    /// They are if the node was the master when it received them: a replica that has replaced it since has
-    /// them too. But if it was replaced before they arrived and does not know that yet, only this node has
-    /// them. And one that was restarted since may have lost them.
+    /// The keys are there if `holder` was the master when it received them, because a replica that has replaced it
+    /// since has them too. If `holder` was replaced before they arrived and did not know it yet, only `holder` has
+    /// them. If it was restarted since, it may have lost them.
     async fn is_at_target(
         &self,
         cluster: &Cluster,
@@ -422,7 +425,7 @@ impl Migrator<'_> {
             return is_master;
         };
         if job.receiver.as_ref().is_some_and(|it| it.id == *holder && it.process != probe.process) {
-            // No probe shows whether the last keys had reached its disk.
+            // The receiver was restarted, and no probe shows whether the last keys had reached its disk.
             return false;
         }
         if is_master {
@@ -461,7 +464,7 @@ impl Migrator<'_> {
         if moved.is_empty() { NextStep::State(then) } else { NextStep::moving(moved, *from, *to) }
     }
 
-    /// All slots have their new owner. Checks whether it accepts writes to them.
+    /// The last step of a migration, once all slots have their new owner: checks that the owner accepts writes to them.
     async fn finish(&self, cluster: &Cluster, job: &Job, to: usize) -> NextStep {
         let done = NextStep::State(JobState::Done);
         if job.slot_only || job.slots_done == 0 {
@@ -475,7 +478,7 @@ impl Migrator<'_> {
         let engine = self.nodes.engine(cluster);
         match engine.write_forbidden_slots(&access, job.slots).await {
             Ok(Some(slots)) => NextStep::WriteForbidden(slots),
-            // A node that was restarted no longer forbids writes.
+            // An unreachable target counts as done: a restart clears its ban on writes.
             Ok(None) | Err(NodeError::Unreachable(_)) => done,
             Err(error) => NextStep::Wait(message!("{addr} {error}", addr = access.addr)),
         }
@@ -488,7 +491,7 @@ enum Arrived {
     Not { was_there: bool },
 }
 
-/// Asks the target. Sending slots again that have already arrived would overwrite what was written there
+/// Asks the target whether the slots have arrived. Sending arrived slots again would overwrite what was written to them
 /// since.
 async fn arrived(engine: &dyn Engine, job: &Job, ends: &Endpoints) -> Result<Arrived, Message> {
     let arrival = engine.arrival(&ends.transfer).await.map_err(|error| {
@@ -498,7 +501,8 @@ async fn arrived(engine: &dyn Engine, job: &Job, ends: &Endpoints) -> Result<Arr
             "the migration has failed: its target {target} {error}"
         )
     })?;
-    // Between two attempts, a source that has forgotten the first takes writes again, which the target lacks.
+    // The target's memory of an import counts only while the source still blocks writes. Between two attempts, a source
+    // that has forgotten the first accepts writes again, and the target lacks those.
     let is_current = job.state.is_under_way()
         || arrival == Arrival::Remembered
             && job.started_at_ms.is_some()
@@ -510,7 +514,7 @@ async fn arrived(engine: &dyn Engine, job: &Job, ends: &Endpoints) -> Result<Arr
     })
 }
 
-/// The slots of a transfer that its target serves; an error if it does not say.
+/// The slots of a transfer that its target already serves. Fails if the target does not report its topology.
 async fn moved(engine: &dyn Engine, transfer: &Transfer) -> Result<SlotSet, Message> {
     let target = &transfer.target.addr;
     let topology = engine.topology(&transfer.target).await;
@@ -523,7 +527,7 @@ async fn moved(engine: &dyn Engine, transfer: &Transfer) -> Result<SlotSet, Mess
     Ok(has.common(&transfer.slots.into()))
 }
 
-/// Whether a node is in a shard. Its replicas have what its master has received.
+/// Whether a node belongs to a shard. Any role counts, because replicas have the keys that their master has received.
 fn has(shard: &Shard, id: &NodeId) -> bool {
     shard.nodes.iter().any(|node| node.id == *id)
 }

@@ -1,8 +1,8 @@
 //! What a migration does about masters that were restarted or replaced.
 //!
-//! A master that is back may have lost data, so no slots leave it or reach it until the rounds have
-//! checked it. And if both ends of a Kvrocks migration forget an attempt, its target may have served the slots for a
-//! moment. The source keeps them, and the next attempt replaces their keys at the target, so an event counts that.
+//! A restarted master may have lost data, so no slots move from or to it until the rounds have checked it. If both ends
+//! of a Kvrocks migration forget an attempt, the target may have served the slots for a moment. The source keeps the
+//! slots, and the next attempt overwrites their keys at the target, so an event counts the writes that may be lost.
 
 use portolan_consensus::documents::{PutDocument as _, Stored};
 use portolan_consensus::{Space, Txn};
@@ -35,8 +35,8 @@ impl Migrator<'_> {
         readings.unchecked(master, &probe)
     }
 
-    /// The reason to wait if a Kvrocks source has an old topology. Its next migration would let it take writes again to the
-    /// slots that it has sent last.
+    /// The reason to wait if a Kvrocks source has an old topology. Starting another migration would make it accept
+    /// writes again to the slots that it sent last.
     pub(super) async fn outdated(&self, cluster: &Cluster, index: usize) -> Option<Message> {
         let master = cluster.shards[index].master().filter(|_| !cluster.uses_gossip())?;
         let state = self.nodes.probe(cluster, master).await.ok()?.cluster_state;
@@ -62,8 +62,8 @@ impl Migrator<'_> {
         })
     }
 
-    /// Redis calls a slot *importing* if it starts with old keys of it. A push closes such a slot, before a new migration
-    /// takes it for half moved.
+    /// Closes leftover importing slots at the target with a push, so that a new migration does not mistake them for
+    /// half moved. Redis marks a slot as *importing* if it finds old keys of that slot at startup.
     pub(super) async fn close_leftovers(
         &self,
         cluster: &Cluster,
@@ -78,17 +78,20 @@ impl Migrator<'_> {
         Ok(())
     }
 
-    /// A replica that the nodes elected would serve a half-moved slot as if it had all of its keys. When Portolan
-    /// promotes a replica, it also restores the slot's MIGRATING state. The pushes lift the bar after the migration.
+    /// Bars the source's replicas from the nodes' own elections during a migration. An elected replica would serve a
+    /// half-moved slot as if it had all keys, whereas Portolan restores the slot's MIGRATING state when it promotes a
+    /// replica. Pushes lift the bar after the migration.
     pub(super) async fn keep_replicas_from_elections(&self, cluster: &Cluster, index: usize) {
         let nodes = cluster.shards[index].nodes.iter();
         for replica in nodes.filter(|it| it.role == Role::Slave && self.store.is_upgraded()) {
-            // If it is elected all the same, the keys that clients write anew are counted.
+            // A failure is ignored: if the replica is elected anyway, the keys that clients write again are counted as
+            // conflicts.
             let _ = self.nodes.keep_from_elections(self.cluster_ref, cluster, replica, true).await;
         }
     }
 
-    /// The master of a shard as it is now; none if it does not answer, or nothing depends on that.
+    /// The current process and sequence number of the target shard's master. `None` if the master does not answer, if
+    /// the cluster uses gossip, or if some members cannot store the record.
     pub(super) async fn receiver(&self, cluster: &Cluster, index: usize) -> Option<ImportProcess> {
         let is_needed = !cluster.uses_gossip() && self.store.is_upgraded();
         let master = cluster.shards[index].master().filter(|_| is_needed)?;
@@ -100,7 +103,8 @@ impl Migrator<'_> {
         })
     }
 
-    /// Whether this step ends an attempt that has succeeded, or of which its source says that it has failed.
+    /// Whether this step ends an attempt with a known outcome: it has succeeded, or its source reports that it has
+    /// failed.
     pub(super) async fn has_known_end(
         &self,
         cluster: &Cluster,
@@ -124,8 +128,8 @@ impl Migrator<'_> {
         }
     }
 
-    /// Asks the targets of attempts that their source has forgotten, and counts what one that has forgotten them too
-    /// may have acknowledged. Returns whether the queue has changed.
+    /// Checks the targets of attempts that their source has forgotten. If a target was restarted or replaced too, an
+    /// event counts the writes that it may have acknowledged. Returns whether the queue has changed.
     pub(super) async fn settle_attempts(
         &self,
         cluster: &Cluster,
@@ -140,7 +144,8 @@ impl Migrator<'_> {
             let Some(is) = self.receiver(cluster, to).await else {
                 continue;
             };
-            // A target that has come back empty may yet be replaced by a replica that has those writes.
+            // Wait for the check of a restarted target: if it came back empty, a replica that has the acknowledged
+            // writes may still replace it.
             if is.sequence <= was.sequence
                 && is.process != was.process
                 && self.unchecked(cluster, to).await.is_some()

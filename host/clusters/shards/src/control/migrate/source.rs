@@ -1,8 +1,8 @@
 //! Keeps a Kvrocks source from taking writes to slots whose keys have left.
 //!
-//! Only its process knows that they have. So for the time of a migration the source does not persist its topology: if
-//! it restarts, it serves nothing. Neither it nor a replica that replaces it gets a topology until the target has said
-//! whether the slots have arrived (`DesiredTopology::sent_by`).
+//! Only the source's process knows that the keys have left. So the source does not persist its topology during a
+//! migration, and serves nothing if it restarts. Neither it nor a replica that replaces it gets a topology until the
+//! target has reported whether the slots arrived (`DesiredTopology::sent_by`).
 
 use std::time::Duration;
 
@@ -18,11 +18,11 @@ use crate::events::{EventKind, NewEvent};
 use crate::migration::{Job, Migrations};
 use crate::model::{Cluster, Node};
 
-/// How long a source may be kept without a topology for a target that does not answer.
+/// How long a source may be left without a topology while its target does not answer.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 impl Migrator<'_> {
-    /// What a migration must wait for before its attempt can count as failed, and the source gets its slots back.
+    /// The reason to wait, if any, before a migration attempt counts as failed and the source gets its slots back.
     pub(super) async fn unsettled(
         &self,
         cluster: &Cluster,
@@ -33,11 +33,12 @@ impl Migrator<'_> {
         let target = &transfer.target.addr;
         let reason = match engine.arrival(transfer).await {
             Ok(Arrival::Open) => {
-                // A source that was replaced may still be sending. The next look shows whether this has worked.
+                // A source that was replaced may still be sending, so abort the import. The next step shows whether the
+                // abort worked.
                 let _ = self.nodes.door(cluster).abort_import(transfer).await;
                 message!("cluster-target-still-importing", "its target {target} is still importing")
             }
-            // A process that has ended serves nothing, and will not remember an import.
+            // Do not wait for a target whose process has exited: it serves nothing and will not remember the import.
             Err(error)
                 if self.is_withheld(cluster, job).await && !engine.has_ended(target).await =>
             {
@@ -77,8 +78,9 @@ impl Migrator<'_> {
         }
     }
 
-    /// The event for slots that have arrived while their source may have taken writes to them: it could not be kept
-    /// from persisting its topology, or it has missed the target's last answer.
+    /// The event that warns of lost writes if slots have arrived while their source may still have accepted writes to
+    /// them. That happens if the source could not be kept from persisting its topology, or missed the target's last
+    /// answer.
     pub(super) async fn was_forgotten(
         &self,
         cluster: &Cluster,
@@ -108,11 +110,11 @@ impl Migrator<'_> {
         Some((EventKind::Conflict, text))
     }
 
-    /// The node that has sent slots which now get their new owner, if it has become a replica meanwhile.
+    /// The node that sent the slots which are about to get their new owner, if it has become a replica meanwhile.
     ///
-    /// It deletes their keys with its next topology, as a master would. These writes are its own, and a push cannot
-    /// tell them from those that it copies. Its sequence number would stay ahead of its master's for good, so it would
-    /// seem to have writes that it lacks.
+    /// A demoted sender needs a full copy. It deletes the slots' keys on its next topology, as a master would, and a
+    /// push cannot tell these local writes from replicated ones. Its sequence number would stay ahead of its master's
+    /// for good, so it would seem to have writes that it lacks.
     pub(super) async fn demoted_sender<'a>(
         &self,
         cluster: &'a Cluster,

@@ -1,9 +1,9 @@
-//! Slots to which the new owner forbids writes.
+//! Frees migrated slots to which their new Kvrocks owner forbids writes.
 //!
-//! A Kvrocks node forbids writes to the slots that it sent away last. Before version 2.12, if only some of
-//! them come back, these stay forbidden until other slots leave the node. So Portolan sends one other slot to
-//! another shard and back. Its departure frees the forbidden slots, and its return frees the slot itself,
-//! because it comes back as a whole. The same frees a source whose target has not kept the slots.
+//! A Kvrocks node forbids writes to the slots that it sent away last. Before version 2.12, if only some of those slots
+//! come back, they stay forbidden until other slots leave the node. So Portolan sends one other slot to another shard
+//! and back. Its departure frees the forbidden slots, and its return frees that slot itself, because the whole sent
+//! range comes back. The same detour frees a source whose target has not kept the slots.
 
 use portolan_engine::SlotRange;
 use portolan_types::{Message, message};
@@ -11,11 +11,11 @@ use portolan_types::{Message, message};
 use crate::migration::Job;
 use crate::model::{Cluster, ShardTraits};
 
-/// A slot that moves to another shard and back.
+/// A slot that is sent to another shard and back, to make a Kvrocks node accept writes to other slots again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Detour {
     pub(super) slot: SlotRange,
-    /// The ids of the other shard and of the slot's own shard.
+    /// The id of the shard to which the slot is sent. `back` is the id of its own shard.
     pub(super) there: u64,
     pub(super) back: u64,
 }
@@ -64,7 +64,7 @@ mod tests {
     use crate::model::samples::cluster;
 
     #[test]
-    fn a_slot_that_is_not_shut_goes_and_comes_back() {
+    fn a_detour_sends_a_slot_that_is_not_forbidden_away_and_back() {
         let mut cluster = cluster(2, 1);
         let mut queue = Migrations::default();
         let id = queue.add("5".parse().unwrap(), 0, false);

@@ -1,4 +1,5 @@
-//! Faults and their repair. They come at any moment and in any number, whatever the replicas have.
+//! Injected faults and their repair. Faults come at any moment and in any number, regardless of what data the replicas
+//! have.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use super::Driver;
 use crate::ledger::Witnesses;
 use crate::stage::{addrs, master};
 
-/// After this long without a disturbance, the leader has seen a shard as it is.
+/// After this long without a disturbance, the leader has seen a shard's true state.
 const SETTLED: Duration = Duration::from_secs(4);
 
 /// A fault that lasts until it is repaired.
@@ -21,7 +22,7 @@ pub(super) enum Fault {
     Killed,
     Hung,
     Loading,
-    /// From the members only.
+    /// The node is cut off from the members, but not from clients or other nodes.
     CutOff,
     DiskFull,
     RefusesTopologies,
@@ -67,7 +68,8 @@ impl Driver {
         }
     }
 
-    /// A node and the index of its shard: mostly a master, and mostly at an end of a migration if there is one.
+    /// Picks a node for a fault, with the index of its shard. It is mostly a master, and mostly at an end of a running
+    /// migration if there is one.
     fn victim(&mut self, cluster: &Cluster) -> (usize, NodeAddr) {
         let mut shard = self.below(cluster.shards.len());
         let jobs = self.stage.history.jobs();
@@ -87,7 +89,7 @@ impl Driver {
         }
     }
 
-    /// Kills a node if it runs, and starts it again at once, perhaps with less on its disk.
+    /// Kills a node if it is running, and starts it again at once, possibly with less data on its disk.
     async fn restart(&mut self, cluster: &Cluster, shard: usize, node: &NodeAddr) {
         let stage = self.stage.clone();
         let cut = [0, 0, 1 + self.below(30), usize::MAX][self.below(4)];
@@ -144,7 +146,7 @@ impl Driver {
         self.stage.elect(election);
     }
 
-    /// A fault or a request is about to happen to the shard with this id.
+    /// Records that a fault or a request is about to affect the shard with this id.
     pub(super) fn disturb(&mut self, shard: u64, is_fault: bool) {
         let history = &self.stage.history;
         history.ledger().disturbed(&history.cluster(), Some(shard), is_fault);

@@ -1,4 +1,4 @@
-//! What an operator asks for.
+//! The requests that the simulated operator sends.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +13,10 @@ use crate::stage::{CLUSTER, NAMESPACE, Stage, addrs};
 
 const MAX_SHARDS: usize = 5;
 const MAX_NODES: usize = 4;
-/// No operation may take longer, whatever fault there is.
+/// The time limit of every operation, under any fault.
 const TIME_LIMIT: Duration = Duration::from_secs(15);
 
-/// A request. Shards are named by their place.
+/// An operator's request. Shards are named by their index.
 #[derive(Debug)]
 enum Operation {
     FailOver { shard: usize, force: bool },
@@ -94,7 +94,7 @@ impl Driver {
         })
     }
 
-    /// The operator does not throw away a node that takes writes, or has some that its master lacks.
+    /// Whether the operator may remove a node: it must neither accept writes nor have writes that its master lacks.
     fn is_dispensable(&self, cluster: &Cluster, node: &NodeAddr) -> bool {
         let Stage { twin, history, .. } = &*self.stage;
         twin.serves(node).is_empty() && !history.ledger().is_needed(cluster, node)
@@ -154,7 +154,7 @@ impl Operation {
     }
 }
 
-/// Asks for a failover of the shard that has this id and this place.
+/// Requests a failover of the shard with the id `id` and the index `shard`.
 pub(crate) async fn fail_over(
     stage: &Stage,
     id: u64,

@@ -1,8 +1,8 @@
-//! What has become of the acknowledged writes, in a cluster that has come to rest.
+//! Accounts for the acknowledged writes once a cluster has come to rest.
 //!
-//! Replication is asynchronous and most servers keep little on their disks, so faults do lose writes. Portolan counts
-//! bytes or keys, which are not compared with the writes here. But a later event of the write's shard must tell the
-//! operator: `writes-lost`, a failover that nobody asked for, or the restart of a master.
+//! Replication is asynchronous and most servers persist little, so faults do lose writes. Portolan counts bytes or
+//! keys, and those counts are not compared with the writes here. But a later event of the write's shard must warn the
+//! operator: `writes-lost`, a failover that nobody requested, or the restart of a master.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use super::clients::Acknowledged;
 use super::journal::StoredEvent;
 use super::stage::RedisStage;
 
-/// A failover is stored before the successor takes over. The old master takes writes until then, for so long at most.
+/// The longest time between storing a failover and the successor's takeover. The old master accepts writes meanwhile.
 const TAKING_OVER: Duration = Duration::from_secs(5);
 
 /// The writes that the master of their slot does not have, each with the index of that shard.

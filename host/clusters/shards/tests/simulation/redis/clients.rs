@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::stage::{RedisStage, up_to_ms};
 
-/// The hash tags of the clients on machines of their own. Their slots are spread over three shards.
+/// The hash tags of the clients that run on machines of their own. The tags' slots are spread over three shards.
 pub(super) const TAGS: [&str; 4] = ["a", "b", "c", "d"];
 const MOST_PAUSE_MS: u64 = 600;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -35,7 +35,8 @@ struct Writer {
     random: StdRng,
 }
 
-/// Starts the clients, which end with the set. There is one on the machine of each first master, too.
+/// Starts the clients, which stop when the returned set is dropped. One client also runs on the machine of each initial
+/// master.
 pub(super) fn start(stage: &Arc<RedisStage>, random: &mut StdRng) -> JoinSet<()> {
     let masters = stage.servers().iter().step_by(stage.layout.per_shard);
     let local = masters.map(|it| Origin::Machine(*it)).zip(["b", "c", "a"]);
@@ -83,7 +84,8 @@ impl Writer {
         None
     }
 
-    /// Any node of a sharded cluster. Of a replica set, the master that Portolan announces.
+    /// The address that a client connects to first: any node of a sharded cluster, or the announced master of a replica
+    /// set.
     fn first_addr(&mut self) -> Option<NodeAddr> {
         let cluster = self.stage.journal.cluster();
         let node = match cluster.mode.is_sharded() {
@@ -93,7 +95,7 @@ impl Writer {
         Some(node.addr.clone())
     }
 
-    /// What clients would do to a stranger is not Portolan's doing, so they leave strangers alone.
+    /// Connects to a node. Clients avoid foreign servers, because what they would do to one is not Portolan's fault.
     async fn connect(&mut self, addr: &NodeAddr) -> Option<Client> {
         let RedisStage { world, layout, .. } = &*self.stage;
         let mut connection =

@@ -22,15 +22,15 @@ const STEPS: usize = 14;
 /// How many slots a migration moves at most, on each side of a client's slot.
 const MOST_NEIGHBOURS: u16 = 12;
 
-/// A fault that lasts until it is mended.
+/// A fault that lasts until it is repaired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fault {
     Killed,
     Stalled,
     Cut(Cut),
-    /// Stalled and cut, as a paused machine is.
+    /// The server is both stalled and cut off, like a paused machine.
     Frozen,
-    /// It is down, and the stranger has this address of its.
+    /// The server is down, and the foreign server has taken this IP address from it.
     Displaced(IpAddr),
 }
 
@@ -57,7 +57,8 @@ pub(super) async fn run(stage: &Arc<RedisStage>, mut random: StdRng, has_strange
     stage.trace.note("all faults are mended");
     sleep(up_to_ms(&mut driver.random, 3_000)).await;
     drop(clients);
-    // The harm to a stranger is the first thing to report, and an operator could only add to it.
+    // Check the foreign server before the recovery: harm to it is the first thing to report, and the operator's actions
+    // could add to it.
     let check_stranger =
         || driver.stranger.iter().for_each(|it| stage.trace.check(it.check(stage)));
     check_stranger();
@@ -109,7 +110,8 @@ impl Driver<'_> {
         self.faults.insert(server, fault);
     }
 
-    /// Stops a server and starts it again at once, perhaps with less data. A named one may get another address.
+    /// Stops a server and starts it again at once, possibly with less data. A server with a host name may get another
+    /// IP address.
     async fn restart(&mut self, server: ServerId) {
         let (world, random) = (&self.stage.world, &mut self.random);
         let tail = Damage::LogTail(random.random_range(1..30));
@@ -150,7 +152,8 @@ impl Driver<'_> {
         self.stranger.is_some() && !self.faults.values().any(|it| matches!(it, Fault::Displaced(_)))
     }
 
-    /// Stops a server, and gives its address to the stranger. Its name still points there.
+    /// Stops a server, and gives its IP address to the foreign server. The stopped server's host name still points to
+    /// that address.
     async fn displace(&mut self, server: ServerId) {
         let world = &self.stage.world;
         self.stage.trace.note(format!("{server} is killed"));
@@ -170,7 +173,7 @@ impl Driver<'_> {
         let (server, world) = (one_of(&mut self.random, &servers), &self.stage.world);
         let fault = self.faults.remove(&server);
         if let Some(Fault::Displaced(ip)) = fault {
-            // A named node returns at a new address, and the stranger stays.
+            // A node with a host name returns at a new IP address, and the foreign server stays where it is.
             let back_to = (!self.stage.layout.is_named).then_some(ip);
             self.stranger
                 .iter()
@@ -184,7 +187,7 @@ impl Driver<'_> {
         world.restart(server);
     }
 
-    /// Moves the slot of a client, and some beside it.
+    /// Migrates the slot of one client, and some neighbouring slots.
     fn migrate(&mut self) {
         let (stage, random) = (self.stage.clone(), &mut self.random);
         let (slot, neighbours) =

@@ -66,7 +66,7 @@ async fn return_empty(stage: &Arc<RedisStage>, mut random: StdRng) {
     }
 }
 
-/// The seeds for which a story fails on one master with one replica.
+/// The seeds for which the test `story` fails on one master with one replica.
 fn failing(
     count: u64,
     is_clustered: bool,
@@ -75,7 +75,7 @@ fn failing(
     let fails = |seed: &u64| {
         simulate(async {
             let mut random = StdRng::seed_from_u64(*seed);
-            // The layout of that scenario has one shard.
+            // Use the layout of the Sentinel scenario, because it has one shard.
             let mut layout = Layout::choose(Release::Redis7, Scenario::Sentinels, &mut random);
             (layout.per_shard, layout.setup.is_clustered) = (2, is_clustered);
             let stage = Arc::new(RedisStage::new(*seed, layout, None));

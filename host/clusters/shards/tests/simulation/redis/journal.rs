@@ -1,4 +1,4 @@
-//! What the group has stored.
+//! Records the cluster, the migrations and the events that the simulated group has stored.
 
 use std::sync::Arc;
 

@@ -16,7 +16,7 @@ pub(super) struct Layout {
     pub(super) is_named: bool,
     /// How far a replica lags at most, in milliseconds.
     pub(super) most_lag_ms: u64,
-    /// That of all nodes.
+    /// The server configuration that all nodes share.
     pub(super) setup: Setup,
 }
 
@@ -29,7 +29,8 @@ impl Layout {
         use ConfigFile::{Absent, Generated, Rewritable};
         use Persistence::{AppendOnly, Nothing, Snapshots};
         let is_clustered = scenario != Scenario::Sentinels && random.random();
-        // With a shorter timeout, the nodes replace a stalled master by themselves.
+        // The patience scenario needs the long node timeout: with a shorter one, the nodes would replace a stalled
+        // master by themselves.
         let node_timeouts: &[_] = match scenario {
             Scenario::Patience => &["15000"],
             _ => &["2000", "5000", "15000"],

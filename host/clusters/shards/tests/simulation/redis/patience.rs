@@ -44,7 +44,7 @@ pub(super) async fn run(stage: &Arc<RedisStage>, mut random: StdRng) {
     }
 }
 
-/// A stall, a cut, or both at once, as when a machine is paused.
+/// Briefly stalls a server, cuts it off, or does both at once, as when a machine is paused.
 async fn short_fault(stage: &RedisStage, server: ServerId, random: &mut StdRng) {
     let (stalls, cut) = one_of(
         random,

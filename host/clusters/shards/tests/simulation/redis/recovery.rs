@@ -1,4 +1,5 @@
-//! What must hold at the end, without faults and with an operator who only does what the product advises.
+//! The checks at the end of a run, after all faults are healed and with an operator who does only what the product
+//! advises.
 
 use std::time::Duration;
 
@@ -26,7 +27,7 @@ const RESTRAINTS: [(&str, &str); 4] = [
     ("repl-diskless-sync", "yes"),
 ];
 
-/// Waits until the cluster is whole and stays so, and returns whether that happened in time.
+/// Waits until the cluster has fully recovered and stays so, and returns whether that happened in time.
 pub(super) async fn comes_to_rest(stage: &RedisStage) -> bool {
     let (began, mut resumed, mut in_a_row) = (Instant::now(), vec![], 0);
     while in_a_row < IN_A_ROW {
@@ -50,7 +51,7 @@ pub(super) async fn comes_to_rest(stage: &RedisStage) -> bool {
     true
 }
 
-/// Consents to the servers that Portolan takes for strangers, and that are the cluster's own.
+/// Adopts the servers that Portolan treats as foreign but that are in fact the cluster's own.
 pub(super) async fn adopt_nodes(stage: &RedisStage) {
     let shards = stage.shards();
     for addr in awaiting_adoption(&shards).await {
@@ -62,7 +63,8 @@ pub(super) async fn adopt_nodes(stage: &RedisStage) {
     }
 }
 
-/// Fails over to a replica that has kept lost writes, and accepts the other losses. What fails is tried again.
+/// Fails over to each replica that has kept lost writes, and accepts the other losses. Errors are ignored, because the
+/// caller tries again.
 async fn end_losses(stage: &RedisStage) {
     for (index, shard) in stage.journal.cluster().shards.iter().enumerate() {
         let Some(loss) = &shard.loss else {
@@ -75,7 +77,7 @@ async fn end_losses(stage: &RedisStage) {
     }
 }
 
-/// Resumes or cancels the migrations that stand still.
+/// Resumes or cancels the paused and failed migrations.
 async fn end_jobs(stage: &RedisStage, resumed: &mut Vec<u64>) {
     for job in stage.journal.jobs() {
         if matches!(job.state, JobState::Paused | JobState::Failed) {
@@ -109,7 +111,8 @@ fn is_whole(stage: &RedisStage) -> Result<(), String> {
     Ok(())
 }
 
-/// The error is the end of a sentence about the node.
+/// Checks that a node has its stored role, its link and its original settings. The error is the end of a sentence about
+/// the node.
 fn is_in_place(
     stage: &RedisStage,
     cluster: &Cluster,
@@ -158,7 +161,7 @@ fn is_unrestrained(stage: &RedisStage, view: &ServerView) -> Result<(), String> 
     }
 }
 
-/// A master takes a write that changes nothing.
+/// Checks that a master accepts a write that changes nothing, in one of its slots.
 fn serves_its_slots(stage: &RedisStage, shard: &Shard, master: ServerId) -> Result<(), String> {
     let is_own = |key: &String| shard.slots.contains(SlotRange::single(hash_slot(key)).unwrap());
     let key = (0_u32..).map(|number| format!("absent-{number}")).find(is_own).unwrap();

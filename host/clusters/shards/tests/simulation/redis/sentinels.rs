@@ -1,7 +1,8 @@
 //! A replica set that is imported while Sentinels still watch it.
 //!
-//! While they have a quorum, Portolan changes no role and pauses nobody, except in a failover that an operator requests,
-//! and it follows their failovers. A Sentinel that was forgotten when the others were stopped changes nothing.
+//! While the Sentinels have a quorum, Portolan follows their failovers. It changes no role and pauses no node, except
+//! in a failover that an operator requests. A single Sentinel that was left running after the others were stopped has
+//! no effect.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -23,7 +24,8 @@ const QUORUM: usize = 2;
 const FAULTS: usize = 2;
 /// How long the Sentinels take at most to give every node its role again.
 const SETTLING: Duration = Duration::from_secs(90);
-/// How long Portolan may take to notice that Sentinels have gone, and then to replace a dead master.
+/// How long Portolan may take to notice that the Sentinels are gone. `REPLACING` is how long it may then take to
+/// replace a dead master.
 const NOTICING: Duration = Duration::from_secs(15);
 const REPLACING: Duration = Duration::from_secs(8);
 
@@ -33,7 +35,7 @@ pub(super) async fn run(stage: &Arc<RedisStage>, mut random: StdRng) {
     sleep(up_to_ms(&mut random, 5_000)).await;
     let (mut requests, mut was_emptied) = (vec![], false);
     if random.random_ratio(1, 3) {
-        // The other two still have a quorum.
+        // The other two Sentinels still have a quorum.
         stage.world.kill(sentinels[SENTINELS - 1]);
     }
     for _ in 0..FAULTS {
@@ -51,7 +53,8 @@ pub(super) async fn run(stage: &Arc<RedisStage>, mut random: StdRng) {
         }
     }
     if was_emptied {
-        // If clients have written to it before the first probe, nothing tells it from a stranger.
+        // An emptied node that clients wrote to before the first probe looks like a foreign server, so it must be
+        // adopted.
         recovery::adopt_nodes(stage).await;
     }
     if random.random() {
@@ -93,7 +96,7 @@ async fn import(stage: &RedisStage, random: &mut StdRng) -> Vec<ServerId> {
     sentinels
 }
 
-/// Returns whether the server has come back empty.
+/// Inflicts a fault on a server and ends it again. Returns whether the server has come back empty.
 async fn fault(stage: &RedisStage, random: &mut StdRng) -> bool {
     let (world, server) = (&stage.world, stage.victim(random));
     let what = one_of(random, &["killed", "stalled", "cut", "cut from Portolan"]);
@@ -130,7 +133,7 @@ fn named_master(stage: &RedisStage, sentinel: ServerId) -> Option<ServerId> {
     stage.world.server_at(&format!("{host}:{port}").parse().ok()?)
 }
 
-/// Waits until all nodes follow the Sentinels' master, and Portolan names that, too.
+/// Waits until all nodes follow the Sentinels' master, and Portolan has stored the same master.
 async fn agree(stage: &RedisStage, sentinel: ServerId) -> Result<(), String> {
     let began = Instant::now();
     loop {
@@ -165,7 +168,7 @@ fn no_role_is_changed(stage: &RedisStage, requests: &[Range<Instant>]) -> Result
     }
 }
 
-/// Stops all Sentinels but one, and then the master. The last Sentinel cannot replace that, so Portolan must.
+/// Stops all Sentinels but one, and then the master. The last Sentinel cannot replace the master, so Portolan must.
 async fn forget_one(stage: &RedisStage, sentinels: &[ServerId]) -> Result<(), String> {
     stage.trace.note("all Sentinels but one are stopped");
     sentinels[1..].iter().for_each(|it| stage.world.kill(*it));
@@ -173,7 +176,7 @@ async fn forget_one(stage: &RedisStage, sentinels: &[ServerId]) -> Result<(), St
     let old = stage.master(0).unwrap();
     stage.trace.note(format!("{old} is killed"));
     stage.world.kill(old);
-    // An import from a Sentinel keeps its patience, as a number of probes.
+    // An import from a Sentinel carries its `down-after-milliseconds` over, as a number of probes.
     let probes = stage.journal.cluster().settings.failover_after.unwrap_or(0);
     sleep(REPLACING + Duration::from_secs(probes.into())).await;
     let new = stage.master(0).filter(|it| *it != old && stage.world.view(*it).is_master);

@@ -1,4 +1,4 @@
-//! A group, its leader, and a world of simulated servers.
+//! The test fixture: a group, its leader, and a network of simulated Redis or Valkey servers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,11 +34,11 @@ pub(super) struct RedisStage {
     pub(super) journal: Arc<Journal>,
     pub(super) writes: Mutex<Vec<Acknowledged>>,
     pub(super) coverage: Mutex<Coverage>,
-    /// The cluster's own, without strangers and Sentinels.
+    /// The cluster's own servers, without foreign servers and Sentinels.
     servers: Vec<ServerId>,
     group: Arc<MemoryGroup>,
     _voter: Arc<Shards>,
-    /// The leader's service, and what runs there: its controller, and the requests that it serves.
+    /// The leader's service, and the tasks that run on the leader: its controller, and the requests that it serves.
     leader: Mutex<(Arc<Shards>, JoinSet<()>)>,
 }
 
@@ -109,7 +109,8 @@ impl RedisStage {
         self.elect(Duration::ZERO);
     }
 
-    /// Ends the leader at once. After an `election`, the next one starts with the store and without connections.
+    /// Kills the leader at once. After the time `election`, the next leader starts with only the store and no
+    /// connections.
     pub(super) fn elect(&self, election: Duration) {
         *self.leader.lock() = (self.group.member(Engines::new("leader")), JoinSet::new());
         let controller = Controller::new(self.shards());
@@ -146,7 +147,7 @@ impl RedisStage {
         self.world.server_at(master(&self.journal.cluster(), shard))
     }
 
-    /// One of the cluster's servers, and mostly a master.
+    /// Picks one of the cluster's servers, with a bias towards masters.
     pub(super) fn victim(&self, random: &mut StdRng) -> ServerId {
         let any = self.servers()[random.random_range(0..self.servers().len())];
         let master = self.master(random.random_range(0..self.layout.shards));

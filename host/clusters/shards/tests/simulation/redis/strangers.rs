@@ -1,5 +1,5 @@
-//! Another team's server, which gets the address of a node. It has the same directory and the same password, as
-//! containers of one image have.
+//! A stranger is another team's server that gets the address of a node. It has the same directory and the same
+//! password, as containers of one image do.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -15,7 +15,8 @@ use super::layout::Layout;
 use super::stage::{RedisStage, WARM_UP};
 use crate::simulate;
 
-/// What any server gets that loads its data where a master has just ended.
+/// The only command that a foreign server may receive: any server gets it that is loading its data at the address of a
+/// master that has just exited.
 const WHILE_LOADING: &str = "CLIENT PAUSE 1000 WRITE";
 
 pub(super) struct Stranger {
@@ -39,7 +40,7 @@ impl Stranger {
         Self { server, keys: BTreeMap::new() }
     }
 
-    /// Gives it fewer keys than a node has, or more.
+    /// Writes a random number of keys to the foreign server, which may be fewer or more than a node has.
     pub(super) fn fill(&mut self, stage: &RedisStage, random: &mut StdRng) {
         for number in 0..random.random_range(1..200) {
             let written =
@@ -49,14 +50,15 @@ impl Stranger {
         self.keys = stage.world.contents(self.server);
     }
 
-    /// Restarts it at an address that is free, or else at a new one.
+    /// Restarts the foreign server at the free address `ip`, or at a new address if none is given.
     pub(super) fn move_to(&self, stage: &RedisStage, ip: Option<IpAddr>) {
         stage.world.shut_down(self.server);
         stage.world.move_to(self.server, ip);
         stage.world.restart(self.server);
     }
 
-    /// It has its keys and no others, and Portolan has sent it nothing else that changes a server.
+    /// Checks that the foreign server still has exactly its own keys, and that Portolan has sent it no command that
+    /// changes a server.
     pub(super) fn check(&self, stage: &RedisStage) -> Result<(), String> {
         let server = self.server;
         if stage.world.contents(server) != self.keys {
@@ -70,7 +72,7 @@ impl Stranger {
     }
 }
 
-/// Like a master that has come back empty, this stranger has taken as many writes as it has keys.
+/// Like a master that has come back empty, this foreign server has accepted as many writes as it has keys.
 #[test]
 fn a_running_stranger_that_gets_the_name_of_a_dead_master_is_left_alone() {
     simulate(async {
@@ -94,7 +96,7 @@ fn a_running_stranger_that_gets_the_name_of_a_dead_master_is_left_alone() {
 }
 
 #[test]
-fn a_server_that_starts_empty_and_gets_a_write_is_the_former_master_only_just_after_the_failover() {
+fn a_freshly_written_server_is_the_old_master_only_just_after_a_failover() {
     for (delay_s, key) in [(0, "ours"), (10, "late")] {
         simulate(async {
             let setup = Setup {
@@ -123,8 +125,9 @@ fn a_server_that_starts_empty_and_gets_a_write_is_the_former_master_only_just_af
 }
 
 #[test]
-fn a_replaced_master_that_gets_further_keys_is_told_from_a_stranger_that_has_some_of_its_keys() {
-    // The keys that the master had, how many of them a stranger has, and the further keys of the server that returns.
+fn a_replaced_master_with_new_keys_is_told_from_a_stranger_with_shared_keys() {
+    // Each case: how many keys the master had, how many of them a foreign server shares, and how many further keys the
+    // returning server has.
     for (early, shared, late) in
         [(40, None, 20), (40, Some(25), 20), (3, Some(3), 2), (20, Some(20), 60)]
     {

@@ -19,10 +19,11 @@ use super::records::Names;
 use crate::traffic::sites::{PlaceValues, address_book};
 
 const TYPES: [&str; 2] = ["CNAME", "ALIAS"];
-/// How many names outside of Portolan one forecast resolves, and how long it waits for them.
+/// How many names outside of Portolan one forecast resolves at most, and how long it waits for them.
 const RESOLVED: (usize, Duration) = (64, Duration::from_secs(2));
 
-/// Adds the fixed aliases that end at one of the `found` names, or at one of the site's addresses. Returns what stays unknown.
+/// Adds to `found` the fixed aliases that end at one of the `found` names or at one of the site's addresses. Returns a
+/// message about the aliases that could not be resolved.
 pub(super) async fn follow(
     steering: &Steering,
     values: &PlaceValues,
@@ -72,7 +73,7 @@ pub(super) async fn follow(
 /// The names that have fixed records or services.
 struct StoredNames {
     all: BTreeSet<String>,
-    /// The fixed aliases, by the name that answers for their target.
+    /// The fixed aliases, by the stored name that answers for their target.
     aliases: BTreeMap<String, Vec<(ZoneName, DomainName)>>,
 }
 
@@ -116,7 +117,8 @@ fn answering(name: &str, stored: &BTreeSet<String>) -> Option<String> {
     [name.to_owned()].into_iter().chain(wildcards).find(|it| stored.contains(it))
 }
 
-/// The first stored name on the way from an outside name, or else its addresses. A service moves, wherever it points now.
+/// Resolves a name outside of Portolan. Returns the first stored name in its CNAME chain, or else its addresses. The
+/// chain stops at a stored name because a service can move, wherever it points at present.
 async fn resolve(
     steering: &Steering,
     name: &str,
@@ -137,7 +139,7 @@ async fn resolve(
     Some(ends)
 }
 
-/// The doubts about spares whose host name leads to the site that they should replace.
+/// Finds the spares whose host name resolves to the very site that they should replace.
 pub(super) fn spares_at(
     snapshot: &SteeringSnapshot,
     site: &Site,

@@ -1,4 +1,5 @@
-//! Which lines move in a scenario, and which should and do not: steering's own decision, on a changed snapshot. Pure.
+//! Forecasts which lines move in a scenario, and which should move but do not, by running steering's own decision on a
+//! changed snapshot. This module does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,7 @@ use super::outcome::{MoveKind, Obstacle, Outcome};
 use super::survivors::Survivors;
 use crate::traffic::evacuation::{self, is_at};
 
-/// All that the moves of lines depend on.
+/// Everything that the forecast of line moves depends on.
 pub(crate) struct Assumptions {
     pub(crate) snapshot: SteeringSnapshot,
     pub(crate) reports: MemberReports,
@@ -24,9 +25,9 @@ pub(crate) struct Assumptions {
     pub(crate) options: SteeringOptions,
     pub(crate) scenario: Scenario,
     pub(crate) quorum: QuorumForecast,
-    /// Where the masters are afterwards.
+    /// The sites of each cluster's masters after the scenario.
     pub(crate) masters: DataSites,
-    /// How long it takes until they are there.
+    /// How long each cluster's failover takes, in milliseconds.
     pub(crate) failover_ms: BTreeMap<ClusterName, u64>,
     /// The zones whose clients all get the line `default`.
     pub(crate) without_lines: BTreeSet<ZoneName>,
@@ -34,7 +35,7 @@ pub(crate) struct Assumptions {
 }
 
 impl Assumptions {
-    /// Whether they differ in nothing but the time.
+    /// Whether two sets of assumptions differ in nothing but the time.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         self.snapshot.has_same_decisions(&other.snapshot)
             && self.reports.is_same(&other.reports)
@@ -96,21 +97,21 @@ impl Assumptions {
 
 struct Decision<'a> {
     assumed: &'a Assumptions,
-    /// None if it has only nodes.
+    /// The scenario's site in DNS steering. `None` if the site has only database nodes.
     site: Option<&'a Site>,
     sites: Vec<Site>,
-    /// None for a planned move.
+    /// The health verdicts after the site's loss. `None` for a planned move.
     verdicts: Option<&'a LossVerdicts>,
-    /// The health when observers have fallen silent, and no check has failed yet.
+    /// The health at the moment when the lost observers have fallen silent but no check has failed yet.
     earlier: Option<SnapshotHealth<'a>>,
     health: SnapshotHealth<'a>,
     /// The health once the verdicts of lost observers have lapsed.
     later: Option<SnapshotHealth<'a>>,
-    /// Set if they decide in place of the group.
+    /// Set if the group has no quorum, so that survivor mode decides instead.
     survivors: Option<Survivors<'a>>,
 }
 
-/// One line of a service in one family, before and after.
+/// The owner of one line of a service in one address family, before and after the scenario.
 struct Transition<'a> {
     service: &'a Service,
     line: &'a LineCode,
@@ -127,7 +128,7 @@ impl Decision<'_> {
         let nobody = Owner::default();
         let mut moves: BTreeMap<_, Vec<Family>> = BTreeMap::new();
         let mut obstacles: BTreeMap<Obstacle, BTreeSet<&LineCode>> = BTreeMap::new();
-        // A last resort may bring a family that the line has not had.
+        // A last resort may add an address family that the line did not have.
         let added = decided
             .each()
             .filter(|it| owners.lines.contains_key(it.0) && owners.of(it.0, it.1).is_none());
@@ -172,7 +173,8 @@ impl Decision<'_> {
         }
     }
 
-    /// The owners once the checks have failed, and once the verdicts of lost observers have lapsed.
+    /// The owners of a service's lines once the checks have failed and, if observers are lost, again once their
+    /// verdicts have lapsed.
     fn decide(&self, service: &Service, before: &Owners) -> (Owners, Option<Owners>) {
         if let Some(survivors) = &self.survivors {
             return (survivors.take_over(service, before, &self.health), None);
@@ -212,7 +214,8 @@ impl Decision<'_> {
                 before.before_evacuation.as_ref().filter(|it| it.site == site.code)?;
                 let works = site.intent == Intent::ForcedUp
                     || site.intent == Intent::Auto && health().is_alive();
-                // A site that works and does not get the line has lost it to a change of the configuration.
+                // A working site that does not get its line back has lost it to a configuration change, which is no
+                // obstacle.
                 let is_meant = service.runs_at(&site.code) && view.has_address(site, family);
                 return (is_meant && !works).then_some(Obstacle::Unfit);
             }
@@ -231,7 +234,8 @@ impl Decision<'_> {
         })
     }
 
-    /// What the scenario makes worse for a line at its other sites.
+    /// How the scenario harms a line at other sites: the line ends at its last resort, or away from the masters that it
+    /// follows.
     fn elsewhere(&self, transition: &Transition<'_>) -> Option<Obstacle> {
         let Transition { service, before, after, .. } = *transition;
         let has_moved = before.sites != after.sites;

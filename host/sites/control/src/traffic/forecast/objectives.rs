@@ -1,4 +1,4 @@
-//! Holds the forecast of a loss against the recovery objectives of services. Pure.
+//! Compares the forecast of a loss with the recovery objectives of services. This module does no I/O.
 
 use std::collections::HashMap;
 
@@ -6,7 +6,7 @@ use portolan_site_model::{Dependency, DependencyKind, LineMove, MasterMove, Proo
 use portolan_steering_store::SteeringSnapshot;
 use portolan_types::{Message, message};
 
-/// A service without an objective must recover sooner.
+/// One day, in milliseconds. A service without a recovery objective must recover in less than this.
 const DAY_MS: u64 = 86_400_000;
 
 pub(super) fn dependencies(

@@ -13,7 +13,7 @@ pub(crate) struct Outcome {
     pub(crate) risks: Vec<Risk>,
 }
 
-/// What the services have in common whose line moves in the same way.
+/// The key that groups services whose line moves in the same way.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MoveKind {
     pub(crate) zone: ZoneName,
@@ -22,7 +22,7 @@ pub(crate) struct MoveKind {
     pub(crate) from: Vec<String>,
     pub(crate) to: Vec<String>,
     pub(crate) detection_ms: u64,
-    /// As configured.
+    /// The configured TTL, which a provider may raise.
     pub(crate) ttl_seconds: u32,
 }
 
@@ -48,7 +48,7 @@ pub(super) enum Obstacle {
 }
 
 impl Obstacle {
-    /// The risk for these lines of a service.
+    /// The risk that this obstacle poses for these lines of a service.
     pub(super) fn risk<'a>(
         self,
         service: &Service,

@@ -22,9 +22,10 @@ use crate::listeners;
 use crate::traffic::sites::{PlaceValues, address_book};
 
 const DNS_PORT: u16 = 53;
-/// A quota is too small if the last change has to wait longer for it.
+/// A provider's quota counts as too small if the last change would have to wait longer than this.
 const LONGEST_WAIT: Duration = Duration::from_secs(30);
-/// A provider that takes more changes in a call sends them in one request. Others may need a request for each.
+/// A provider that accepts more than this many changes in one call is assumed to send them in one request. Others may
+/// need a request for each change.
 const MOST_SINGLE_CHANGES: u32 = 100;
 
 /// The providers of the zones that have services.
@@ -42,7 +43,7 @@ struct CopyChanges<'a> {
 }
 
 impl<'a> Providers<'a> {
-    /// It sends no request.
+    /// Loads and binds the providers of all zones that have services. No request is sent to a provider.
     pub(crate) async fn load(
         steering: &'a Steering,
         snapshot: &'a SteeringSnapshot,
@@ -71,7 +72,7 @@ impl<'a> Providers<'a> {
         matches!(connected, Some(Ok((_, caps))) if !caps.features.lines)
     }
 
-    /// The copies in which a move changes records.
+    /// The copies of a zone in which a move changes records.
     fn copies_with(&self, kind: &MoveKind) -> Vec<&ActiveCopy> {
         let copies = self.copies.get(&kind.zone).into_iter().flatten();
         copies.filter(|it| kind.line.is_default() || !self.lacks_lines(it)).collect()
@@ -81,7 +82,8 @@ impl<'a> Providers<'a> {
         self.snapshot.services.get(service.as_str())?.document.domain().ok()
     }
 
-    /// The moves, each with the times of its slowest provider. Former answers that lead to `left` may last longer than the TTL.
+    /// The line moves, each with the delays of its slowest provider. Earlier answers that point to the site `left` may
+    /// be cached for longer than the current TTL.
     pub(super) async fn line_moves(
         &self,
         outcome: &Outcome,
@@ -94,7 +96,7 @@ impl<'a> Providers<'a> {
                 lingering_ms.insert(&kind.zone, left.lingering_ms(store, &kind.zone).await?);
             }
             let (mut ttl, mut provider_ms) = (kind.ttl_seconds, None);
-            // A provider raises equal TTLs alike, so one name stands for all.
+            // A provider raises equal TTLs in the same way, so one service's name stands for all.
             let service = self.snapshot.services.get(services[0].as_str());
             ttl = ttl.max(service.map_or(0, |it| self.snapshot.client_ttl(&it.document)));
             let first = Scope::Names(self.domain(&services[0]).into_iter().collect());
@@ -128,7 +130,7 @@ impl<'a> Providers<'a> {
                 ttl_ms: u64::from(ttl) * 1_000,
             });
         }
-        // It is not known which name had them, so they count for the move that takes longest anyway.
+        // It is not known which name had the lingering answers, so they are attributed to the zone's slowest move.
         for (zone, held_ms) in lingering_ms {
             let of_zone = all.iter_mut().filter(|it| it.zone == zone.as_str());
             if let Some(slowest) = of_zone.max_by_key(|it| it.ttl_ms) {
@@ -138,7 +140,8 @@ impl<'a> Providers<'a> {
         Ok(all)
     }
 
-    /// Whether a member answers for each zone that only the provider `local` has, once these members are lost.
+    /// Whether a member would still answer for the zones that only the provider `local` serves, once the `lost` members
+    /// are gone.
     pub(super) async fn name_servers(
         &self,
         lost: &BTreeSet<MemberId>,
@@ -150,7 +153,7 @@ impl<'a> Providers<'a> {
                 || !self.steering.verifier.serving_members(&active.copy).is_empty()
         };
         let local = self.copies.values().find(|all| !all.is_empty() && all.iter().all(is_local));
-        // A member answers for all such zones, or for none.
+        // A member answers either for all local zones or for none, so one zone is enough to check.
         let Some(ActiveCopy { copy, .. }) = local.and_then(|it| it.first()) else {
             return Ok(Vec::new());
         };
@@ -190,7 +193,8 @@ impl<'a> Providers<'a> {
         )])
     }
 
-    /// What keeps the providers from making the changes, by their last calls. It adds the trials that would prove that they can.
+    /// The risks that providers would not make the changes, judged by their last calls. Also adds to `evidence` the
+    /// trials that would prove that they can.
     pub(super) async fn risks(
         &self,
         outcome: &Outcome,
@@ -244,7 +248,7 @@ impl<'a> Providers<'a> {
         };
         let (provider, caps) = match &self.connected[name] {
             Ok(connected) => connected,
-            // Its trial says so.
+            // A plugin that is still loading is no risk here: the provider's trial reports it.
             Err(SteeringError::Compiling { .. } | SteeringError::Awaited { .. }) => {
                 return Ok(Vec::new());
             }
@@ -363,7 +367,8 @@ async fn connect(
     Ok((provider, caps))
 }
 
-/// It counts the fewest requests that can do: one read of each zone, and the writes.
+/// The risk that a provider's quota is too small for the changes. It counts the fewest requests that would do: one read
+/// of each zone, and the writes.
 fn quota_risk(provider: &ProviderCalls, caps: &Caps, changes: &[CopyChanges<'_>]) -> Option<Risk> {
     let is_batched = caps.features.atomic_zone || caps.changes_per_call > MOST_SINGLE_CHANGES;
     let per_request = if is_batched { caps.changes_per_call.max(1) as usize } else { 1 };

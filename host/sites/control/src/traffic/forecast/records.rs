@@ -1,4 +1,4 @@
-//! Fixed records that lead to a site. Nothing moves them.
+//! Finds fixed records that point to a site. No failover or evacuation moves them.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,8 @@ use portolan_types::{Message, message};
 
 use crate::traffic::sites::PlaceValues;
 
-/// Adds one failed dependency for each such name, or a proven one if there is none.
+/// Adds a failed dependency for each fixed name that points to the site and has to outlive it, or one proven dependency
+/// if there is none.
 pub(super) async fn add(
     steering: &Steering,
     site: &Site,
@@ -65,7 +66,8 @@ pub(super) async fn add(
 
 pub(super) type Names = BTreeSet<(ZoneName, DomainName)>;
 
-/// It decodes only the documents whose text has one of the values.
+/// The names whose fixed records point to one of the site's `values`. Only documents whose text contains such a value
+/// are decoded.
 async fn leading_to(steering: &Steering, values: &PlaceValues) -> Result<Names, SteeringError> {
     let state = steering.member().state(Stale).await?;
     let leads_there = |set: &Desired| {
@@ -90,7 +92,8 @@ fn is_own(site: &Site, name: &DomainName) -> bool {
     })
 }
 
-/// Resolvers go on to another name server of the zone.
+/// Whether a name is one of the zone's name servers, and another one is outside the site. Resolvers then fall back on
+/// that other server.
 async fn is_one_of_several_servers(
     steering: &Steering,
     zone: &ZoneName,

@@ -1,4 +1,5 @@
-//! Which lines survivor mode moves while the group has no quorum, by the plans that the members have. Pure.
+//! Forecasts which lines survivor mode moves while the group has no quorum, from the members' survivor plans. This
+//! module does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +9,8 @@ use portolan_steering::SurvivorPlan;
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
 use portolan_types::MemberId;
 
-/// A site waits one interval for the quorum, watches for three, and needs up to one more to read its claim back.
+/// How many intervals a takeover in survivor mode takes: a site waits one interval for the quorum, watches for three,
+/// and needs up to one more to read its claim back.
 const INTERVALS: u64 = 5;
 
 pub(super) struct Survivors<'a> {
@@ -30,7 +32,7 @@ impl<'a> Survivors<'a> {
         self.plans.get(zone).map(|plan| plan.interval_ms * INTERVALS)
     }
 
-    /// The owners once the first healthy site of each line has taken it from a site that is gone.
+    /// The owners after the first healthy site of each line has taken the line over from a lost site.
     pub(super) fn take_over(
         &self,
         service: &Service,

@@ -1,4 +1,4 @@
-//! Random sites and services.
+//! Generates random configurations of sites and services.
 
 use std::net::IpAddr;
 
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 pub(super) const SITES: [&str; 4] = ["a", "b", "c", "d"];
 pub(super) const LINES: [&str; 4] = ["default", "CT", "CU", "CT-gd"];
 
-/// The last byte but one of an address is the index of its site.
+/// The site of a test address, whose second-to-last byte is the site's index.
 pub(super) fn site_of(address: IpAddr) -> &'static str {
     SITES[usize::from(match address {
         IpAddr::V4(it) => it.octets()[2],

@@ -66,7 +66,7 @@ async fn step<T>(attempt: impl AsyncFn() -> Result<T, SitesError>) -> T {
 pub(super) struct Outside {
     twin: Arc<Twin>,
     dead: Arc<Mutex<Vec<&'static str>>>,
-    /// What the name server answers with, if it is behind the provider.
+    /// The records that the name server answers with while it lags behind the provider.
     pub(super) stale: Arc<Mutex<Option<Vec<RecordSet>>>>,
 }
 
@@ -110,7 +110,7 @@ impl NameServers for Outside {
     }
 }
 
-/// Each cluster has its master at a, and a replica at b.
+/// Each fake cluster has its master at the site `a`, and a replica at `b`.
 #[async_trait]
 impl Clusters for Outside {
     async fn nodes(&self, _: &ClusterTarget) -> Result<Vec<IpAddr>, NodesUnknown> {
@@ -139,7 +139,7 @@ pub(super) struct Rig {
 }
 
 impl Rig {
-    /// Returns once the provider has the records of these services.
+    /// Starts a member with these sites and services, and returns once the provider has their records.
     pub(super) async fn start(sites: Vec<Value>, services: Vec<Value>) -> Self {
         let data = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).unwrap();
         let (member, twin) =
@@ -187,7 +187,7 @@ impl Rig {
         rig
     }
 
-    /// Lets the probes of just these sites fail, and waits until steering has nothing left to do.
+    /// Makes the probes of exactly these sites fail, and waits until steering has nothing left to do.
     pub(super) async fn set_dead(&self, dead: &[&'static str]) {
         *self.outside.dead.lock() = dead.to_vec();
         eventually("steering is idle", async || self.is_idle(dead).await.then_some(())).await;
@@ -229,12 +229,12 @@ impl Rig {
         step(async || self.traffic.move_lines(scenario).await).await;
     }
 
-    /// Returns the TTL in seconds.
+    /// Verifies a move of lines, and returns the TTL in seconds.
     pub(super) async fn verify(&self, scenario: &Scenario, services: Services) -> u64 {
         step(async || self.traffic.verify(scenario, services, false).await).await.as_secs()
     }
 
-    /// The site in a record set at the provider: `www A CT`.
+    /// The site that a record set at the provider points to. `set` is a key such as `www A CT`.
     pub(super) fn site_in(&self, set: &str) -> &'static str {
         site_of(self.twin.get(&key(set)).unwrap().data.values[0].content.parse().unwrap())
     }

@@ -1,9 +1,9 @@
 //! The forecast of a site's loss equals what happens when its probes fail.
 //!
-//! The forecast changes reports and decides at once. Here each member counts probes that time out one by one, and the
-//! leader decides on every state in between. The records at the end are the oracle.
+//! The forecast changes the members' reports and decides in one step. In this simulation, each member counts probes
+//! that time out one by one, and the leader decides on every state in between. The final records are the oracle.
 //!
-//! `PORTOLAN_SEEDS=10000` runs so many configurations, and `PORTOLAN_SEED=7` only that one.
+//! `PORTOLAN_SEEDS=10000` runs that many configurations, and `PORTOLAN_SEED=7` runs only that seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -30,9 +30,9 @@ use crate::traffic::evacuation::is_at;
 use crate::traffic::forecast::lines::Assumptions;
 use crate::traffic::forecast::outcome::Outcome;
 
-/// Longer than any check takes to fail.
+/// A time that is longer than any check takes to fail, in milliseconds.
 const DETECTION_MS: u64 = 9_000;
-/// The followed masters are replaced at some time before this.
+/// The followed masters are replaced at some time within this many milliseconds.
 const FAILOVER_MS: u64 = 5_000;
 
 /// The sites in the records, by service, line and type.
@@ -74,7 +74,7 @@ impl Records {
         assert_eq!(before.unwrap_or_default(), from.iter().cloned().collect(), "{key:?}");
     }
 
-    /// A risk must name each line that still has the dead site, and no other.
+    /// Asserts that the risks name exactly the lines that still point to the dead site.
     fn assert_foretold(&self, dead: &str, risks: &[Risk]) {
         let left = self.0.iter().filter(|(_, sites)| sites.contains(dead));
         let left = left.map(|([service, line, _], _)| (service.as_str(), line.as_str()));
@@ -94,7 +94,7 @@ struct MemberSetup {
     site: Option<&'static str>,
     line: Option<&'static str>,
     has_ipv6: bool,
-    /// By site. None for one that it does not reach.
+    /// The member's latency to each site. `None` for a site that it does not reach.
     latencies_ms: BTreeMap<&'static str, Option<u64>>,
 }
 
@@ -106,7 +106,7 @@ struct Run {
     /// An address that is dead from the start.
     broken: Option<std::net::IpAddr>,
     victim: &'static str,
-    /// The site of the followed masters, before and after.
+    /// The site of the followed masters before the loss, and after it.
     masters: [&'static str; 2],
     has_lines: bool,
 }
@@ -196,7 +196,7 @@ impl Run {
         }
     }
 
-    /// Makes the forecast, kills the site, and compares.
+    /// Makes the forecast, kills the site, and compares the forecast with what happens.
     fn check(&self, random: &mut StdRng) -> Outcome {
         let (snapshot, options) = (self.snapshot(), SteeringOptions::default());
         let targets = snapshot.purposes();

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::rig::{Rig, eventually, scenario, whole_group};
 
-/// a serves `default` and b serves CT. Both take over before c.
+/// Three sites: `a` serves the line `default`, and `b` serves CT. Both are preferred to `c` as fallbacks.
 fn sites() -> Vec<Value> {
     let site = |index: u8, code: &str, lines: &[&str]| {
         json!({
@@ -177,7 +177,7 @@ async fn a_forecast_knows_nodes_survivors_name_servers_and_credentials() {
 }
 
 #[tokio::test]
-async fn a_line_that_has_left_before_the_plan_must_have_left_at_the_provider_too() {
+async fn a_line_moved_before_the_plan_is_still_verified_at_the_provider() {
     let rig = Rig::start(sites(), vec![service("www", json!({}))]).await;
     rig.twin.refuse_set(&key("www A"), ProviderError::Transient("busy".into()));
     let catalogue = &rig.steering.catalogue;

@@ -10,7 +10,7 @@ use portolan_site_model::{Effort, ServerPair};
 use portolan_types::message;
 use tokio::time::Instant;
 
-/// How many redirects within a server are followed, and until when.
+/// How many redirects within a server are followed at most, and for how long.
 const REDIRECTS: (usize, Duration) = (3, Duration::from_secs(4));
 
 /// How a spare differs from the active server for one name.
@@ -18,15 +18,16 @@ const REDIRECTS: (usize, Duration) = (3, Duration::from_secs(4));
 pub(super) struct Comparison {
     /// Whether the active server has a working page.
     pub(super) has_reference: bool,
-    /// How the active server speaks at the port of its check.
+    /// Whether the active server speaks HTTP or HTTPS at the port of its health check.
     pub(super) scheme: Option<Scheme>,
-    /// Whether that port seems to have another protocol, whose server should seldom be bothered.
+    /// Whether the checked port seems to speak a protocol other than HTTP, so that its server should be visited only
+    /// rarely.
     is_foreign: bool,
     pub(super) differences: Vec<Difference>,
 }
 
 impl Comparison {
-    /// How long it is not repeated.
+    /// How long this comparison is reused before it is repeated.
     pub(super) fn lifetime(&self, effort: Effort) -> Duration {
         Duration::from_secs(match effort {
             Effort::Full => 0,
@@ -42,7 +43,7 @@ fn usual(port: u16) -> Option<Scheme> {
     [Scheme::Http, Scheme::Https].into_iter().find(|it| it.port() == port)
 }
 
-/// `last` is the scheme that the last comparison has found.
+/// Compares the two servers of a pair for one host name. `last` is the scheme that the previous comparison found.
 pub(super) async fn compare(
     visitor: &Prober,
     pair: &ServerPair,
@@ -76,7 +77,7 @@ pub(super) async fn compare(
     all
 }
 
-/// None if the active server does not serve the name at this port.
+/// Compares the two servers at one port. `None` if the active server does not serve the name at this port.
 async fn at_port(
     visitor: &Prober,
     pair: &ServerPair,
@@ -92,7 +93,8 @@ async fn at_port(
         Some(scheme) => (scheme, visitor.visit(active, host, scheme).await),
         None => visitor.explore(active, host).await?,
     };
-    // A port that nobody checks may belong to something else on the machine.
+    // A port without a health check may belong to another application on the machine, so it must show that it serves
+    // this name.
     let is_served = match &theirs.certificate {
         Some(certificate) => is_checked || certificate.has_name,
         None => {
@@ -105,7 +107,7 @@ async fn at_port(
     let mut found =
         visitor.visit(spare, host, scheme).await.differences_from(&theirs, host, &pair.sites);
     let has_reference = theirs.page.as_ref().is_ok_and(|it| it.status < 500);
-    // A proxy redirects by itself, even if the application behind it is dead.
+    // Follow redirects, because a proxy redirects by itself even if the application behind it is dead.
     let (origin, mut path) = (
         format!("{}://{host}:{port}", if scheme == Scheme::Https { "https" } else { "http" }),
         "/".to_owned(),

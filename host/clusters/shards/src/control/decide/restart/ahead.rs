@@ -16,12 +16,12 @@ pub(super) struct ReplicaAhead<'a> {
     pub(super) node: &'a Node,
     pub(super) probe: &'a Probe,
     pub(super) missing: Amount,
-    /// The sequence number up to which both have the same history; 0 if that is not known.
+    /// The sequence number up to which the replica and its master have the same history, or 0 if unknown.
     pub(super) shared: u64,
 }
 
-/// Whether the logs show that a replica has left its master's history only after the last failover. Then the replica's
-/// further writes come from this master, and it lacks no earlier one.
+/// Whether the logs show that a replica diverged from its master only after the last failover. Then the replica's extra
+/// writes came from this master, and the replica lacks no earlier write.
 pub(super) fn has_its_writes(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -49,14 +49,15 @@ pub(super) fn lost_since(
     }
 }
 
-/// How much a Kvrocks master has lost of what it took over with. A new leader may have no other reading of it.
+/// How many writes a Kvrocks master has lost of those it had when it was promoted. A new leader may have no other
+/// reading of the master.
 pub(super) fn lost_since_takeover(shard: ProbedShard<'_>, now: &Probe) -> Option<Amount> {
     let lost = shard.shard.forks.taken_over_at().saturating_sub(now.sequence);
     (lost > 0 && now.lineage.is_none() && shard.shard.replaced.is_some())
         .then_some((lost, "writes"))
 }
 
-/// What the probes say about a restarted master of Redis or Valkey; none for Kvrocks.
+/// The evidence from probes about a restarted Redis or Valkey master. `None` for Kvrocks.
 pub(super) fn restarted<'a>(
     inputs: &'a RoundInputs<'_>,
     shard: ProbedShard<'a>,
@@ -93,7 +94,7 @@ pub(super) fn replica_ahead<'a>(
             (missing.filter(|_| !probe.is_linked)?, 0)
         }
         None => {
-            // Until a replica has caught up after a failover, it may have writes of the master before.
+            // Until a replica has caught up after a failover, its extra writes may come from the previous master.
             let is_current = node.synced_at >= shard.shard.forks.newest()
                 || shard.shard.replaced.is_none()
                 || shard.shard.has_handed_over(node)
@@ -104,7 +105,8 @@ pub(super) fn replica_ahead<'a>(
                 return None;
             }
             match inputs.evidence(shard).comparison(node) {
-                // A node that compares histories logs an entry of its own whenever it starts.
+                // Tolerate a small lead: servers that compare replication histories log an entry of their own at each
+                // start.
                 Some(LogComparison::Contained) if ahead <= OWN_ENTRIES => return None,
                 None if ahead <= OWN_ENTRIES && known.is_none() => return None,
                 Some(LogComparison::Diverged { shared, missing }) => {

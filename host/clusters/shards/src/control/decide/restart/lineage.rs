@@ -1,16 +1,18 @@
 //! What the probes of Redis and Valkey say about the data of a master that was restarted.
 //!
-//! A snapshot names the history that it is of, and how far it goes. An append-only file does not. But it gets the same
-//! writes as the replicas, so its size proves what it has, as long as the new process has added nothing.
+//! A snapshot (RDB) records its replication id and offset. An append-only file does not, but it receives the same
+//! writes as the replicas. Its size therefore proves which writes it has, as long as the new process has appended
+//! nothing.
 //!
-//! Until a master has taken a write, a failover costs nothing, so the master must prove its data. Afterwards a failover would give
-//! up those writes, so the replica must prove the loss.
+//! Until a restarted master has accepted a write, a failover costs nothing, so the master must prove that it has its
+//! data. Afterwards a failover would lose the new writes, so the replica must prove the master's loss.
 
 use portolan_engine::{KeyComparison, Lineage, PING_BYTES, Probe, SHORTEST_WRITE, SinceStart};
 
 use crate::control::health::DataReading;
 
-/// How much is missing, at least, and the unit. The count is 0 if something may be missing.
+/// A lower bound of the missing data, with its unit. A count of 0 means that data may be missing but the amount is
+/// unknown.
 pub(super) type Amount = (u64, &'static str);
 
 const IN_DOUBT: Amount = (0, "writes");
@@ -19,18 +21,18 @@ const IN_DOUBT: Amount = (0, "writes");
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ComparedReplica {
     pub(crate) keys: KeyComparison,
-    /// The commands that the replica has carried out, which show what the application does.
+    /// Counts of the commands that the replica has executed, which show what kinds of commands the application uses.
     pub(crate) replayed: Option<SinceStart>,
 }
 
-/// A master that was restarted.
+/// The evidence about a restarted Redis or Valkey master.
 #[derive(Clone, Copy)]
 pub(crate) struct Restarted<'a> {
     pub(crate) now: &'a Lineage,
-    /// The last reading of the process before.
+    /// The last reading of the master before its restart.
     pub(crate) known: Option<&'a DataReading>,
     pub(crate) since_start: Option<SinceStart>,
-    /// Whether a migration may have taken keys from it since that reading.
+    /// Whether a migration may have moved keys away from the master since its last reading.
     pub(crate) has_migrated: bool,
 }
 
@@ -41,7 +43,8 @@ impl Restarted<'_> {
         let was = known.lineage.as_ref()?;
         let keys = (self.fewer_keys(was), "keys");
         let lost = match self.retained(&was.id) {
-            // Keys expire and are deleted, and a log is rewritten. Both at once are a loss.
+            // Fewer keys alone can be expiry or deletion, and a shorter append-only file alone can be a rewrite. Both
+            // together are a loss.
             None if self.cut_off(was).is_some() => (was.keys.saturating_sub(is.keys), "keys"),
             None if keys.0 * 2 > was.keys
                 && keys.0 > self.activity().removals
@@ -51,7 +54,8 @@ impl Restarted<'_> {
             }
             None => return None,
             Some(retained) if retained > 0 && retained >= known.written => return None,
-            // Pings move the offset, too. A snapshot that was saved on the way down has all writes.
+            // Pings also advance the offset, so a lower offset alone proves no loss. A snapshot that was saved at
+            // shutdown has all writes.
             Some(_) if keys.0 > 0 && (keys.0 * 2 > was.keys || was.unsaved > 0) => keys,
             Some(retained) if was.unsaved > 0 && was.keys > 0 => {
                 (known.written.saturating_sub(retained), "bytes")
@@ -62,8 +66,8 @@ impl Restarted<'_> {
         (lost.0 > 0).then_some(if is_inflated { IN_DOUBT } else { lost })
     }
 
-    /// How much a replica has that the master lacks, or cannot show that it has.
-    /// `compared` says what became of the replica's keys at a master that has taken writes.
+    /// How much data a replica has that the master lacks or cannot prove to have. `compared` is the result of looking
+    /// up the replica's keys on a master that has accepted writes since its restart.
     pub(crate) fn lacks(
         self,
         replica: &Probe,
@@ -86,14 +90,16 @@ impl Restarted<'_> {
             None if has_all && compared.is_some() && self.lost().is_none() => {
                 self.proven_loss(known, replica, compared?)
             }
-            // A source logs that it has deleted migrated keys before its replicas hear of it.
+            // The source of a migration logs the deletion of migrated keys before its replicas receive it, so key
+            // counts prove nothing here.
             None if self.has_migrated && self.now.log_growth(was) > Some(0) => {
                 (has_all && !self.has_logged(known, replica)).then_some(IN_DOUBT)
             }
             None if has_all => keys
                 .or(self.cut_off(was).map(|bytes| (bytes, "bytes")))
                 .or((!self.has_logged(known, replica)).then_some(IN_DOUBT)),
-            // A replica that has been away for long has other keys, and they are not newer.
+            // A replica that has been disconnected for long has other keys, but they are not newer. Count them only if
+            // the master has lost over half of its keys.
             None => keys.filter(|_| self.now.keys * 2 < was.keys),
             Some(0) if theirs.keys == 0 && self.now.keys == 0 => None,
             Some(retained) if sequence > retained => keys.or(Some((sequence - retained, "bytes"))),
@@ -111,7 +117,8 @@ impl Restarted<'_> {
         self.since_start.unwrap_or_default()
     }
 
-    /// The keys of a replica whose absence or difference the master's new writes do not explain.
+    /// Counts the replica's keys that are missing or different on the master, beyond what the master's new writes
+    /// explain.
     fn proven_loss(
         self,
         known: &DataReading,
@@ -126,7 +133,8 @@ impl Restarted<'_> {
         let vanished = absent.saturating_sub(dropped_keys);
         let streamed = replica.written().saturating_sub(known.sequence);
         let is_short = self.grown(known).is_none_or(|grown| grown < streamed);
-        // Messages make a whole file look short, and a deletion that has reached no replica looks like a lost key.
+        // Published messages are replicated but not logged, so they make a complete append-only file look short. A
+        // deletion that has reached no replica looks like a lost key.
         let publishes = compared.replayed.is_none_or(|it| it.messages > 0);
         let deletes = self.has_migrated || compared.replayed.is_none_or(|it| it.removals > 0);
         let changed = match is_short && (!publishes || wide_writes == 0) {
@@ -143,21 +151,22 @@ impl Restarted<'_> {
         self.now.log_growth(known.lineage.as_ref()?)?.try_into().ok()
     }
 
-    /// Whether the master's append-only file has grown by all that a replica has got since the last reading.
+    /// Whether the master's append-only file has grown by all bytes that a replica has received since the last reading.
     fn has_logged(self, known: &DataReading, replica: &Probe) -> bool {
         let (Some(grown), Some(since_start)) = (self.grown(known), self.since_start) else {
             return false;
         };
         let streamed = replica.written().saturating_sub(known.sequence);
-        // A new leader may have a reading from many pings ago.
+        // A new leader's reading may be old, so an idle master may have sent many pings since.
         let was_idle = streamed <= PING_BYTES || grown == 0 && streamed.is_multiple_of(PING_BYTES);
-        // The size includes the part of a command that was cut, so only a whole ping may be missing.
+        // The file size includes a truncated last command, so the only gap that is tolerated is exactly one ping.
         let is_covered = since_start.dropped_keys == 0
             && [0, PING_BYTES].contains(&streamed.saturating_sub(grown));
         since_start.writes == 0 && (was_idle || is_covered)
     }
 
-    /// Up to which sequence number the master has the history `id`. None if the master has read an append-only file.
+    /// Up to which offset the master has the history with the replication id `id`. `None` if the master has loaded an
+    /// append-only file.
     fn retained(self, id: &str) -> Option<u64> {
         let parent = self.now.parent.as_ref().filter(|(parent, _)| parent == id);
         (!self.now.is_logged).then(|| parent.map_or(0, |(_, sequence)| *sequence))

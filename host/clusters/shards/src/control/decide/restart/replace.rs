@@ -91,14 +91,16 @@ pub(super) fn replace(
     plan.promote(index, best.node, best.probe.sequence, text);
     plan.events.extend(lost);
     match &probe.lineage {
-        // The writes that the master has taken since its start are counted when it learns whom to follow.
+        // Writes that the old master has accepted since its restart are counted when it is told to follow its
+        // successor.
         None => {
             plan.cluster.doubt_history(&master.id, best.shared, inputs.is_upgraded);
-            // A replica that was not held may have copied those writes.
+            // A replica that was not held may have copied the writes that the master accepted after its restart.
             for (node, seen) in shard.replicas() {
                 let is_witness = ahead.iter().any(|it| it.node.id == node.id);
                 let is_safe = |it: &Probe| it.is_held && it.sequence <= best.shared;
-                // A successor that has never synced may have the writes of another process than a held replica.
+                // If the successor never synced, it and a held replica may have their writes from different processes
+                // of the master.
                 let is_in_step = |it: &Probe| it.is_held && best.node.has_synced;
                 if !is_witness && !seen.as_ref().is_ok_and(is_safe) {
                     plan.cluster.change_node(&node.id, Node::require_resync);
@@ -116,7 +118,8 @@ pub(super) fn replace(
         }
         Some(_) if !cluster.mode.is_sharded() => plan.cluster.doubt_history(&master.id, 0, true),
         Some(_) => {
-            // The next push then fences the master, whose further writes nobody would count.
+            // With its history in doubt, the old master is fenced by the next push. Its further writes could not be
+            // counted.
             if inputs.is_upgraded {
                 plan.cluster.doubt_history(&master.id, 0, true);
             }
@@ -126,7 +129,8 @@ pub(super) fn replace(
     }
 }
 
-/// Lets the master stay without trusting it, so that `keeper` keeps its data until an operator decides.
+/// Leaves a restarted master in place without trusting it, so that the replica `keeper` keeps its data until an
+/// operator decides.
 pub(super) fn refuse(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -164,7 +168,8 @@ pub(super) fn refuse(
     plan.notices.push((EventKind::FailoverRefused, text));
 }
 
-/// The event for the writes of a restarted master in cluster mode, which it drops as soon as it hears of its successor.
+/// The event that counts the writes that a restarted master in cluster mode has accepted since its start. The master
+/// drops them as soon as it learns of its successor.
 pub(crate) fn taken_since_start(index: usize, master: &Node, writes: u64) -> Option<NewEvent> {
     let cause = message!(
         "cluster-took-after-came-back",

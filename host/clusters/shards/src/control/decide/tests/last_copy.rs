@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// The answer of a node in a Redis cluster.
+/// Turns a probe result into that of a Redis cluster node with the given replication id and key count.
 fn redis(seen: ProbeResult, history: &str, keys: u64) -> ProbeResult {
     let lineage = Lineage {
         id: history.into(),
@@ -56,7 +56,7 @@ fn a_successor_that_restarts_before_it_has_taken_over_is_passed_over() {
 }
 
 #[test]
-fn a_new_replica_takes_over_only_if_it_has_got_its_lead_from_the_master() {
+fn a_new_replica_takes_over_only_if_its_extra_writes_came_from_the_master() {
     for (before, expected) in [(replica(true, 40), 3), (replica(false, 120), 2)] {
         let mut leader = Leader::new(cluster(1, 3));
         let new = &mut leader.cluster.shards[0].nodes[2];

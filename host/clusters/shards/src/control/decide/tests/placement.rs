@@ -20,7 +20,7 @@ fn readers(leader: &Leader) -> Vec<u16> {
 }
 
 #[test]
-fn data_counts_before_the_home_site_and_that_before_the_priority() {
+fn a_successor_is_chosen_by_data_then_home_site_then_priority() {
     let successor = |home: &str, priority, sequence| {
         let mut leader = three();
         leader.cluster.settings.home_site = Some(home.into());
@@ -45,7 +45,7 @@ fn a_drained_replica_is_not_promoted() {
 }
 
 #[test]
-fn a_whole_site_that_is_lost_is_no_network_problem() {
+fn the_loss_of_a_whole_site_does_not_trigger_safe_mode() {
     let failovers = |sites: [&str; 3]| {
         let mut leader = Leader::new(cluster(4, 3));
         let nodes = leader.cluster.shards.iter_mut().flat_map(|it| &mut it.nodes);
