@@ -1,15 +1,16 @@
-//! Takes the place of the crate `base2histogram`, as far as openraft and `raft-log` use it.
+//! A replacement for the crate `base2histogram`, with only the parts that openraft and `raft-log` use.
 //!
-//! The first histogram of that crate (up to 0.2.4) fills tables for all 16 precisions: 26 MiB in every member, for
-//! statistics that Portolan does not read. This one has a bucket for each power of two, and no tables. Delete it, and
-//! its `[patch]` in the workspace's manifest, when the original makes only the tables that are used.
+//! The original crate (up to 0.2.4) fills tables for all 16 precisions when its first histogram is created: 26 MiB in
+//! every member, for statistics that Portolan does not read. This replacement has a bucket for each power of two, and
+//! no tables. Delete it, and its `[patch]` in the workspace's manifest, once the original builds only the tables that
+//! are used.
 
 #![forbid(unsafe_code)]
 
 use std::fmt;
 use std::marker::PhantomData;
 
-/// Counts values by the number of their binary digits.
+/// A histogram with one bucket for each power of two.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Histogram<T = ()>([u64; 65], PhantomData<T>);
 
@@ -20,7 +21,7 @@ impl Default for Histogram {
 }
 
 impl Histogram {
-    /// One without values.
+    /// Creates an empty histogram.
     pub fn new() -> Self {
         Self([0; 65], PhantomData)
     }
@@ -71,12 +72,12 @@ impl fmt::Display for PercentileStats {
     }
 }
 
-/// Histograms as text, a line for each.
+/// A text rendering of histograms, with one line for each.
 #[derive(Default)]
 pub struct AsciiChart(String);
 
 impl AsciiChart {
-    /// One without histograms.
+    /// Creates an empty chart.
     pub fn new() -> Self {
         Self::default()
     }

@@ -17,17 +17,17 @@ use crate::failure::Failure;
 use crate::messages::Heard;
 use crate::visitor::Visitor;
 
-/// The largest answer that a page is made from: the API's limit for the records of a zone.
+/// The size limit of an API response that a page is built from. It equals the API's limit for the records of a zone.
 const ANSWER_BYTES: usize = 32 << 20;
-/// How much of an answer the explorer shows, and how long it listens to one that does not end.
+/// How many bytes of a response the API explorer shows, and how long it reads a response that does not end.
 const SAMPLE_BYTES: usize = 256 << 10;
 const SAMPLE_TIME: Duration = Duration::from_secs(2);
 
 pub(crate) struct Api(pub(crate) Router);
 
-/// A successful answer.
+/// A successful response of the API.
 pub(crate) struct Answer {
-    /// JSON as it is, other text as a string, and null for anything else.
+    /// The response body: parsed if it is JSON, a string if it is other text, and null otherwise.
     pub(crate) body: Value,
     pub(crate) etag: Option<String>,
 }
@@ -50,10 +50,10 @@ impl Api {
         .await
     }
 
-    /// The visitor's name and role. It fails if the guard does not let the visitor in.
+    /// Fetches the visitor's name and role. Fails if the API does not accept the visitor's credentials.
     pub(crate) async fn identify(&self, visitor: &Visitor) -> Result<Value, Failure> {
         let mut me = self.get(visitor, "/api/v1/access/me").await?.body;
-        // The API lists the rules of newer scopes apart, for the sake of older clients.
+        // The API lists the rules of newer scopes in `added_rules`, so that older clients can still parse `rules`.
         if let Some(Value::Array(added)) = me.get_mut("added_rules").map(Value::take)
             && let Some(Value::Array(rules)) = me.get_mut("rules")
         {
@@ -81,7 +81,7 @@ pub(crate) async fn read(mut response: Response, heard: &Heard) -> Result<Answer
     Err(Failure::refused(status, &body))
 }
 
-/// The status, the headers and the beginning of any answer.
+/// Returns the status, the headers and the start of the body of a response, for the API explorer.
 pub(crate) async fn sample(response: Response) -> Value {
     let (head, body) = response.into_parts();
     let mut chunks = body.into_data_stream();

@@ -1,4 +1,4 @@
-//! Gathers the answers that a page is made from, and renders it.
+//! Fetches the API responses that a page is built from, and renders the page.
 
 use std::time::Duration;
 
@@ -17,10 +17,11 @@ use crate::visitor::Visitor;
 
 /// How many requests of one page run at once.
 const AT_ONCE: usize = 8;
-/// A page is useful without its details, and does not wait long for them.
+/// The timeout for a page's follow-up requests (`details`). It is short because the page is useful without them.
 const DETAILS_WITHIN: Duration = Duration::from_secs(3);
 
-/// Renders a page with each answer under its name, and with `etags` and `errors` by the same names.
+/// Fetches a page's sources and renders it. The template gets each response under the name of its source, and the maps
+/// `etags` and `errors` keyed by the same names.
 pub(crate) async fn assemble(
     api: &Api,
     page: &Page,

@@ -8,7 +8,7 @@ use crate::render::typed;
 
 const MINUTE_MS: u64 = 60_000;
 const DAY_MINUTES: u64 = 1_440;
-/// The time for which the API gives one latency.
+/// The interval that each latency value of the API covers.
 const STEP_MS: u64 = 10 * MINUTE_MS;
 /// The highest latency is drawn this high, which leaves room for the stroke.
 const TOP: u64 = 85;
@@ -47,7 +47,8 @@ struct Band {
     partial: bool,
 }
 
-/// `day_chart(cell, now_ms, highest_ms)` in a template. The cells of a line share `highest_ms`, so they compare.
+/// The template function `day_chart(cell, now_ms, highest_ms)`. All charts of one ISP line get the same `highest_ms`,
+/// so that they have the same scale.
 pub(crate) fn chart(day: &Value, now_ms: u64, highest_ms: u64) -> Result<Value, Error> {
     Ok(Value::from_serialize(draw(&typed(day)?, now_ms, highest_ms)))
 }
@@ -81,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_line_has_gaps_and_no_outage_is_too_short_or_too_old_to_show() {
+    fn chart_has_latency_gaps_and_shows_very_short_and_old_outages() {
         let at = |minute: u64| (DAY_MINUTES + minute) * MINUTE_MS;
         let step = |minute, latency_ms| json!({"from_ms": at(minute), "latency_ms": latency_ms});
         let day = json!({"latencies": [step(0, 0), step(10, 40), step(50, 20)], "outages": [

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::visitor::Visitor;
 
-/// An error of the API, or of the console on the way there.
+/// An error that the API returned, or that the console met while it prepared the API request.
 #[derive(Debug, thiserror::Error, ToMessage)]
 pub(crate) enum Failure {
     #[error("{placed}", placed = with_place(.at.as_deref(), .message))]
@@ -15,7 +15,7 @@ pub(crate) enum Failure {
         status: StatusCode,
         code: String,
         message: Message,
-        /// The field that it is about, or else its place in the request.
+        /// The field that the error is about, or else the error's position in the request.
         at: Option<String>,
     },
     #[error("a form must come from a page of this console")]
@@ -56,7 +56,7 @@ fn with_place(at: Option<&str>, message: &Message) -> Message {
 }
 
 impl Failure {
-    /// The error in an answer of the API.
+    /// Builds the failure from an error response of the API.
     pub(crate) fn refused(status: StatusCode, body: &Value) -> Self {
         let part = |name: &str| body["error"][name].as_str().map(str::to_owned);
         Self::Refused {
@@ -86,7 +86,7 @@ impl Failure {
         }
     }
 
-    /// Where in the request it was wrong: `lines[0].priority`.
+    /// The part of the request that is wrong, such as `lines[0].priority`.
     pub(crate) fn place(&self) -> Option<&str> {
         match self {
             Self::Refused { at, .. } => at.as_deref(),
@@ -95,7 +95,7 @@ impl Failure {
         }
     }
 
-    /// What was wrong, without the place.
+    /// The error message without the name of the field that it is about.
     pub(crate) fn reason(&self) -> Message {
         match self {
             Self::Refused { message: reason, .. } | Self::Field { reason, .. } => reason.clone(),
@@ -103,7 +103,7 @@ impl Failure {
         }
     }
 
-    /// What templates see of it.
+    /// The failure as JSON for templates.
     pub(crate) fn view(&self, visitor: &Visitor) -> Value {
         visitor.heard.add([self.to_message(), self.reason()]);
         let code = match self {

@@ -6,7 +6,7 @@ macro_rules! templates {
     };
 }
 
-/// Name and source.
+/// The name and source text of each template.
 pub(crate) static TEMPLATES: &[(&str, &str)] = templates![
     "audit.html",
     "backups.html",
@@ -111,7 +111,7 @@ pub(crate) static TEMPLATES: &[(&str, &str)] = templates![
     "webhooks.html",
 ];
 
-/// Name, media type and content.
+/// The name, media type and content of each static file.
 pub(crate) static ASSETS: &[(&str, &str, &str)] = &[
     (
         "console.css",

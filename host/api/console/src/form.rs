@@ -11,7 +11,8 @@
 //! | `secret:NAME` | the field `NAME` is a password: see [`secrets`] |
 //! | `case`, `end-of-case` | the fields between them count only for some options: `[SELECT, STORED_OPTION, OPTION…]` |
 //!
-//! Empty fields are left out, except for `body`. A forged form gains nothing: its sender could call the API.
+//! Empty fields are left out of the request, except for `body`. Forging a form gains nothing, because its sender could
+//! call the API directly with the same rights.
 
 mod document;
 mod draft;
@@ -41,12 +42,13 @@ use crate::visitor::Visitor;
 
 /// Enough for a record set with a thousand values.
 const MOST_FIELDS: usize = 8192;
-/// The longest name of a field. Bytes.
+/// The maximum length of a field's name, in bytes.
 const LONGEST_NAME: usize = 512;
-/// More levels of members, or of cases, than any form of the console has. Writing and dropping JSON recurses.
+/// The nesting limit for JSON members and for cases in a form. No form of the console is this deep. The limit protects
+/// the stack, because writing and dropping JSON recurses.
 const DEEPEST: usize = 12;
 
-/// The headers that a form may set. The guard decides by none of them.
+/// The request headers that a form may set. None of them affects authentication or authorization.
 const HEADERS: [&str; 5] =
     ["content-type", "if-match", "if-none-match", "last-event-id", "portolan-signature"];
 
@@ -54,9 +56,9 @@ const HEADERS: [&str; 5] =
 pub(crate) struct Form {
     /// The names and values as they were sent.
     pairs: Vec<(String, String)>,
-    /// The values of fields with the same name are joined by spaces.
+    /// The value of each field, by name. The values of fields with the same name are joined by spaces.
     values: BTreeMap<String, String>,
-    /// Each name once, in the order of the page.
+    /// The form's fields in page order, each name once.
     inputs: Vec<Input>,
     cases: Vec<Case>,
     upload: Option<Upload>,
@@ -65,7 +67,7 @@ pub(crate) struct Form {
 
 struct Input {
     name: String,
-    /// The index of the innermost case that it is in.
+    /// The index of the innermost `Case` that contains this field.
     case: Option<usize>,
 }
 
@@ -73,9 +75,9 @@ struct Input {
 struct Case {
     select: String,
     is_chosen: bool,
-    /// Whether the stored document is of this case.
+    /// Whether the stored document had one of this case's options before the edit.
     was_chosen: bool,
-    /// The index of the case around it.
+    /// The index of the enclosing case.
     within: Option<usize>,
 }
 
@@ -85,7 +87,7 @@ struct Upload {
 }
 
 impl Input {
-    /// The kind and the path in its name. A name without a colon has no kind.
+    /// Splits the field's name, `KIND:PATH`, into kind and path. A name without a colon has an empty kind.
     fn parts(&self) -> (&str, &str) {
         self.name.split_once(':').unwrap_or(("", &self.name))
     }
@@ -164,12 +166,12 @@ impl Form {
         joined.push_str(value);
     }
 
-    /// Whether it has this field, even if that is empty.
+    /// Whether the form has this field, even an empty one.
     fn has(&self, name: &str) -> bool {
         self.values.contains_key(name)
     }
 
-    /// Whether it has the field `KIND:NAME`.
+    /// Whether the form has the field `KIND:NAME`.
     fn is(&self, kind: &str, name: &str) -> bool {
         self.has(&format!("{kind}:{name}"))
     }
@@ -178,7 +180,7 @@ impl Form {
         self.values.get(name).map_or("", String::as_str)
     }
 
-    /// A field that is not empty.
+    /// The value of a field, or `None` if the field is missing or empty.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         Some(self.text(name)).filter(|value| !value.is_empty())
     }
@@ -193,7 +195,7 @@ impl Form {
         self.cases_of(input).all(|case| case.is_chosen)
     }
 
-    /// The path and the value of each field of a kind that counts and is not empty.
+    /// The path and value of each non-empty field of this kind, except for fields in a case that is not selected.
     pub(crate) fn filled(&self, kind: &str) -> Vec<(&str, &str)> {
         let inputs = self.inputs.iter();
         let inputs = inputs.filter(|input| input.parts().0 == kind && self.counts(input));
@@ -209,12 +211,12 @@ impl Form {
         }
     }
 
-    /// The document that it edits, as its page had it.
+    /// The document that the form edits, as it was when the page was rendered.
     fn original(&self) -> Option<Value> {
         serde_json::from_str(self.get("original")?).ok()
     }
 
-    /// Whether it edits a stored document, and would store it as it was.
+    /// Whether the form edits a stored document and would save it unchanged.
     pub(crate) fn changes_nothing(&self, document: &Value) -> bool {
         self.get("header:if-match").is_some()
             && self.filled("path").is_empty()
@@ -222,7 +224,8 @@ impl Form {
             && self.original().as_ref() == Some(document)
     }
 
-    /// The request, or that of the preview. `document` is its body, unless the form has a file or a text for that.
+    /// Builds the form's API request, or its preview request if it has one. The body is `document`, unless the form has
+    /// an uploaded file or a `body` field.
     pub(crate) fn request(&self, visitor: &Visitor, document: &Value) -> Result<Request, Failure> {
         let wrong = || {
             Failure::field(
@@ -256,7 +259,7 @@ impl Form {
         Ok(request)
     }
 
-    /// The body and its media type.
+    /// The media type and the body of the form's API request.
     fn body(&self, document: &Value) -> Option<(&'static str, Body)> {
         const JSON: &str = "application/json";
         match (&self.upload, self.values.get("body")) {
@@ -267,7 +270,8 @@ impl Form {
     }
 }
 
-/// The document of a form with these fields, or the field at which its refusal is shown.
+/// Builds the JSON document of a form with these fields. If the form is invalid, returns the field at which the error
+/// is shown.
 #[cfg(feature = "fuzzing")]
 pub fn document_of(pairs: Vec<(String, String)>) -> Result<Value, Option<String>> {
     let (form, mut places) = (Form::new(pairs).or(Err(None))?, Places::default());

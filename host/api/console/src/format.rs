@@ -1,4 +1,4 @@
-//! Times, sizes and documents, as people read them.
+//! Formats times, sizes and JSON documents for display.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -10,13 +10,14 @@ use crate::render::typed;
 /// The end of the year 9999, the last time that RFC 3339 can write. Seconds since 1970.
 const LAST_TIME: u64 = 253_402_300_799;
 
-/// Milliseconds since 1970, as in RFC 3339.
+/// Formats milliseconds since 1970 as an RFC 3339 time.
 pub(crate) fn utc(at_ms: u64) -> String {
     let time = UNIX_EPOCH + Duration::from_secs((at_ms / 1000).min(LAST_TIME));
     humantime::format_rfc3339_seconds(time).to_string()
 }
 
-/// Milliseconds since 1970, with the time zone: UTC, or in Chinese that of China, which has no summer time.
+/// Formats milliseconds since 1970 with a time zone: UTC in English, and China Standard Time (no daylight saving) in
+/// Chinese.
 pub(crate) fn clock(at_ms: u64, language: Language) -> String {
     if language == Language::English {
         return utc(at_ms).replace('T', " ");
@@ -26,7 +27,7 @@ pub(crate) fn clock(at_ms: u64, language: Language) -> String {
     format!("{year}年{month}月{day}日 {}（北京时间）", &time[11..19])
 }
 
-/// Milliseconds, in the largest unit of which they are at least two.
+/// Formats milliseconds in the largest unit that gives a count of at least two.
 pub(crate) fn duration(ms: f64, language: Language) -> String {
     let (count, english, chinese) = match (ms / 1000.0) as u64 {
         seconds @ ..120 => (seconds, "s", "秒"),
@@ -40,7 +41,7 @@ pub(crate) fn duration(ms: f64, language: Language) -> String {
     }
 }
 
-/// Milliseconds without rounding, as a field of the kind `duration` takes them: `1h 30m`.
+/// Formats milliseconds without rounding, in the syntax that `duration` fields accept: `1h 30m`.
 pub(crate) fn exact_duration(ms: Option<u64>) -> Option<String> {
     Some(humantime::format_duration(Duration::from_millis(ms?)).to_string())
 }
@@ -72,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn extremes_are_readable() {
+    fn extreme_times_durations_and_sizes_are_formatted() {
         assert_eq!(utc(u64::MAX), "9999-12-31T23:59:59Z");
         assert_eq!(
             [-5e3, 119e3, 120e3, 1728e5].map(|ms| duration(ms, Language::English)),
@@ -82,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_chinese_too() {
+    fn times_and_durations_are_formatted_in_chinese() {
         let at_ms = 1_767_297_845_000;
         assert_eq!(clock(at_ms, Language::English), "2026-01-01 20:04:05Z");
         assert_eq!(clock(at_ms, Language::Chinese), "2026年1月2日 04:04:05（北京时间）");

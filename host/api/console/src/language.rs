@@ -14,12 +14,12 @@ static CHINESE: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
     lines.filter_map(|line| line.split_once(" => ")).collect()
 });
 
-/// That of the page which is being rendered.
+/// The language of the page that is being rendered.
 pub(crate) fn of(state: &State) -> Language {
     Language::choose(state.lookup("language").unwrap_or_default().as_str().unwrap_or_default())
 }
 
-/// Adds all that depends on the visitor's language.
+/// Registers the template functions and filters that depend on the visitor's language.
 pub(crate) fn register(templates: &mut Environment<'static>) {
     templates.add_function("t", translate);
     templates.add_filter("say", messages::say);
@@ -27,7 +27,7 @@ pub(crate) fn register(templates: &mut Environment<'static>) {
     templates.add_filter("clock", |state: &State, at_ms: u64| format::clock(at_ms, of(state)));
 }
 
-/// `t("Shard {number}", number=1)` in a template.
+/// Translates a text and fills in its placeholders: `t("Shard {number}", number=1)` in a template.
 fn translate(state: &State, english: &str, values: Kwargs) -> Result<String, Error> {
     let is_chinese = of(state) == Language::Chinese;
     let translated = is_chinese.then(|| CHINESE.get(english).copied()).flatten();
@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn the_texts_are_in_order_and_none_is_there_twice() {
+    fn translations_are_sorted_and_unique() {
         let english = files::CHINESE.lines().map(|line| line.split_once(" => ").unwrap().0);
         let keys = Vec::from_iter(english.map(|text| (text.to_lowercase(), text)));
         for pair in keys.windows(2) {
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn the_chinese_has_the_words_of_operators() {
+    fn chinese_translations_use_the_terms_that_operators_use() {
         for (wrong, right) in [
             ("区域", "域名"),
             ("排空", "摘流"),

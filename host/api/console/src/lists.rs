@@ -10,8 +10,8 @@ use portolan_dns::TextFilter;
 use crate::render::typed;
 use crate::url;
 
-/// `link(offset=50, find=none)` in a template: the address of the page with other parameters. An empty one is left
-/// out. A map in the first place names parameters whose names are computed.
+/// `link(offset=50, find=none)` in a template: the URL of the current page with these query parameters changed. Empty
+/// parameters are left out. An optional map as first argument sets parameters whose names are computed.
 pub(crate) fn link(state: &State, computed: Option<Value>, named: Kwargs) -> Result<String, Error> {
     let query: Option<BTreeMap<String, String>> =
         typed(&state.lookup("query").unwrap_or_default())?;
@@ -53,7 +53,7 @@ pub(crate) fn matching(items: &Value, text: Option<&str>) -> Result<Vec<Value>, 
     Ok(items.try_iter()?.filter(has_all).collect())
 }
 
-/// Whether a text in the value has the word, or a number is the word. Names of members do not count.
+/// Whether any string inside the value contains the word, or any number equals it. Object keys are not searched.
 fn has(value: &Value, word: &str, filter: &TextFilter) -> bool {
     let parts = || value.try_iter().into_iter().flatten();
     let is_in = |part: Value| has(&part, word, filter);
@@ -102,7 +102,7 @@ pub(crate) fn labelled(rows: &Value, heads: Vec<String>) -> Value {
     Value::from_safe_string(labelled)
 }
 
-/// Each run of equal letters: the letter, where the run begins, and its length.
+/// Run-length encodes a string: the letter, start index and length of each run of equal letters.
 pub(crate) fn runs(letters: &str) -> Vec<Value> {
     let runs = letters.as_bytes().chunk_by(|a, b| a == b).scan(0, |first, run| {
         *first += run.len();
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn each_word_must_be_in_a_value() {
+    fn a_filter_matches_items_whose_values_contain_every_word() {
         let items = json!([{"name": "Shop", "at": [{"port": 80}]}, {"name": "shop", "at": 8080}]);
         let items = Value::from_serialize(items);
         let count = |text| matching(&items, Some(text)).unwrap().len();
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn cells_get_their_heads_and_text_stays_text() {
+    fn cells_are_labelled_with_their_column_heads_and_text_is_unchanged() {
         let heads = || vec![String::new(), "\"B".to_owned()];
         let row = "<tr><th>td </th><td class=\"a\"><time>1</time></td></tr>";
         let html = labelled(&Value::from_safe_string(row.repeat(2)), heads());

@@ -1,7 +1,8 @@
 //! The daemon's messages in the visitor's language: troubles, events, reasons and refusals.
 //!
-//! Templates have the API's JSON, in which a message is its English text. Each answer also brings its messages along, and
-//! [`Heard`] keeps them by that text. A text that is not among them is shown as it is.
+//! In the API's JSON, which templates read, a message is only its English text. Each in-process response also carries
+//! the structured messages, and [`Heard`] indexes them by that text so that they can be translated. Any other text is
+//! shown unchanged.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,7 +15,7 @@ use portolan_types::Message;
 use crate::language;
 use crate::remedies::reworded;
 
-/// The messages that one page is made from. Clones share them.
+/// The translatable messages in the API responses of one page, keyed by their English text. Clones share the map.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Heard(Arc<Mutex<HashMap<String, Message>>>);
 
@@ -32,7 +33,8 @@ impl Heard {
     }
 }
 
-/// `text|say` in a template: HTML in the visitor's language. What stays English on a Chinese page is marked so.
+/// `text|say` in a template: a message as HTML in the visitor's language. On a Chinese page, untranslated parts are
+/// marked `lang="en"`.
 pub(crate) fn say(state: &State, text: &Value) -> Value {
     let text = match text.is_none() || text.is_undefined() {
         true => String::new(),
@@ -47,7 +49,7 @@ pub(crate) fn say(state: &State, text: &Value) -> Value {
     Value::from_safe_string(html(&said))
 }
 
-/// The daemon marks code by backticks.
+/// Escapes a message as HTML, and turns text in backticks into `<code>`.
 fn html(text: &str) -> String {
     let (mut html, mut is_code, mut is_foreign) = (String::new(), false, false);
     for piece in text.split_inclusive(['`', BEGINS_FOREIGN, ENDS_FOREIGN]) {
@@ -73,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_is_only_text() {
+    fn html_in_a_message_is_escaped() {
         let text = Message::verbatim("<b>slow down</b> at once `<i>`");
         let expected = "被限流：<span lang=\"en\">&lt;b&gt;slow down&lt;&#x2f;b&gt; at once </span><code>&lt;i&gt;</code>";
         assert_eq!(

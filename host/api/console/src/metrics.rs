@@ -2,8 +2,8 @@
 
 use minijinja::Value;
 
-/// `metrics|samples("name")` in a template: the labels of each sample, and its `value`. It is for metrics whose
-/// labels are names, which need no escapes.
+/// `metrics|samples("name")` in a template: the labels and the `value` of each sample of a metric. Supports only label
+/// values that need no escaping.
 pub(crate) fn samples(text: Option<&str>, metric: &str) -> Vec<Value> {
     let sample = |line: &str| {
         let (labels, value) = line.strip_prefix(metric)?.strip_prefix('{')?.rsplit_once("} ")?;

@@ -22,20 +22,23 @@ use serde_json::Value;
 
 /// The name of an answer in the template, and its path with placeholders from the page's query.
 type Source = (&'static str, &'static str);
-/// Finds the names and paths of further requests in the first answers. Templates have those in `details`.
+/// Derives the names and paths of follow-up requests from a page's first responses. Templates get the results in
+/// `details`.
 type Details = fn(&Value) -> Vec<(String, String)>;
 
 pub(crate) struct Page {
     pub(crate) path: &'static str,
     pub(crate) template: &'static str,
-    /// The page is about the first. It is also shown if any of the others fails.
+    /// The API requests that the page is built from. The first is its subject; the page is still shown if any other
+    /// fails.
     pub(crate) sources: &'static [Source],
-    /// Sources that are read only if the query has their name, such as `plan=1`: all that ask a provider or name servers.
+    /// Sources that are fetched only if the query names them, as in `plan=1`. Used for requests that contact a provider
+    /// or name servers.
     pub(crate) on_request: &'static [Source],
     pub(crate) details: Details,
     /// How long each source may take.
     pub(crate) patience: Duration,
-    /// Whether it is shown without a token.
+    /// Whether the page is shown without signing in.
     pub(crate) is_public: bool,
 }
 

@@ -15,18 +15,18 @@ use crate::visitor::Visitor;
 
 type Shared = State<Arc<Api>>;
 
-/// `GET /ui/backups/download`
+/// `GET /ui/backups/download`: downloads a snapshot of the store.
 pub(crate) async fn backup(State(api): Shared, visitor: Visitor) -> Response {
     relay(&api, &visitor, "/api/v1/snapshot", None).await
 }
 
-/// `GET /ui/dns/export?zone=&format=`
+/// `GET /ui/dns/export?zone=&format=`: downloads the records of a zone.
 pub(crate) async fn zone(State(api): Shared, visitor: Visitor) -> Response {
     let path = "/api/v1/dns/zones/{zone}/export?format={format?}";
     relay(&api, &visitor, path, None).await
 }
 
-/// `GET /ui/kv/download?key=`
+/// `GET /ui/kv/download?key=`: downloads the value of a key as a file.
 pub(crate) async fn value(State(api): Shared, visitor: Visitor) -> Response {
     let mut response = relay(&api, &visitor, "/api/v1/kv/{key}", None).await;
     if response.status().is_success() {
@@ -36,13 +36,13 @@ pub(crate) async fn value(State(api): Shared, visitor: Visitor) -> Response {
     response
 }
 
-/// `GET /ui/kv/watch?prefix=&from=`
+/// `GET /ui/kv/watch?prefix=&from=`: streams the changes of keys.
 pub(crate) async fn watch(State(api): Shared, visitor: Visitor) -> Response {
     let path = "/api/v1/kv/watch?prefix={prefix}&from={from}";
     relay(&api, &visitor, path, None).await
 }
 
-/// `POST /ui/plugins/install?name=`: the body is the component.
+/// `POST /ui/plugins/install?name=`: installs a plugin. The body is the WebAssembly component.
 pub(crate) async fn install(State(api): Shared, visitor: Visitor, body: Body) -> Response {
     relay(&api, &visitor, "/api/v1/plugins/{name}", Some(body)).await
 }

@@ -1,9 +1,11 @@
-//! The daemon's messages name flags of the command line as their remedy. The console names its own fields instead.
+//! Rewords messages for the console: where the daemon suggests a command-line flag, the console suggests its own form
+//! field.
 
 use portolan_types::messages::{Argument, Meaning, WORD};
 use portolan_types::{Joined as _, Message, message};
 
-/// The console's wording of a message, if it has one. The names in the messages around it stay, because they say what it is about.
+/// The console's wording of a message, if it has one. Names from the enclosing messages are kept as a prefix, because
+/// they identify the subject.
 pub(crate) fn reworded(message: &Message) -> Option<Message> {
     let (mut meaning, mut parts) = (message.meaning()?, Vec::new());
     loop {
@@ -26,7 +28,7 @@ pub(crate) fn reworded(message: &Message) -> Option<Message> {
                 _ => {}
             }
         }
-        // A list of several findings keeps the daemon's words.
+        // A message that lists several findings is not reworded.
         let [only] = inner[..] else { return None };
         meaning = only;
     }
@@ -79,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_remedy_keeps_its_subject_and_displaces_no_other_finding() {
+    fn rewording_keeps_the_subject_and_skips_lists_of_findings() {
         let refusal =
             Message::new("webhook-leads-private-address", "use a flag".to_owned(), &mut []);
         let said = reworded(&message!("{name}: {refusal}", name = "ops")).unwrap();

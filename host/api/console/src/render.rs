@@ -1,4 +1,4 @@
-//! Fills templates. Each is parsed when it is first used, and escapes all that it prints.
+//! Renders templates. Each template is parsed on first use, and HTML-escapes everything that it prints.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::LazyLock;
@@ -19,10 +19,11 @@ use crate::{day, files, format, hour, language, lists, metrics, rights, slots, u
 
 static TEMPLATES: LazyLock<Environment<'static>> = LazyLock::new(environment);
 
-/// Rendering shares the blocking threads with the store, and leaves most to it.
+/// Limits concurrent rendering, so that most blocking threads stay free for the store.
 static THREADS: Semaphore = Semaphore::const_new(2);
 
-/// `context` is an object. The visitor's language, theme and address are added to it.
+/// Renders a template. `context` must be an object; the visitor's language and theme and the page's URL are added to
+/// it.
 pub(crate) async fn render(
     visitor: &Visitor,
     status: StatusCode,
@@ -65,7 +66,8 @@ fn environment() -> Environment<'static> {
     });
     templates.set_trim_blocks(true);
     templates.set_lstrip_blocks(true);
-    // The API leaves out what is empty, and a page lacks the answers that its visitor may not read.
+    // Templates must tolerate undefined values: the API omits empty fields, and a page lacks the responses that its
+    // visitor may not read.
     templates.set_undefined_behavior(UndefinedBehavior::Chainable);
     templates.set_formatter(|output, state, value| match value.is_none() {
         true => Ok(()),
@@ -101,13 +103,13 @@ fn environment() -> Environment<'static> {
     templates
 }
 
-/// `items|keyed("name")` in a template: a map of the items, by one of their members.
+/// `items|keyed("name")` in a template: a map of the items, keyed by the given attribute.
 fn keyed(items: &Value, member: &str) -> Result<Value, Error> {
     let pairs = items.try_iter()?.map(|item| Ok((item.get_attr(member)?, item)));
     pairs.collect()
 }
 
-/// `items|flat("zones")` in a template: one list of the lists that the items have in this member.
+/// `items|flat("zones")` in a template: concatenates the lists that the items have in the given attribute.
 fn flat(items: &Value, member: &str) -> Result<Vec<Value>, Error> {
     let mut all = Vec::new();
     for item in items.try_iter()? {
@@ -116,7 +118,7 @@ fn flat(items: &Value, member: &str) -> Result<Vec<Value>, Error> {
     Ok(all)
 }
 
-/// The argument of a template's function, as a type.
+/// Deserializes the argument of a template function into `T`.
 pub(crate) fn typed<T: DeserializeOwned>(value: &Value) -> Result<T, Error> {
     let typed = serde_json::to_value(value).and_then(serde_json::from_value);
     typed.map_err(|error| Error::new(ErrorKind::InvalidOperation, error.to_string()))
@@ -138,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_plugin_logs_is_only_text() {
+    fn html_in_a_plugin_log_is_escaped() {
         let line = json!({"member": 2, "at_us": 60_000_001, "level": "warn", "text": "<script>"});
         let context = json!({"plugin": {}, "log": {"lines": [line], "silent": [3]}});
         let html = TEMPLATES.get_template("plugin.html").unwrap().render(context).unwrap();

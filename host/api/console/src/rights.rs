@@ -1,11 +1,11 @@
-//! What a page offers to its visitor. It protects nothing: the API decides on each request.
+//! Decides which actions a page offers to its visitor. This is not access control: the API authorizes each request.
 
 use minijinja::{Error, State};
 use serde::Deserialize;
 
 use crate::render::typed;
 
-/// A rule of a role, as `GET /api/v1/access/me` has it.
+/// A rule of a role, as `GET /api/v1/access/me` returns it.
 #[derive(Deserialize)]
 struct Rule {
     verbs: Vec<String>,
@@ -25,7 +25,8 @@ impl Rule {
     }
 }
 
-/// `may("write", "dns", "example.com")` in a template. Without a name, it asks about everything in the scope.
+/// `may("write", "dns", "example.com")` in a template: whether the visitor has this right. Without a name, the right
+/// must cover the whole scope.
 pub(crate) fn may(
     state: &State,
     verb: &str,
@@ -47,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rule_with_names_covers_only_those() {
+    fn a_rule_limited_to_names_covers_only_those_names() {
         let rule = Rule { verbs: vec!["read".into()], only: vec!["shop/*".into(), "one".into()] };
         assert!(rule.allows("read", Some("shop/cart")) && rule.allows("read", Some("one")));
         assert!(!rule.allows("read", Some("ones")) && !rule.allows("read", None));

@@ -30,7 +30,7 @@ const HEADERS: [(&str, &str); 6] = [
     ("cache-control", "no-store"),
 ];
 
-/// The address of an asset changes with its content.
+/// Assets can be cached forever, because an asset's URL changes with its content.
 const FOR_EVER: &str = "max-age=31536000, immutable";
 
 /// Serves `/ui`, everything below it, and `/docs` from the answers of `api`. It has no fallback, so it can be
@@ -84,7 +84,7 @@ mod tests {
 
     use super::*;
 
-    /// Stands for the connection, which the server puts into the extensions.
+    /// A stand-in for the connection details that the server puts into a request's extensions.
     #[derive(Clone)]
     struct Remote(&'static str);
 
@@ -108,7 +108,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_api_sees_the_connection_the_host_and_the_token_of_the_visitor() {
-        // As in HTTP/2: the host is in the target, and each cookie has a header.
+        // Build the request as HTTP/2 does: the host is in the URI, and each cookie has its own header.
         let request = Request::get("https://member:1/ui/kv/key?key=greeting")
             .header("cookie", "portolan-token-2=other")
             .header("cookie", "portolan-token-1=own%3B");
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_token_that_came_over_tls_only_returns_over_tls() {
+    async fn the_token_cookie_is_secure_after_a_sign_in_over_tls() {
         let request = Request::post("/ui/session").header("origin", "https://member");
         let response = send(request, "token=a;b").await;
         let expected = "portolan-token=a%3Bb; Path=/ui; HttpOnly; SameSite=Strict; Secure";

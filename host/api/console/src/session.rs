@@ -1,4 +1,4 @@
-//! Signing in and out, and the choice of language and theme. The browser keeps all of it, in cookies.
+//! Signing in and out, and the choice of language and theme. The browser stores the token and both choices in cookies.
 
 pub(crate) mod provider;
 
@@ -24,13 +24,14 @@ const NO_LONGER: &str = "; Max-Age=0";
 const PREFERENCES: [(&str, &[&str]); 2] =
     [("language", &["en", "zh"]), ("theme", &["auto", "light", "dark"])];
 
-/// `GET /ui/session`
+/// `GET /ui/session`: shows the sign-in page.
 pub(crate) async fn show(visitor: Visitor) -> Response {
     let context = json!({"next": url::local(&visitor.parameter("next"))});
     render(&visitor, StatusCode::OK, "sign-in.html", context).await
 }
 
-/// `POST /ui/session` with `token`, `provider`, `sign-out`, `language` or `theme`, and the `next` page.
+/// `POST /ui/session`: signs in (`token` or `provider`), signs out (`sign-out`) or sets `language` or `theme`, then
+/// redirects to `next`.
 pub(crate) async fn change(
     State(api): State<Arc<Api>>,
     mut visitor: Visitor,
@@ -76,7 +77,8 @@ pub(crate) async fn change(
     response
 }
 
-/// The page for a visitor who does not get to `next`.
+/// Renders the refusal for a visitor who cannot open the page `next`: the sign-in page for a 401, an error page
+/// otherwise.
 pub(crate) async fn refuse(visitor: &Visitor, failure: &Failure, next: &str) -> Response {
     let status = failure.status();
     if status != StatusCode::UNAUTHORIZED {
@@ -86,7 +88,7 @@ pub(crate) async fn refuse(visitor: &Visitor, failure: &Failure, next: &str) -> 
     let scheme = HeaderValue::from_static("Bearer");
     response.headers_mut().insert(header::WWW_AUTHENTICATE, scheme);
     if visitor.token.is_some() {
-        // Each further use of the token would count as a guess.
+        // Delete the cookie: each further use of the invalid token would count as a failed sign-in attempt.
         let cookie = visitor.token_cookie();
         set(&mut response, visitor.origin(), &cookie, "", NO_LONGER);
     }

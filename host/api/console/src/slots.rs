@@ -14,7 +14,7 @@ struct Shard {
     slot_ranges: Option<Vec<String>>,
 }
 
-/// `from` and `to` are indexes of shards; none for one that is gone.
+/// A move of slots between two shards. `from` and `to` are shard indexes, or `None` for a shard that was removed.
 #[derive(Deserialize)]
 struct Move {
     slots: String,
@@ -42,7 +42,8 @@ pub(crate) fn map(
     Ok(Value::from_serialize(bars))
 }
 
-/// The moves override the present owners, so both sides stay the same while a plan is applied.
+/// Computes the bars of each shard. The moves override the current slot owners, so the before and after pictures do not
+/// change while a plan is applied.
 fn bars(shards: &[Shard], moves: &[Move], is_after: bool) -> Vec<Vec<Bar>> {
     let mut slots = vec![(None, false); SLOTS];
     let mut assign = |text: &str, owner, moves| {
@@ -71,7 +72,7 @@ fn bars(shards: &[Shard], moves: &[Move], is_after: bool) -> Vec<Vec<Bar>> {
     bars
 }
 
-/// `5` or `1-9`.
+/// Parses a slot range such as `5` or `1-9`.
 fn range(text: &str) -> Option<RangeInclusive<usize>> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     Some(first.parse().ok()?..=last.parse().ok()?)
@@ -84,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plan_that_is_half_done_has_the_same_before_and_after() {
+    fn a_half_applied_plan_still_shows_its_original_before_and_after() {
         let shards = json!([{"slot_ranges": ["1-16383"]}, {"slot_ranges": ["0"]}]);
         let moves = json!([
             {"slots": "0-1", "from": 0, "to": 1},

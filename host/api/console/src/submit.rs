@@ -1,15 +1,16 @@
-//! Answers the forms of a page.
+//! Handles the submitted forms of a page.
 //!
 //! A form is sent to its own page. Besides the fields of [`crate::form`], it can have:
 //!
-//! - `confirm`: a question that the visitor answers first. That page has the answer to each `source:NAME`, a path of
-//!   the API, in `details`, and says from them what the request would delete;
-//! - `warns`: the warnings of the answer get a page of their own, because no other page has them;
-//! - `preview`: a request that is sent in place of `request`, and whose answer the page shows;
-//! - `next`: the page after a success, where `{/a/b}` stands for a part of the API's answer;
-//! - `show`: `result` shows the answer on the page instead, and `exchange` also its head, whatever its status;
-//! - `status:409`: the field at which an error with this status is shown, if it names none;
-//! - `add-row`, `remove-row`: the page shows the form again with other rows, and nothing is sent.
+//! - `confirm`: a question that the visitor must answer first. The confirmation page fetches the API path in each
+//!   `source:NAME` field into `details`, and uses the responses to say what the request would delete;
+//! - `warns`: shows the warnings of the response on a page of their own, because no other page shows them;
+//! - `preview`: a request that is sent in place of `request`, and whose response the page shows;
+//! - `next`: the page after a success, where `{/a/b}` stands for a part of the API's response;
+//! - `show`: `result` shows the response body on the page instead; `exchange` also shows its status and headers, even
+//!   for an error;
+//! - `status:409`: the field at which an error with this status is shown, if the error names no field;
+//! - `add-row`, `remove-row`: the page shows the form again with a row added or removed, and no request is sent.
 
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Redirect, Response};
@@ -26,7 +27,7 @@ use crate::session::refuse;
 use crate::url;
 use crate::visitor::Visitor;
 
-/// The most requests that a confirmation is made from.
+/// The maximum number of API requests that a confirmation page is built from.
 const MOST_SOURCES: usize = 4;
 
 pub(crate) async fn submit(api: &Api, page: &Page, visitor: &Visitor, body: Body) -> Response {
@@ -99,7 +100,7 @@ async fn confirm(
     render(visitor, StatusCode::OK, "confirm.html", context).await
 }
 
-/// Sends the request. There is no answer if the draft has something that the visitor must see first.
+/// Sends the form's API request. Returns `None` without sending if the visitor must first review newly proposed grants.
 async fn act(
     api: &Api,
     visitor: &Visitor,

@@ -1,21 +1,22 @@
-//! Paths with placeholders, and where a browser may be sent.
+//! Fills placeholders in URL paths, and validates redirect targets.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode_byte, utf8_percent_encode};
 
-/// The overview.
+/// The path of the overview page.
 const HOME: &str = "/ui/";
 
-/// No request has a longer target. A pattern that repeats a long value is not filled beyond it.
+/// The maximum length of a request target. `fill` stops expanding here, in case a pattern repeats a long value.
 const LONGEST: usize = 64 << 10;
 
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
-/// A text as one segment of a path, or as one value of a query.
+/// Percent-encodes a text for use as one path segment or one query value.
 pub(crate) fn encode(text: &str) -> String {
     utf8_percent_encode(text, RESERVED).to_string()
 }
 
-/// Replaces each `{name}` by its encoded value. If that of a `{name?}` is empty, its parameter is left out.
+/// Replaces each `{name}` by its percent-encoded value. A parameter written with `{name?}` is left out if its value is
+/// empty.
 pub(crate) fn fill(pattern: &str, value_of: impl Fn(&str) -> String) -> String {
     let mut filled = String::new();
     let mut rest = pattern;
@@ -29,7 +30,7 @@ pub(crate) fn fill(pattern: &str, value_of: impl Fn(&str) -> String) -> String {
             (_, "") if optional.is_some() => {
                 filled.truncate(filled.rfind(['?', '&']).map_or(filled.len(), |at| at + 1));
             }
-            // Spelled plainly, these two keys are routes of their own.
+            // Percent-encode the keys `txn` and `watch`: unencoded, they would match the API routes of the same names.
             ("key", key @ ("txn" | "watch")) => filled.extend(key.bytes().map(percent_encode_byte)),
             (_, value) => filled.push_str(&encode(value)),
         }
@@ -70,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn no_browser_is_sent_elsewhere() {
+    fn redirect_targets_outside_the_console_become_the_overview() {
         assert_eq!(local("/ui/dns/zone?zone=a.b"), "/ui/dns/zone?zone=a.b");
         for foreign in ["//evil", "https://evil/ui/", "/ui/../api", "/ui/%2e%2e/", "/ui/\n", ""] {
             assert_eq!(local(foreign), HOME, "{foreign}");

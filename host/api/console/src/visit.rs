@@ -10,7 +10,7 @@ use crate::pages::Page;
 use crate::session::refuse;
 use crate::visitor::Visitor;
 
-/// Visitors without a token take turns, so that they cannot occupy the processors.
+/// Public pages are rendered one at a time for visitors without a token, so that such visitors cannot occupy all CPUs.
 static STRANGERS: Semaphore = Semaphore::const_new(1);
 
 pub(crate) async fn show(api: &Api, page: &Page, visitor: &Visitor) -> Response {

@@ -16,7 +16,7 @@ use crate::messages::Heard;
 use crate::session::provider::HasProvider;
 use crate::url;
 
-/// The headers by which the API's guard decides.
+/// The request headers that the API's access checks depend on.
 const GUARDED: [&str; 4] = ["host", "origin", "sec-fetch-site", "authorization"];
 
 pub(crate) struct Visitor {
@@ -45,7 +45,8 @@ impl<S: Sync> FromRequestParts<S> for Visitor {
 }
 
 impl Visitor {
-    /// A request to the API that the guard cannot tell from one that the visitor sent directly.
+    /// Builds an API request with the visitor's credentials and connection, so that the API authorizes it exactly like
+    /// a direct request.
     pub(crate) fn request(&self, method: Method, path: &str) -> Result<Request, Failure> {
         let mut request = Request::builder().method(method).uri(path);
         for name in GUARDED {
@@ -53,7 +54,8 @@ impl Visitor {
                 request = request.header(name, value);
             }
         }
-        // HTTP/2 names the host in the target. If a header names another, the guard refuses the two.
+        // HTTP/2 names the host in the URI. If a `Host` header names a different one, pass on both, so that the API
+        // refuses the request.
         if let Some(authority) = self.parts.uri.authority()
             && self.header("host") != Some(authority.as_str())
         {
@@ -73,8 +75,9 @@ impl Visitor {
         Ok(request)
     }
 
-    /// Browsers name the page of each POST in `Origin`, and the guard refuses pages of other sites. It admits
-    /// requests without the header, for other clients; with a cookie, those must not change anything.
+    /// Requires an `Origin` header, against CSRF. The API refuses foreign origins but accepts requests without the
+    /// header, for clients other than browsers. Such a request must not change anything when it is authenticated by a
+    /// cookie.
     pub(crate) fn require_origin(&self) -> Result<(), Failure> {
         match (self.header("origin"), self.header("sec-fetch-site")) {
             (Some(_), None | Some("same-origin")) => Ok(()),
@@ -86,7 +89,7 @@ impl Visitor {
         self.parts.headers.get(name)?.to_str().ok()
     }
 
-    /// The origin of a form's page, which is right also where a proxy ends TLS.
+    /// The origin of the page that submitted the form. It has the right scheme even behind a proxy that terminates TLS.
     pub(crate) fn origin(&self) -> &str {
         self.header("origin").unwrap_or_default()
     }
@@ -103,7 +106,8 @@ impl Visitor {
         pairs.find_map(|(known, value)| (known == name).then_some(value))
     }
 
-    /// The name of the token's cookie. All ports of a host share their cookies, and may serve different groups.
+    /// The name of the token's cookie. It includes the port, because all ports of a host share their cookies but may
+    /// serve different groups.
     pub(crate) fn token_cookie(&self) -> String {
         let in_header = || self.header("host")?.rsplit_once(':')?.1.parse().ok();
         match self.parts.uri.port_u16().or_else(in_header) {
@@ -122,7 +126,7 @@ impl Visitor {
         self.query.get(name).cloned().unwrap_or_default()
     }
 
-    /// The address of the page, without the mark that a form leaves.
+    /// The URL of the current page, without the `done` parameter that a successful form adds.
     pub(crate) fn here(&self) -> String {
         let kept = self.query.iter().filter(|(name, _)| *name != "done");
         kept.fold(self.parts.uri.path().to_owned(), |path, (name, value)| {

@@ -1,4 +1,5 @@
-//! An export and a diff show the attributes that providers have, beside those that an operator has set.
+//! Adds the attributes that record sets have at their providers to an export or a diff, beside those that an operator
+//! has set.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +12,11 @@ use serde_json::Value;
 use crate::section::{Entries, SectionEntry};
 use crate::wanted::WantedEntry;
 
-/// The stored attributes of the record sets that are shown with others.
+/// The stored attributes of each record set that is shown with different attributes, such as those of its provider.
 pub(crate) type OwnAttributes = BTreeMap<RecordKey, Attributes>;
 
-/// Gives stored record sets the attributes that are shown.
+/// Adds the providers' attributes to stored record sets, for display. Returns the original attributes of the sets that
+/// changed.
 pub(crate) async fn show(
     store: &SteeringStore,
     zone: &ZoneName,
@@ -36,8 +38,8 @@ pub(crate) async fn show(
     Ok(replaced)
 }
 
-/// Hides the attributes of stored services that only a provider has, and that a request leaves to it with `null`. They would
-/// differ after every apply.
+/// Removes from stored services each attribute that only the provider has set and that the request leaves unmanaged
+/// with `null`. Otherwise such attributes would show as a difference after every apply.
 pub(crate) async fn hide_unmanaged(
     store: &SteeringStore,
     wanted: &BTreeMap<String, WantedEntry>,

@@ -1,4 +1,4 @@
-//! Takes the rehearsed steps in the store.
+//! Commits the rehearsed steps of a plan to the store.
 
 use portolan_consensus::documents::until_settled;
 use portolan_dns::ZoneName;
@@ -11,10 +11,12 @@ use crate::plan::SetDiff;
 use crate::state::Context;
 use crate::steps::{Action, ActionGroup};
 
-/// From this size, a transaction takes no further step. The store accepts several times as much, but others would wait.
+/// Once a transaction reaches this size, no further step is added to it. The store accepts several times as much, but
+/// other writers would have to wait.
 const BATCH_BYTES: u64 = 1 << 20;
 
-/// Each step is taken wholly or not at all, and only if what it changes is still as the plan has seen it.
+/// Commits the steps in order. Each step is atomic, and fails if the entries that it changes were modified after
+/// planning.
 pub(crate) async fn commit(
     context: &Context<'_>,
     steps: &[ActionGroup<'_>],
@@ -39,7 +41,7 @@ pub(crate) async fn commit(
     Ok(())
 }
 
-/// Commits the first steps as one transaction, and returns their number.
+/// Commits as many of the first steps as fit into one transaction, and returns their number.
 async fn commit_batch(
     context: &Context<'_>,
     recorder: &Recorder,

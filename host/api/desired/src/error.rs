@@ -1,4 +1,4 @@
-//! Why a desired state is not exported, compared or applied.
+//! The errors of exporting, comparing and applying a desired state.
 
 use portolan_access::AccessError;
 use portolan_consensus::Error as StoreError;
@@ -13,10 +13,11 @@ use portolan_steering::line_data::LineDataError;
 use portolan_troubles::WebhooksError;
 use portolan_types::{ErrorKind, ToMessage};
 
-/// Why a desired state is not exported, compared or applied. Only [`Self::Interrupted`] has changed anything.
+/// Why exporting, comparing or applying a desired state failed. After any error but [`Self::Interrupted`], nothing has
+/// changed.
 #[derive(Debug, thiserror::Error, ToMessage)]
 pub enum DesiredError {
-    /// The state is wrong.
+    /// The desired state in the request is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidField),
     /// The client lacks a right.
@@ -28,7 +29,7 @@ pub enum DesiredError {
     )]
     #[message("apply-outdated")]
     Outdated,
-    /// A step has failed after others were taken.
+    /// A step failed after earlier steps were committed.
     #[error("{cause}; {done} of {total} changes were made, and the same apply makes the rest")]
     #[message("apply-interrupted")]
     Interrupted { done: usize, total: usize, cause: Box<DesiredError> },
@@ -51,10 +52,11 @@ pub enum DesiredError {
 }
 
 impl DesiredError {
-    /// The field that a domain refuses, and why.
+    /// Converts an error that the submitted state has caused into the invalid field and the reason. Returns any other
+    /// error unchanged.
     ///
     /// # Errors
-    /// The error itself, if the state is not its cause.
+    /// The original error, if the submitted state is not its cause.
     pub(crate) fn into_refusal(self) -> Result<InvalidField, Self> {
         let whole = |error: &dyn ToMessage| Ok(InvalidField::new("", error.to_message()));
         match self {
@@ -100,7 +102,7 @@ impl DesiredError {
     }
 }
 
-/// The field that the check of an entry by itself has refused.
+/// Converts the error from validating a single entry into the invalid field.
 pub(crate) fn refused_field(error: impl Into<DesiredError>) -> InvalidField {
     let refusal = error.into().into_refusal();
     refusal.unwrap_or_else(|other| InvalidField::new("", other.to_message()))

@@ -15,7 +15,8 @@ use crate::records::record_fields;
 use crate::sections::{SECTIONS, ZONES};
 use crate::state::Context;
 
-/// All that the client may read. An empty section is there too, so that a later diff covers it.
+/// Exports everything that the client may read. Empty sections are included, so that a later diff of the export covers
+/// them.
 pub(crate) async fn export(context: &Context<'_>) -> Result<StateExport, DesiredError> {
     let (mut state, mut left_out, mut unserved) = (Fields::new(), Vec::new(), Vec::new());
     for &section in SECTIONS.iter() {
@@ -38,7 +39,8 @@ pub(crate) async fn export(context: &Context<'_>) -> Result<StateExport, Desired
     Ok(StateExport { state, left_out, unserved })
 }
 
-/// Gives each zone that a provider serves an entry with its record sets. Returns the other zones that have some.
+/// Adds the record sets of each zone that a provider serves to the zone's entry. Returns the zones that have record
+/// sets but no provider.
 async fn add_records(
     context: &Context<'_>,
     zones: &mut Fields,

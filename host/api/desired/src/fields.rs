@@ -1,4 +1,4 @@
-//! The fields of an entry as JSON, and what sections do to bring them into one form.
+//! The fields of an entry as JSON, and helpers that normalize them.
 
 use portolan_dns::{DomainName, InvalidField, ZoneName};
 use portolan_types::{Objects, ToMessage as _, from_json};
@@ -8,9 +8,9 @@ use serde_json::{Map, Value, json};
 
 pub(crate) type Fields = Map<String, Value>;
 
-/// Reads a value. The error has the path of the field.
+/// Deserializes a JSON value. The error includes the path of the invalid field.
 pub(crate) fn parse<T: DeserializeOwned>(value: &Value) -> Result<T, InvalidField> {
-    // Keeping track of the path takes longer than reading, and a zone has many record sets.
+    // Track the field path only after a failure: tracking is slower than parsing, and a zone has many record sets.
     T::deserialize(Objects(value)).or_else(|_| {
         from_json(value).map_err(|error| {
             InvalidField::new(error.path().to_string(), error.inner().to_message())
@@ -32,7 +32,7 @@ pub(crate) fn parse_with<T: DeserializeOwned>(
     parse(&all.into())
 }
 
-/// The fields of a document, without those that are as in `defaults`.
+/// Serializes a document into fields, omitting those that equal their value in `defaults`.
 pub(crate) fn without(document: &impl Serialize, defaults: &Value) -> Fields {
     let Value::Object(mut fields) = json!(document) else {
         return Fields::new();
@@ -41,13 +41,13 @@ pub(crate) fn without(document: &impl Serialize, defaults: &Value) -> Fields {
     fields
 }
 
-/// All fields that a `T` has if only the `required` ones are given, without those.
+/// The default values of the optional fields of `T`, found by parsing a document with only the `required` fields.
 pub(crate) fn defaults_of<T: Serialize + DeserializeOwned>(required: &Value) -> Value {
     let document = parse::<T>(required).ok();
     without(&document, required).into()
 }
 
-/// Refuses the field that would repeat the key of the entry.
+/// Fails if an entry has `field`, which would repeat the name that is already the entry's key.
 pub(crate) fn refuse_name(fields: &Fields, field: &str) -> Result<(), InvalidField> {
     match fields.contains_key(field) {
         true => Err(InvalidField::new(field, "is the key of the entry; leave it out")),
@@ -55,25 +55,26 @@ pub(crate) fn refuse_name(fields: &Fields, field: &str) -> Result<(), InvalidFie
     }
 }
 
-/// Sorts a list whose order means nothing.
+/// Sorts a list whose order is irrelevant, so that equal lists compare equal.
 pub(crate) fn sort(list: Option<&mut Value>) {
     if let Some(Value::Array(items)) = list {
         items.sort_by_cached_key(Value::to_string);
     }
 }
 
-/// A name as it is written in its zone: `www`, or `@`.
+/// A domain name relative to its zone, such as `www` or `@`.
 pub(crate) fn relative(name: &DomainName, zone: &ZoneName) -> String {
     let labels = name.as_str().strip_suffix(zone.as_str());
     match labels.map(|labels| labels.trim_end_matches('.')) {
         Some("") => "@".to_owned(),
-        // Otherwise it would be read as an absolute name.
+        // A relative name that ends with the zone's name would be parsed as absolute, so such a name is written in
+        // full.
         Some(labels) if !labels.ends_with(zone.as_str()) => labels.to_owned(),
         _ => format!("{name}."),
     }
 }
 
-/// Gives `wanted` the stored value of a field that it leaves out. The value `none` is written as no field.
+/// Copies a field from `stored` if `wanted` leaves it out. A field whose value equals `none` is then removed.
 pub(crate) fn keep_stored(wanted: &mut Fields, stored: &Fields, field: &str, none: &Value) {
     let value = wanted.remove(field).or_else(|| stored.get(field).cloned());
     wanted.extend(value.filter(|it| it != none).map(|it| (field.to_owned(), it)));

@@ -1,17 +1,19 @@
-//! The desired record sets that a gateway keeps. They are not exported, are no drift, and are never pruned.
+//! The desired record sets that a gateway manages for ACME clients or external-dns. They are not exported, do not count
+//! as drift, and are never pruned.
 
 use std::collections::HashSet;
 
 use portolan_dns::{Desired, RecordKey};
 
 const CHALLENGE: &str = "_acme-challenge.";
-/// How the text of a claim of external-dns begins, unless it is encrypted.
+/// How the text of an external-dns ownership record begins, unless it is encrypted.
 const HERITAGE: &str = "heritage=external-dns";
-/// The labels before a claim: the gateway's for its line, and the `--txt-prefix` that the manual gives.
+/// The label prefixes of an external-dns ownership record: the gateway's prefix for the line, and the `--txt-prefix`
+/// that the manual recommends.
 const LINE: &str = "_line-";
 const OWNER: &str = "_owner_";
 
-/// What external-dns claims in a zone: names, each with a type in upper case.
+/// The record sets that external-dns owns in a zone, as pairs of name and upper-case type.
 pub(crate) struct GatewaySets(HashSet<(String, String)>);
 
 impl GatewaySets {
@@ -41,7 +43,8 @@ fn is_claim(set: &Desired) -> bool {
             || set.values.iter().any(|it| it.content.contains(HERITAGE)))
 }
 
-/// `_owner_a.www` claims the A records of `www`. Without a prefix, `a-www` does, and so does `www` in older versions.
+/// The names and types that an external-dns ownership record claims. `_owner_a.www` claims the A records of `www`.
+/// Without a prefix, `a-www` does, and so does `www` in older versions of external-dns.
 fn claimed(claim: &RecordKey) -> Vec<(String, String)> {
     let pair = |rtype: &str, name: &str| {
         let wildcard = name.strip_prefix("_any.").map(|rest| format!("*.{rest}"));

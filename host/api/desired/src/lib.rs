@@ -1,13 +1,12 @@
 //! The whole desired state as one document: it is exported, compared with what a client gives, and applied.
 //!
-//! * `section`, `sections`: the kinds of entries, such as sites. `managed`: those that are also resources of the
-//!   API, whose routes follow from the same file.
-//!   `records`: the record sets of zones. `gateways`: those that a gateway keeps. `schema`: the JSON Schema of it all.
-//! * `wanted` → `plan` → `steps`: what a request says, how that differs from the store, and in which order it is
-//!   changed. These are pure.
-//! * `rehearsal`: takes the steps on a draft of the store. So the domains check everything with their own rules, and
-//!   nothing changes. `trial`: how providers are reached meanwhile.
-//! * `commit`: takes the steps in the store. `export`: the way back.
+//! * `section`, `sections`: the kinds of entries, such as sites. `managed`: the kinds that are also resources of the
+//!   API, whose routes are derived from the same declaration. `records`: the record sets of zones. `gateways`: the
+//!   record sets that a gateway manages. `schema`: the JSON Schema of the document.
+//! * `wanted` → `plan` → `steps`: parses a request, compares it with the store, and orders the changes. These are pure.
+//! * `rehearsal`: runs the steps on a draft of the store, so that each domain validates them with its own rules and
+//!   nothing changes. `trial`: how providers are reached during a rehearsal.
+//! * `commit`: runs the steps on the real store. `export`: turns the store back into a document.
 //! * `state`: [`DesiredState`], the entry point.
 
 #![forbid(unsafe_code)]

@@ -1,5 +1,4 @@
-//! Resources, as the daemon keeps them. The routes of the API and the sections of the desired state change them the
-//! same way.
+//! Traits for reading and changing resources. The API's routes and the sections of the desired state both use them.
 
 use portolan_access::Scope;
 use portolan_api_types::resource::Resource;
@@ -18,23 +17,24 @@ impl<T, F: Future<Output = Result<T, DesiredError>> + Send> Outcome<T> for F {}
 /// One resource with its revision.
 pub(crate) type Found<R> = Result<(<R as Resource>::View, Revision), DesiredError>;
 
-/// How the domain of a resource reads and changes it. `expected` is the revision that it must have.
+/// How a kind of resource is read and changed. A write with `expected` succeeds only if the resource has that revision.
 pub trait Managed: Resource {
-    /// The scope in which roles have their rights on it.
+    /// The scope in which roles grant rights on this resource.
     const SCOPE: Scope;
 
-    /// What an operator has set, for the audit. None if the audit can read that from the stored document, which has
-    /// nothing sealed and nothing of the daemon's own.
+    /// Extracts the operator's settings from a view, for the audit log. `None` if the audit can use the stored document
+    /// itself, because it has no secrets and no fields that the daemon maintains.
     const AUDITED: Option<fn(&Self::View) -> Value> = None;
 
-    /// The body of a `PUT` that works, for the API's description.
+    /// A valid `PUT` body, as an example for the API's description.
     fn example() -> Value;
 
     fn all(state: &DesiredState) -> impl Outcome<Vec<Self::View>>;
 
     fn find(state: &DesiredState, name: &str) -> impl Outcome<(Self::View, Revision)>;
 
-    /// Creates or replaces one. The domain parses the body, so that its errors name the field.
+    /// Creates or replaces a resource. The implementation parses `body` itself, so that its errors name the invalid
+    /// field.
     fn store(
         state: &DesiredState,
         name: &str,
@@ -50,7 +50,7 @@ pub trait Managed: Resource {
         options: Self::DeleteOptions,
     ) -> impl Outcome<()>;
 
-    /// Why one that is stored cannot work as this member is set up, and what to do.
+    /// A warning, with a remedy, if the stored resource cannot work with this member's configuration.
     fn warning(
         _state: &DesiredState,
         _view: &Self::View,
@@ -61,7 +61,7 @@ pub trait Managed: Resource {
 
 /// A resource that also takes JSON merge patches.
 pub trait Patchable: Managed {
-    /// The body of a `PATCH` that works, for the API's description.
+    /// A valid `PATCH` body, as an example for the API's description.
     fn example_patch() -> Value;
 
     fn merge(
@@ -73,12 +73,12 @@ pub trait Patchable: Managed {
     ) -> impl Outcome<(Self::View, Revision)>;
 }
 
-/// Does something for each of several resources.
+/// A callback that is invoked once for each of several resource types.
 pub trait Visitor {
     fn visit<R: Managed>(&mut self);
 }
 
-/// Makes the change of an entry as a request without options would.
+/// Stores or deletes the resource of a changed entry, like an API request with default options.
 pub(crate) async fn write<R: Managed>(
     context: &Context<'_>,
     change: &EntryChange,

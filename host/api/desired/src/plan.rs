@@ -1,4 +1,4 @@
-//! How the state that a request wants differs from the stored one. Pure.
+//! Computes how the desired state in a request differs from the stored state. Pure.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -20,25 +20,25 @@ use crate::section::{Entries, EntryChange, Rights, Section, SectionEntry};
 use crate::sections::{SECTIONS, TLS_KEY, domain_of};
 use crate::wanted::{Wanted, WantedEntry};
 
-/// What the store has in the sections and zones of a request.
+/// The stored state of the sections and zones that a request covers.
 #[derive(Default)]
 pub(crate) struct Stored {
     pub(crate) sections: BTreeMap<&'static str, Entries>,
     pub(crate) records: BTreeMap<ZoneName, (Vec<Desired>, OwnAttributes)>,
 }
 
-/// Says why the client may not do something.
+/// An access check: returns the reason if the client lacks the right, and `None` if it is allowed.
 pub(crate) type Denial<'a> = &'a dyn Fn(Scope, Verb, Target<'_>) -> Option<Message>;
 
-/// What is to change.
+/// The changes that bring the store to the desired state.
 #[derive(Default)]
 pub(crate) struct Plan {
-    /// In the order of the sections.
+    /// The changed entries, in the order of their sections.
     pub(crate) entries: Vec<EntryChange>,
     pub(crate) zones: Vec<ZoneChanges>,
-    /// The names of the record sets and services that stay only because nothing is pruned.
+    /// The names of the record sets and services that the request leaves out, and that `prune` would delete.
     pub(crate) unpruned: HashSet<DomainName>,
-    /// The zones of providers that are wrong.
+    /// The zones of provider entries that are invalid.
     pub(crate) zones_in_doubt: BTreeSet<ZoneName>,
     pub(crate) diff: StateDiff,
 }
@@ -46,7 +46,7 @@ pub(crate) struct Plan {
 /// The record sets of a zone that change, by key.
 pub(crate) struct ZoneChanges {
     pub(crate) zone: ZoneName,
-    /// Where the request has the list.
+    /// The path of the zone's list of records in the request.
     pub(crate) path: Vec<String>,
     pub(crate) sets: Vec<SetDiff>,
 }
@@ -56,11 +56,12 @@ pub(crate) struct SetDiff {
     pub(crate) before: Option<Desired>,
     /// The ETag of the set as it is stored.
     pub(crate) tag: Revision,
-    /// With its index in the list.
+    /// The desired record set and its index in the request's list. `None` deletes the set.
     pub(crate) after: Option<(usize, Desired)>,
 }
 
-/// Compares. With `prune`, the sections and lists of records that the request has lose what they leave out.
+/// Compares the desired state with the stored one. With `prune`, entries and record sets that are missing from a
+/// section or list of the request are deleted.
 pub(crate) fn plan(
     mut wanted: Wanted,
     mut stored: Stored,
@@ -78,7 +79,8 @@ pub(crate) fn plan(
     };
     planner.plan.diff.problems = wanted.problems;
     planner.plan.zones_in_doubt = wanted.zones_in_doubt;
-    // Backwards, so that it is known which users of an entry are deleted.
+    // Compare the sections in reverse order, so that an entry's users are known to be deleted before the entry is
+    // considered for pruning.
     for section in SECTIONS.iter().copied().rev() {
         let key = section.info().key;
         if let Some(entries) = wanted.sections.remove(key) {
@@ -88,7 +90,8 @@ pub(crate) fn plan(
         }
     }
     for (zone, records) in wanted.records {
-        // Without the right to read them, they were not loaded, and the zone's entry was refused.
+        // If the client may not read a zone's records, they were not loaded, and the zone's entry has already been
+        // refused.
         if let Some(stored) = stored.records.remove(&zone) {
             planner.compare_records(zone, records, stored);
         }
@@ -100,10 +103,11 @@ struct Planner<'a> {
     prune: bool,
     denial: Denial<'a>,
     named_zones: BTreeSet<String>,
-    /// What is deleted, as [`SectionEntry::users`] names it.
+    /// The entries that the plan deletes, named as in [`SectionEntry::users`].
     leaving: HashSet<String>,
     outcome: Sha256,
-    /// Of the entries with secrets, whose fields do not show when those change.
+    /// A hash of the revisions of entries that have secrets, because a changed secret does not show in an entry's
+    /// fields.
     revisions: Sha256,
     plan: Plan,
 }
@@ -132,7 +136,7 @@ impl Planner<'_> {
             let named = SectionEntry::default();
             let named = Some(&named).filter(|_| info.rights == Rights::ByName);
             let own = named.or(entry.as_ref()).and_then(|it| unreadable(&name, it));
-            // The refusal would name the other zone.
+            // Replace the denial message, which would reveal the zone of the existing entry.
             let other = before.as_ref().and_then(|it| unreadable(&name, it));
             let other = other.map(|_| {
                 message!(
@@ -148,7 +152,8 @@ impl Planner<'_> {
             let Some(mut after) = entry else { continue };
             if let Some(before) = &before {
                 section.inherit(&mut after.fields, &before.fields);
-                // An entry that exists without being written keeps each setting that a file leaves out.
+                // An implied entry, which exists even if it was never written, keeps each setting that the file leaves
+                // out.
                 for (field, value) in before.fields.iter().filter(|_| info.is_implied) {
                     if after.written.get(field).is_none_or(serde_json::Value::is_null) {
                         after.fields.insert(field.clone(), value.clone());
@@ -200,7 +205,8 @@ impl Planner<'_> {
         changes
     }
 
-    /// Services belong to their zones, and files that do not name a zone may be another team's.
+    /// Whether `prune` may delete an entry. Settings and entries in use are kept. So are services in zones that the
+    /// files do not name, which may belong to another team.
     fn is_prunable(&self, section: &dyn Section, entry: &SectionEntry) -> bool {
         let info = section.info();
         let is_named = |zone: &str| self.named_zones.contains(zone);
@@ -221,7 +227,8 @@ impl Planner<'_> {
         let target = info.target(&name, &after);
         let mut secrets = Vec::new();
         if let Some(before) = before.as_ref().filter(|_| !after.secrets.is_empty()) {
-            // Whoever may not replace a secret must not be able to try guesses of it either.
+            // Compare secrets only for a client that may change them. Otherwise a diff could be used to test guesses of
+            // a secret.
             if (self.denial)(info.scope, Verb::Write, target).is_some() {
                 let noun = info.noun;
                 let note = format!(
@@ -351,7 +358,8 @@ impl Planner<'_> {
         }
         diff.outcome = short(self.outcome);
         digest(&mut fingerprint, &diff.outcome);
-        // Without secrets, so that it tells nothing about them, and a diff that was made without them fits.
+        // Keep secrets out of the fingerprint, so that it reveals nothing about them and also matches a diff that was
+        // made without them.
         for change in diff.changes.iter().filter(|it| it.before != it.after) {
             digest(&mut fingerprint, &(&change.kind, &change.name, &change.before));
         }
@@ -375,7 +383,8 @@ fn shown(change: &EntryChange) -> StateChange {
 fn is_same_secret(path: &str, given: &SecretString, stored: Option<&SecretString>) -> bool {
     let canonical = |secret: &SecretString| {
         let text = secret.expose_secret();
-        // The same key may be saved with other line ends, or beside its certificate.
+        // Compare only the key's base64 text: the same key may be saved with other line endings, or together with its
+        // certificate.
         if let Some(key) = text.split("PRIVATE KEY-----").nth(1).filter(|_| path == TLS_KEY) {
             return SecretString::from(String::from_iter(key.split_whitespace()));
         }

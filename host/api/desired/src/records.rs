@@ -16,15 +16,16 @@ pub(crate) const RECORD_SET: &str = "record set";
 
 /// The list of records that a request has for a zone.
 pub(crate) struct WantedRecords {
-    /// Where the list stands.
+    /// The path of the list of records in the request.
     pub(crate) path: Vec<String>,
-    /// Each with its index in the list.
+    /// The desired record sets, each with its index in the request's list.
     pub(crate) sets: BTreeMap<RecordKey, (usize, Desired)>,
     ignored: Vec<DomainName>,
 }
 
 impl WantedRecords {
-    /// Takes the fields about records out of the entry of a zone. None if it has no list of them.
+    /// Removes `records`, `ttl` and `ignore` from a zone's entry and parses them. Returns `None` if the entry has no
+    /// list of records.
     pub(crate) fn take(
         zone: &ZoneName,
         entry: &mut Fields,
@@ -39,7 +40,7 @@ impl WantedRecords {
         };
         let ttl = ttl.map(|it| {
             let ttl = parse::<Ttl>(&it).map_err(|error| refuse("ttl", error));
-            // After that error, the record sets are still checked.
+            // If the TTL is invalid, substitute a valid one, so that the record sets are still checked.
             json!(ttl.unwrap_or(Ttl::MAX))
         });
         let ignored = ignore.map(|it| names(&it, zone).map_err(|error| refuse("ignore", error)));
@@ -84,7 +85,7 @@ impl WantedRecords {
         }
     }
 
-    /// Whether `ignore` leaves a name to others.
+    /// Whether a name matches the zone's `ignore` list, and is therefore left unmanaged.
     pub(crate) fn ignores(&self, name: &DomainName) -> bool {
         self.ignored.iter().any(|it| match it.as_str().strip_prefix('*') {
             Some(parent) => name.as_str().ends_with(parent),

@@ -1,4 +1,4 @@
-//! Takes the steps of a plan on a draft of the store, and collects all that the domains refuse.
+//! Runs the steps of a plan on a draft of the store, and collects every validation error.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,10 +17,11 @@ use crate::state::Context;
 use crate::steps::{Action, ActionGroup, steps};
 use crate::wanted::zones_in;
 
-/// How many wrong record sets are looked for in one step. Each costs another try.
+/// The maximum number of invalid record sets reported for one step. Finding each one costs another attempt.
 const MOST_WRONG_SETS: usize = 50;
 
-/// The steps in an order that works, and the problems of those that work in none. `context` is on `draft`.
+/// Runs the plan on `draft`, which `context` must use as its store. Returns the steps in an order that succeeds, and
+/// the problems of the steps that fail in any order.
 pub(crate) async fn rehearse<'a>(
     context: &Context<'_>,
     draft: &StoreDraft,
@@ -33,7 +34,8 @@ pub(crate) async fn rehearse<'a>(
         zones_in_doubt: plan.zones_in_doubt.clone(),
     };
     let (mut taken, mut waiting) = (Vec::new(), steps(plan));
-    // The usual order cannot suit every rule: a step that is refused may work after a later one.
+    // Retry refused steps until none makes progress: the default order cannot suit every rule, and a step may succeed
+    // after a later one.
     loop {
         let before = taken.len();
         rehearsal.problems.clear();
@@ -45,7 +47,7 @@ pub(crate) async fn rehearse<'a>(
                 draft.restore(savepoint);
                 waiting.push(step);
             }
-            // Nothing else waits in a draft, and the steps may take seconds.
+            // Yield explicitly: operations on a draft never suspend, and the steps may take seconds.
             tokio::task::yield_now().await;
         }
         if waiting.is_empty() || taken.len() == before {
@@ -62,12 +64,12 @@ struct Rehearsal<'a> {
     context: &'a Context<'a>,
     plan: &'a Plan,
     problems: Vec<StateProblem>,
-    /// The zones of providers that are wrong. That nobody serves them is no mistake of its own.
+    /// The zones of provider entries that are invalid. These zones are not also reported as having no provider.
     zones_in_doubt: BTreeSet<ZoneName>,
 }
 
 impl Rehearsal<'_> {
-    /// Returns whether the step works.
+    /// Runs a step on the draft, and returns whether it succeeded.
     async fn take(&mut self, step: &ActionGroup<'_>) -> Result<bool, DesiredError> {
         let mut works = true;
         for action in &step.0 {
@@ -120,7 +122,7 @@ impl Rehearsal<'_> {
         let written = Vec::from_iter(sets.iter().filter_map(|set| Some(set.after.clone()?.1)));
         let unheld = self.context.state.steering.catalogue.records.unheld(zone, &written).await;
         let unheld = match unheld {
-            // The edit says so too.
+            // Ignore the missing zone or provider here: the edit below reports the same error.
             Err(SteeringError::NotFound(_)) => BTreeMap::new(),
             unheld => unheld?,
         };
@@ -164,7 +166,8 @@ impl Rehearsal<'_> {
         Ok(())
     }
 
-    /// Whether the refusal is that no provider serves the zone, which is then reported in the words of the files.
+    /// Whether the refusal says that no provider serves the zone. If so, reports the problem with a remedy that refers
+    /// to the files.
     fn is_unserved(
         &mut self,
         zone: &ZoneName,
@@ -183,7 +186,7 @@ impl Rehearsal<'_> {
         is_unserved
     }
 
-    /// `name` is the one at which the refused record sets would be.
+    /// Records a refusal as a problem, with hints added. `name` is the DNS name of the refused record sets, if known.
     fn refuse(&mut self, path: &[String], refusal: InvalidField, name: Option<&DomainName>) {
         let mut message = refusal.message;
         if name.is_some_and(|name| self.plan.unpruned.contains(name)) {
@@ -198,7 +201,8 @@ impl Rehearsal<'_> {
         self.problems.push(StateProblem::new(path, &refusal.at, message));
     }
 
-    /// The problems, without those that only say that a site is missing which is wrong itself.
+    /// Returns the problems, except for "no such site" errors about a site whose own entry is already reported as
+    /// invalid.
     fn into_problems(mut self) -> Vec<StateProblem> {
         let all = self.plan.diff.problems.iter().chain(&self.problems);
         let missing = all.filter_map(|problem| match &problem.path[..] {

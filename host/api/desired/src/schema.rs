@@ -1,7 +1,7 @@
-//! The JSON Schema of the files.
+//! The JSON Schema of the desired-state files.
 //!
-//! Two keywords are for the command line. `x-secret` marks a reference to a secret. `x-plugin` names the field whose
-//! plugin has the schema of the field `settings` beside it.
+//! The schema has two custom keywords for the command line. `x-secret` marks a reference to a secret. `x-plugin` names
+//! the field that holds a plugin's name; that plugin provides the schema of the sibling field `settings`.
 
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
@@ -74,7 +74,7 @@ pub(crate) fn secret() -> Value {
     json!({"$ref": "#/$defs/Secret"})
 }
 
-/// A URL, which may have a token in it.
+/// The schema of a URL that may contain a token: either a string or a reference to a secret.
 pub(crate) fn secret_url(description: &str) -> Value {
     json!({"description": description, "anyOf": [{"type": "string"}, secret()]})
 }

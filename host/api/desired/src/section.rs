@@ -14,47 +14,50 @@ use crate::error::DesiredError;
 use crate::fields::Fields;
 use crate::state::Context;
 
-/// Stands for a secret. In a request, it keeps the stored one.
+/// The placeholder that is shown instead of a secret. In a request, it means "keep the stored secret".
 pub(crate) const SET: &str = "set";
 
-/// What a rehearsal uses for a secret that it lacks: a URL that leads nowhere, or else a text that is also base 64.
+/// Dummy values that a rehearsal uses for a secret that was not given: an unresolvable URL for `url`, otherwise a text
+/// that is valid base64.
 const STAND_IN_URL: &str = "https://secret.invalid/unknown";
 const STAND_IN: &str = "dGhpcyBzZWNyZXQgd2FzIG5vdCBnaXZlbiB5ZXQu";
 
-/// The facts about a section.
+/// The static properties of a section of the desired state.
 pub(crate) struct SectionInfo {
-    /// Its key in the document: `line_sources`.
+    /// The section's key in the document, such as `line_sources`.
     pub(crate) key: &'static str,
-    /// The word for one entry: `line source`.
+    /// The word for one entry in messages, such as `line source`.
     pub(crate) noun: &'static str,
     pub(crate) scope: Scope,
     pub(crate) rights: Rights,
-    /// The fields that are secrets, or maps of secrets. `tls.key` is one within another field.
+    /// The fields that are secrets, or maps of secrets. A nested field is written with a dot, as in `tls.key`.
     pub(crate) secrets: &'static [&'static str],
     /// Whether a stored secret stays when other fields of its entry change.
     pub(crate) keeps_secrets: bool,
-    /// Whether an entry only has the settings of something that is deleted in another way, and so is never pruned.
+    /// Whether an entry holds only the settings of something that is deleted elsewhere, such as a cluster. Such entries
+    /// are never pruned.
     pub(crate) is_settings: bool,
-    /// Whether no entry is the same as an empty one.
+    /// Whether a missing entry is equivalent to an empty entry.
     pub(crate) is_implied: bool,
     /// Whether a change does nothing but write to the store, so that several can be committed together.
     pub(crate) is_batched: bool,
-    /// Whether an apply tells the audit the fields of a change, which it cannot read from the stored documents.
+    /// Whether `apply` must report a change's fields to the audit log, because the audit cannot read them from the
+    /// stored documents.
     pub(crate) is_reported: bool,
 }
 
-/// What the patterns of a role select in a section.
+/// What the name patterns of a role are matched against in a section.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rights {
-    /// Nothing: a role needs the whole scope.
+    /// Patterns do not apply: a role needs rights on the whole scope.
     Whole,
     ByName,
-    /// The field `zone`.
+    /// Patterns are matched against the entry's field `zone`.
     ByZone,
 }
 
 impl SectionInfo {
-    /// A section of DNS whose entries belong to no zone.
+    /// Default properties: a section in the DNS scope whose entries belong to no zone.
     pub(crate) const fn new(key: &'static str, noun: &'static str) -> Self {
         Self {
             key,
@@ -70,7 +73,7 @@ impl SectionInfo {
         }
     }
 
-    /// What a role must cover to see anything of the section.
+    /// The target that a role must cover to see any entry of the section.
     pub(crate) fn any_target(&self) -> Target<'static> {
         match self.rights {
             Rights::Whole => Target::All,
@@ -78,7 +81,7 @@ impl SectionInfo {
         }
     }
 
-    /// What it must cover for one entry.
+    /// The target that a role must cover to access this entry.
     pub(crate) fn target<'a>(&self, name: &'a str, entry: &'a SectionEntry) -> Target<'a> {
         match self.rights {
             Rights::Whole => Target::All,
@@ -87,7 +90,7 @@ impl SectionInfo {
         }
     }
 
-    /// The places of secrets among these fields, each with its path.
+    /// Finds the secrets among an entry's fields, and returns the path of each with a reference to its value.
     pub(crate) fn secrets_in<'a>(&self, fields: &'a mut Fields) -> Vec<(String, &'a mut Value)> {
         let mut places = Vec::new();
         for (key, value) in fields {
@@ -121,26 +124,29 @@ impl SectionInfo {
     }
 }
 
-/// By the paths of their fields: `credentials.key`.
+/// Secrets, keyed by the path of their field, such as `credentials.key`.
 pub(crate) type Secrets = BTreeMap<String, SecretString>;
 
-/// One entry, as the store has it or as a request wants it.
+/// One entry of a section, either as stored or as requested.
 #[derive(Clone, Default)]
 pub(crate) struct SectionEntry {
-    /// In the one form that is compared and exported: without defaults, in order, and with [`SET`] for secrets.
+    /// The entry's fields in the canonical form that is compared and exported: sorted, without defaults, and with
+    /// [`SET`] for secrets.
     pub(crate) fields: Fields,
     pub(crate) secrets: Secrets,
-    /// What a write sends. Of a request, the fields as it spells them, so that the indexes in an error fit. Of the
-    /// store, those that are no part of the desired state and stay, such as a drain.
+    /// The fields that a write sends. For a requested entry, they are spelled as in the request, so that indexes in
+    /// errors match. For a stored entry, they are the fields outside the desired state that a write must preserve, such
+    /// as a drain.
     pub(crate) written: Fields,
-    /// The revision of the stored document, if only operators change it.
+    /// The revision of the stored document. `None` if the daemon also writes to the document, so that the revision
+    /// cannot guard an apply.
     pub(crate) revision: Option<Revision>,
-    /// Who needs it, so that it is not pruned: `the provider ali`.
+    /// The entries that depend on this one and keep it from being pruned, such as `the provider ali`.
     pub(crate) users: Vec<Message>,
 }
 
 impl SectionEntry {
-    /// An entry of the store whose fields may still have their secrets.
+    /// Builds an entry from stored fields, moving any secrets out of them.
     pub(crate) fn stored(
         info: &SectionInfo,
         mut fields: Fields,
@@ -171,16 +177,17 @@ pub(crate) type Entries = BTreeMap<String, SectionEntry>;
 pub(crate) struct EntryChange {
     pub(crate) section: &'static dyn Section,
     pub(crate) name: String,
-    /// Where the request has it; its section, if it is deleted.
+    /// The entry's path in the request. For a deleted entry, the path of its section.
     pub(crate) path: Vec<String>,
     pub(crate) before: Option<SectionEntry>,
     pub(crate) after: Option<SectionEntry>,
-    /// The paths of the secrets that get another value.
+    /// The paths of the secrets whose value changes.
     pub(crate) secrets: Vec<String>,
 }
 
 impl EntryChange {
-    /// The fields for the domain, with the secrets that are given.
+    /// The body of the write. Given secrets are filled in, stored ones keep their placeholder, and missing ones get a
+    /// dummy value.
     pub(crate) fn body(&self) -> Value {
         let both = self.before.iter().chain(&self.after);
         let mut body: Fields = both.flat_map(|it| it.written.clone()).collect();
@@ -200,7 +207,8 @@ impl EntryChange {
         stored.filter(|_| self.section.info().keeps_secrets)
     }
 
-    /// The paths of the secrets that are neither given nor stored. Such a change is only ever rehearsed.
+    /// The paths of the secrets that are neither given nor stored. A change with missing secrets can be rehearsed but
+    /// not applied.
     pub(crate) fn missing_secrets(&self) -> Vec<String> {
         let Some(after) = &self.after else {
             return Vec::new();
@@ -213,36 +221,38 @@ impl EntryChange {
             .collect()
     }
 
-    /// The revision that the document must still have. A rehearsal has no races.
+    /// The revision that the document must still have when it is written. `None` in a rehearsal, which has no
+    /// concurrent writers.
     pub(crate) fn expected(&self, context: &Context<'_>) -> Option<Revision> {
         let revision = self.before.as_ref().map_or(Some(Revision::ZERO), |it| it.revision);
         revision.filter(|_| !context.is_rehearsal)
     }
 }
 
-/// The future of a section's method. With `async_trait`, each method has bounds of its own, under which the compiler
-/// proves anew that all of a [`Context`] is `Sync`. That takes it minutes.
+/// The boxed future that a section's methods return. `async_trait` is avoided because it gives each method its own
+/// bounds, under which the compiler proves again that [`Context`] is `Sync`. That takes minutes.
 pub(crate) type SectionFuture<'a, T> = BoxFuture<'a, Result<T, DesiredError>>;
 
-/// How the entries of one kind are read and written. Writes call the methods of the domain, which check them.
+/// How the entries of one kind are read and written. Writes go through the domain's own methods, which validate them.
 pub(crate) trait Section: Sync {
     fn info(&self) -> &'static SectionInfo;
 
     /// The JSON Schema of an entry.
     fn schema(&self, generator: &mut SchemaGenerator) -> Value;
 
-    /// A name as the store spells it.
+    /// Normalizes an entry's name to the spelling that the store uses.
     fn name(&self, written: &str) -> Result<String, Message> {
         Ok(written.to_owned())
     }
 
-    /// Checks an entry by itself, and returns its [`SectionEntry::fields`]. `given` becomes its [`SectionEntry::written`].
+    /// Validates an entry in isolation, and returns its canonical [`SectionEntry::fields`]. `given` becomes its
+    /// [`SectionEntry::written`].
     fn normalize(&self, name: &str, given: &mut Fields) -> Result<Fields, InvalidField>;
 
-    /// Completes the wanted [`SectionEntry::fields`] with stored ones that stay unless a request has them.
+    /// Adds to the wanted [`SectionEntry::fields`] the stored fields that keep their value when a request omits them.
     fn inherit(&self, _wanted: &mut Fields, _stored: &Fields) {}
 
-    /// Another scope that a change needs the right to write, and the field that needs it.
+    /// A second scope in which this change needs write access, and the field that requires it.
     fn also_needs(&self, _change: &EntryChange) -> Option<(Scope, &'static str)> {
         None
     }
@@ -256,7 +266,8 @@ pub(crate) trait Section: Sync {
         change: &'a EntryChange,
     ) -> SectionFuture<'a, ()>;
 
-    /// What is wrong with its changes once all steps are rehearsed, by their indexes.
+    /// Validates this section's changes again after all steps are rehearsed. Returns each problem with the index of its
+    /// change.
     fn recheck<'a>(
         &'a self,
         _context: &'a Context<'a>,

@@ -33,13 +33,13 @@ pub(crate) const PROVIDERS: &str = "providers";
 pub(crate) const SERVICES: &str = "services";
 pub(crate) const ZONES: &str = "zones";
 
-/// Each comes after those that it needs. Entries are written in this order, and deleted in the opposite one.
+/// All sections, each after the sections that it depends on. Entries are written in this order, and deleted in reverse.
 pub(crate) static SECTIONS: LazyLock<Vec<&dyn Section>> = LazyLock::new(|| {
     let first: &[&dyn Section] =
         &[&group::Group, &plugins::Plugins, &LineSourceResource, &ProviderResource];
     let next: &[&dyn Section] =
         &[&SiteResource, &ServiceResource, &zones::Zones, &WebhookResource, &clusters::Clusters];
-    // The checks of sites and services name credentials.
+    // Credentials come before sites and services, whose health checks refer to them.
     let (credentials, of_sites) = site_documents::SECTIONS.split_at(1);
     [first, credentials, next, of_sites, &[&SiteResources, &roles::Roles]].concat()
 });

@@ -31,7 +31,7 @@ use crate::wanted::Wanted;
 
 pub(crate) const MOST_PROBLEMS: usize = 1_000;
 
-/// The whole desired state, in the domains that keep its parts.
+/// Exports, compares and applies the whole desired state, through the domains that store its parts.
 #[derive(Clone)]
 pub struct DesiredState {
     pub access: Arc<Access>,
@@ -44,19 +44,20 @@ pub struct DesiredState {
     pub webhooks: Webhooks,
 }
 
-/// What one pass over the sections works with.
+/// The context of one pass over the sections: an export, a rehearsal or a commit.
 pub(crate) struct Context<'a> {
-    /// Its steering has connections of its own, so that those of the rounds see nothing of a draft.
+    /// The domains. Their `steering` has its own provider connections, so that the running reconciliation never sees
+    /// data of a draft.
     pub(crate) state: DesiredState,
     pub(crate) who: &'a Identity,
     pub(crate) providers: Arc<TrialProviders>,
     pub(crate) is_rehearsal: bool,
-    /// What the writes have left for the operator to do.
+    /// Notes from the writes about what the operator still has to do.
     pub(crate) notes: Arc<Mutex<Vec<String>>>,
 }
 
 impl Context<'_> {
-    /// The same pass, on a draft of the store.
+    /// A copy of this context that reads and writes a draft of the store.
     pub(crate) fn on(&self, draft: &StoreDraft) -> Self {
         let state = self.state.through(&draft.member());
         Self {
@@ -106,7 +107,7 @@ impl Context<'_> {
 }
 
 impl DesiredState {
-    /// The same domains, read and written through another handle.
+    /// A copy whose domains read and write the store through `member`.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         Self {
@@ -121,23 +122,24 @@ impl DesiredState {
         }
     }
 
-    /// Whether the audit needs to be told the fields of this change.
+    /// Whether this change's fields must be reported to the audit log, because the audit cannot read them from the
+    /// store.
     pub fn is_reported(change: &StateChange) -> bool {
         SECTIONS.iter().map(|it| it.info()).any(|it| it.is_reported && it.noun == change.kind)
     }
 
-    /// The scopes of roles that its sections are in.
+    /// The access scope of each section.
     pub fn scopes() -> impl Iterator<Item = Scope> {
         SECTIONS.iter().copied().map(|it| it.info().scope)
     }
 
-    /// All of it that `who` may read, as of one revision.
+    /// Exports the part of the desired state that `who` may read, as of a single revision.
     pub async fn export(&self, who: &Identity) -> Result<StateExport, DesiredError> {
         let draft = self.steering.member().draft().await?;
         export(&self.context(who, Reach::default(), true)?.on(&draft)).await
     }
 
-    /// Compares and checks a state, and changes nothing.
+    /// Validates the requested state and compares it with the stored one, without changing anything.
     pub async fn diff(
         &self,
         who: &Identity,
@@ -146,7 +148,7 @@ impl DesiredState {
         self.run(who, request, false).await
     }
 
-    /// Makes the changes of the diff, and returns it. Nothing changes if it has a problem or an obstacle.
+    /// Applies the requested state and returns the diff. Nothing changes if the diff has a problem or an obstacle.
     pub async fn apply(
         &self,
         who: &Identity,
@@ -223,7 +225,8 @@ impl DesiredState {
         Ok(Context { state, who, providers, is_rehearsal, notes: Arc::default() })
     }
 
-    /// A note on each zone of the request whose provider does not get all that is desired. No diff shows that.
+    /// Returns a note for each zone in the request that has desired record sets which are not written at its provider.
+    /// The diff itself would not show this.
     async fn refused_sets(&self, who: &Identity, wanted: &Wanted) -> Vec<String> {
         let mut notes = Vec::new();
         for name in wanted.named_zones() {
@@ -231,7 +234,7 @@ impl DesiredState {
             let Some(zone) = ZoneName::parse(&name).ok().filter(|_| may_read) else {
                 continue;
             };
-            // A zone that is new has no status.
+            // A new zone has no status yet.
             let status = self.steering.reconciler.status_of(&zone).await;
             if let Some(count @ 1..) = status.ok().flatten().map(|it| it.refused) {
                 notes.push(format!(
@@ -242,7 +245,8 @@ impl DesiredState {
         notes
     }
 
-    /// A line source of the request whose lines are not known, because its networks are still to come.
+    /// Finds a line source in the request whose lines are unknown, because its networks have not been downloaded or
+    /// imported yet.
     async fn awaited_source(&self, wanted: &Wanted) -> Result<Option<String>, DesiredError> {
         let Some(sources) = wanted.sections.get(LINE_SOURCES).filter(|it| !it.is_empty()) else {
             return Ok(None);

@@ -1,7 +1,7 @@
 //! The order in which the changes of a plan are made. Pure.
 //!
-//! What others need comes first, and deletions come last. All that changes at the name of a service is one step, which
-//! is committed as a whole: so a record can become a service, and the reverse, while the name keeps its answer.
+//! Dependencies are written first, and deletions come last. All changes at a service's DNS name form one atomic step,
+//! so that a record can become a service, or the reverse, without a gap in the name's answers.
 
 use std::collections::HashMap;
 
@@ -11,10 +11,10 @@ use crate::plan::{Plan, SetDiff, ZoneChanges};
 use crate::section::EntryChange;
 use crate::sections::{SECTIONS, SERVICES, domain_of, is_watching};
 
-/// About how much one step of record sets writes, with their history.
+/// The approximate number of bytes that one step of record sets writes, including their history.
 const STEP_BYTES: usize = 256 << 10;
 
-/// One call of a domain.
+/// One write through a domain: either one entry, or some record sets of one zone.
 pub(crate) enum Action<'a> {
     SectionEntry(&'a EntryChange),
     Sets(&'a ZoneChanges, Vec<&'a SetDiff>),
@@ -31,7 +31,8 @@ impl Action<'_> {
         }
     }
 
-    /// Its place among the actions at one name. Each makes room for those after it.
+    /// The action's order among the actions at one DNS name. Deletions and moves come first, so that they free the name
+    /// for later actions.
     fn rank(&self) -> u8 {
         match self {
             _ if self.is_deletion() => 0,
@@ -43,7 +44,7 @@ impl Action<'_> {
 }
 
 impl ActionGroup<'_> {
-    /// Whether it can share a transaction with others.
+    /// Whether this step can share a transaction with other steps.
     pub(crate) fn is_batched(&self) -> bool {
         self.0.iter().all(|action| match action {
             Action::SectionEntry(change) => change.section.info().is_batched,
@@ -51,7 +52,7 @@ impl ActionGroup<'_> {
         })
     }
 
-    /// The number of entries and record sets that it changes.
+    /// The number of entries and record sets that this step changes.
     pub(crate) fn changes(&self) -> usize {
         let counts = self.0.iter().map(|action| match action {
             Action::SectionEntry(_) => 1,
@@ -84,8 +85,8 @@ pub(crate) fn steps(plan: &Plan) -> Vec<ActionGroup<'_>> {
     steps
 }
 
-/// The steps of services and record sets. New services come before the records that may point to them, and deleted ones
-/// after those that pointed to them.
+/// Orders the changes of services and record sets into steps. New services come before the records that may point to
+/// them, and deleted services after the records that pointed to them.
 fn steps_of_names<'a>(
     services: Vec<&'a EntryChange>,
     zones: &'a [ZoneChanges],
@@ -121,7 +122,7 @@ fn steps_of_names<'a>(
     steps
 }
 
-/// Steps for the record sets of these names. Those of one name stay together.
+/// Splits the record sets of these names into steps of about `STEP_BYTES`. The sets of one name stay in one step.
 fn in_portions<'a>(zone: &'a ZoneChanges, names: &[&'a [SetDiff]]) -> Vec<ActionGroup<'a>> {
     let size =
         |set: &Desired| 200 + set.values.iter().map(|it| 50 + it.content.len()).sum::<usize>();
@@ -143,11 +144,11 @@ fn in_portions<'a>(zone: &'a ZoneChanges, names: &[&'a [SetDiff]]) -> Vec<Action
     steps.collect()
 }
 
-/// Actions that share names. A service that moves joins the groups of its old and its new name.
+/// Groups the actions that affect the same DNS name. A service that moves merges the groups of its old and new names.
 #[derive(Default)]
 struct Groups<'a> {
     actions: Vec<Vec<Action<'a>>>,
-    /// For each group, the later one that has taken its actions, or itself.
+    /// For each group, the index of the group that it was merged into, or its own index (union-find).
     heirs: Vec<usize>,
     by_name: HashMap<(ZoneName, DomainName), usize>,
 }

@@ -136,7 +136,7 @@ fn pruning_stays_within_what_the_files_name_and_spares_gateways() {
 }
 
 #[test]
-fn a_changed_secret_is_named_but_only_to_who_may_replace_it() {
+fn a_changed_secret_is_reported_only_to_a_client_that_may_write_it() {
     let state =
         |secret: &str| json!({"providers": {"p": {"plugin": "x", "credentials": {"key": secret}}}});
     let changed = planned(&state("old"), &state("s3cret"), false).diff;
@@ -151,7 +151,7 @@ fn a_changed_secret_is_named_but_only_to_who_may_replace_it() {
 }
 
 #[test]
-fn the_outcome_stays_while_changes_are_made_and_the_fingerprint_does_not() {
+fn the_outcome_is_stable_during_an_apply_and_the_fingerprint_is_not() {
     let state = |a: u32, b: u32, c: u32| json!({"sites": {"a": {"weight": a}, "b": {"weight": b}, "c": {"weight": c}}});
     let files = json!({"sites": {"a": {"weight": 2}, "b": {"weight": 2}}});
     let [first, half_done, edited, beside] =
@@ -164,7 +164,7 @@ fn the_outcome_stays_while_changes_are_made_and_the_fingerprint_does_not() {
 }
 
 #[test]
-fn all_that_changes_at_the_name_of_a_service_is_one_step() {
+fn all_changes_at_the_name_of_a_service_form_one_step() {
     let service = |record: &str| json!({"zone": "a.cn", "record": record});
     let before = json!({
         "sites": {"old": {}},

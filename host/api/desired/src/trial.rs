@@ -15,16 +15,19 @@ use portolan_steering::connect_to;
 use portolan_types::message;
 use tokio::sync::watch;
 
-/// Which providers are asked about lines and contents. The catalogue accepts what it cannot ask about.
+/// Which providers a diff or an apply may query about lines and record contents. Whatever cannot be checked with a
+/// provider is accepted.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Reach {
-    /// Services outside of the group. A request that could not be applied must not send credentials anywhere.
+    /// Whether providers outside the group may be called. False for a request that cannot be applied, which must not
+    /// send credentials anywhere.
     pub(crate) remote: bool,
-    /// The embedded DNS server, about its lines. It does not know those of a line source without networks yet.
+    /// Whether the embedded DNS server is asked for its lines. False while a line source has no networks, because the
+    /// server does not know that source's lines yet.
     pub(crate) local_lines: bool,
 }
 
-/// Connects providers that only answer questions, with the versions of plugins that the request wants.
+/// Creates read-only provider connections for a diff or an apply, using the plugin versions that the request specifies.
 pub(crate) struct TrialProviders {
     installed: Arc<dyn Providers>,
     reach: Reach,
@@ -72,7 +75,7 @@ type LinesOfZones = BTreeMap<ZoneName, Result<Vec<Line>, ProviderError>>;
 struct TrialProvider {
     provider: Arc<dyn DnsProvider>,
     reach: Reach,
-    /// The answer for each zone, so that a thousand services cost the account one call.
+    /// Caches the lines of each zone, so that checking a thousand services costs one call to the provider.
     lines: Arc<Mutex<LinesOfZones>>,
 }
 

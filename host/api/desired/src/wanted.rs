@@ -1,4 +1,4 @@
-//! What a request wants, checked as far as each entry can be checked by itself. Pure.
+//! Parses a request's desired state, and validates each entry in isolation. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,18 +16,19 @@ use crate::state::MOST_PROBLEMS;
 /// The state that a request describes.
 #[derive(Default)]
 pub(crate) struct Wanted {
-    /// Those that it has, by their keys.
+    /// The sections that the request contains, keyed by section key.
     pub(crate) sections: BTreeMap<&'static str, BTreeMap<String, WantedEntry>>,
-    /// The zones for which it has a list of records.
+    /// The desired record sets of each zone for which the request has a list of records.
     pub(crate) records: BTreeMap<ZoneName, WantedRecords>,
     pub(crate) problems: Vec<StateProblem>,
-    /// The zones of providers that are wrong.
+    /// The zones of provider entries that are invalid.
     pub(crate) zones_in_doubt: BTreeSet<ZoneName>,
 }
 
 pub(crate) struct WantedEntry {
     pub(crate) path: Vec<String>,
-    /// None if it stays as it is: it is wrong, or it is a zone that says nothing about its settings.
+    /// `None` if the stored entry is left unchanged: either the requested entry is invalid, or it is a zone without
+    /// settings.
     pub(crate) entry: Option<SectionEntry>,
 }
 
@@ -126,7 +127,7 @@ pub(crate) fn zones_in(list: Option<&Value>) -> Vec<ZoneName> {
     names.collect()
 }
 
-/// An entry, or what is wrong with its fields.
+/// Parses the fields of an entry, or returns the errors in them.
 fn read(
     section: &dyn Section,
     name: &str,
@@ -135,7 +136,7 @@ fn read(
     let secrets = section.info().take_secrets(&mut given);
     let secrets = secrets.map_err(|error| vec![error])?;
     let mut errors = Vec::new();
-    // A parser stops at its first error, so it is asked again without the wrong field.
+    // The parser stops at its first error, so parse again without the invalid field to find further errors.
     loop {
         let error = match section.normalize(name, &mut given) {
             Ok(fields) if errors.is_empty() => {
@@ -149,7 +150,8 @@ fn read(
             Ok(_) => return Err(errors),
             Err(error) => error,
         };
-        // Other errors may only follow from the field that is now missing.
+        // After a field was removed, report only errors about unknown or invalid fields: any other may be caused by the
+        // removal.
         let stands_alone = ["unknown ", "invalid "].iter().any(|it| error.message.starts_with(it));
         if !errors.is_empty() && !stands_alone {
             return Err(errors);

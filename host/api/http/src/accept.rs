@@ -25,7 +25,7 @@ impl<'a> Accept<'a> {
         Self(ranges)
     }
 
-    /// The quality of a type that the client names itself; zero where only a wildcard covers it.
+    /// The quality value of a media type that the client lists explicitly. Zero if only a wildcard covers the type.
     pub(crate) fn named(&self, media_type: &str) -> f32 {
         self.find(media_type).unwrap_or(0.0)
     }

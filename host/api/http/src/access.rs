@@ -44,7 +44,8 @@ pub(crate) async fn create_token(
     Json(new): Json<NewToken>,
 ) -> Result<Response, ApiError> {
     if let Some(code) = new.role.strip_prefix(SITE_ROLE) {
-        // A mistyped code would only show at the router.
+        // Check that the site exists: otherwise a mistyped site code would be noticed only when a router uses the
+        // token.
         let site = state.steering.catalogue.sites.get(code).await;
         site.map_err(|error| ApiError::from(error).at("role"))?;
     }

@@ -1,4 +1,4 @@
-//! Addresses of members, as people write them.
+//! Validates the `host:port` addresses of members.
 
 use std::net::IpAddr;
 
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_can_be_dialled_is_an_address() {
+    fn only_dialable_host_and_port_addresses_are_accepted() {
         for good in ["127.0.0.1:8420", "[::1]:8420", "m1.example.com:80", "localhost:65535"] {
             assert_eq!(check_address(good), Ok(()));
         }

@@ -6,12 +6,12 @@ use http::{HeaderValue, StatusCode, header};
 use portolan_types::messages::json::{Written, for_clients};
 use serde::Serialize;
 
-/// A JSON answer that ends with a newline, so that the prompt after a `curl` by hand begins on its own line.
+/// A JSON response that ends with a newline, so that the shell prompt after `curl` starts on its own line.
 pub(crate) fn answer<T: Serialize + ?Sized>(status: StatusCode, value: &T) -> Response {
     write(status, value, "\n")
 }
 
-/// A JSON answer without a newline at the end, as the contracts specify.
+/// A JSON response without a trailing newline, for the compatibility routes, whose contracts specify the exact body.
 pub(crate) fn exact<T: Serialize + ?Sized>(status: StatusCode, value: &T) -> Response {
     write(status, value, "")
 }
@@ -38,7 +38,7 @@ fn write<T: Serialize + ?Sized>(status: StatusCode, value: &T, end: &str) -> Res
     }
 }
 
-/// An answer whose body is JSON already.
+/// A response whose body is already encoded as JSON.
 pub(crate) fn raw(status: StatusCode, body: impl Into<Body>) -> Response {
     let mut response = Response::new(body.into());
     *response.status_mut() = status;

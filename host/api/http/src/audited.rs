@@ -1,4 +1,4 @@
-//! What the audit is told about a request: its query, and the documents that it has changed.
+//! Builds the audit entry of a request: its query, and the documents that it changed.
 
 use std::net::IpAddr;
 
@@ -10,8 +10,8 @@ use portolan_consensus::{Member, Op, Space, Txn};
 use portolan_types::messages::json::without_ids;
 use serde_json::Value;
 
-/// The documents whose changes the audit shows, those that say most first. It shows no others: not the users' keys,
-/// and no journals or indexes.
+/// The key prefixes of the documents whose changes the audit shows, the most informative first. Users' keys, journals
+/// and indexes are not shown.
 const DOCUMENTS: [(Space, &str); 16] = [
     (Space::System, "access/tokens/"),
     (Space::System, "access/roles/"),
@@ -31,7 +31,7 @@ const DOCUMENTS: [(Space, &str); 16] = [
     (Space::Shards, "plans/"),
 ];
 
-/// The options of queries whose values the audit shows. Any other may be a secret in the wrong place.
+/// The query parameters whose values the audit shows. All others are masked, because they may be misplaced secrets.
 const OPTIONS: [&str; 22] = [
     "format",
     "replace",
@@ -56,17 +56,18 @@ const OPTIONS: [&str; 22] = [
     "to",
     "zone",
 ];
-/// These only tell the pages of one list apart.
+/// The paging parameters of a query, which the audit leaves out.
 const PAGING: [&str; 2] = ["revision", "start"];
 
-/// A request that is recorded when its answer is known.
+/// The pending audit entry of a request, recorded once the response is known.
 pub(crate) struct Audited {
     pub(crate) entry: AuditEntry,
-    /// Whether it reads many keys or records. Programs do that all day.
+    /// Whether the request is a bulk read of keys or records. Programs repeat such reads all day, so the audit treats
+    /// them separately.
     pub(crate) is_export: bool,
-    /// Whether it has changed a row of the store, or may act outside of the store.
+    /// Whether the request changed a row of the store, or may have an effect outside of the store.
     pub(crate) has_effect: bool,
-    /// What the histories of zones call its changes.
+    /// How the change was made, such as by an import or an apply, for the history of a zone.
     pub(crate) via: Option<Via>,
 }
 
@@ -90,7 +91,7 @@ impl Audited {
         }
     }
 
-    /// Tells the audit how the request ended.
+    /// Records the audit entry with the request's status and error code.
     pub(crate) fn close(self, access: &Access, status: StatusCode, code: Option<&str>) {
         let entry =
             AuditEntry { status: status.as_u16(), code: code.map(str::to_owned), ..self.entry };
@@ -104,7 +105,7 @@ impl Audited {
     }
 }
 
-/// Whether a transaction would leave any row other than this member has it.
+/// Whether a transaction would change any row, compared with this member's copy of the store.
 pub(crate) fn changes_rows(txn: &Txn, member: &Member) -> bool {
     txn.ops.iter().any(|op| match op {
         Op::Put { space, key, value } => {
@@ -114,7 +115,7 @@ pub(crate) fn changes_rows(txn: &Txn, member: &Member) -> bool {
     })
 }
 
-/// Adds what a transaction changes in the documents that this member has.
+/// Adds a transaction's changes to the audit entry, by comparing them with this member's copy of the documents.
 pub(crate) fn summarise(entry: &mut AuditEntry, txn: &Txn, member: &Member) {
     for (space, prefix) in DOCUMENTS {
         for op in &txn.ops {
@@ -133,7 +134,7 @@ pub(crate) fn summarise(entry: &mut AuditEntry, txn: &Txn, member: &Member) {
     }
 }
 
-/// A stored document, without the versions around it and the ids of its messages.
+/// Extracts a stored document for the audit, without its version envelope and its message ids.
 fn document(text: &[u8]) -> Value {
     let plain = without_ids(text);
     let text = plain.as_deref().unwrap_or(text);
@@ -146,7 +147,7 @@ pub(crate) fn pairs(uri: &Uri) -> Vec<(String, String)> {
     Query::try_from_uri(uri).map_or_else(|_| Vec::new(), |Query(pairs)| pairs)
 }
 
-/// The query for the audit. One mask stands for all unknown options.
+/// The query string for the audit. All unknown parameters are replaced by a single `***`.
 fn query(uri: &Uri) -> Option<String> {
     let mut pairs = pairs(uri);
     pairs.retain(|(name, _)| !PAGING.contains(&name.as_str()));

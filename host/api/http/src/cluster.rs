@@ -15,15 +15,16 @@ use crate::members::add_standby;
 use crate::openapi::{Operation, Reply};
 use crate::{ApiError, Shared, check_address, json};
 
-/// Larger than any list of members.
+/// The size limit of a request body. It fits any list of members.
 const BODY_LIMIT: usize = 64 << 10;
 
-/// A new learner: its id, its address and, if it is reached over TLS, the code that it shows.
+/// A new learner: its id, its address and, if it is reached over TLS, the code that it shows while it stands by.
 #[derive(Deserialize, JsonSchema)]
 #[schemars(extend("minItems" = 2))]
 pub(crate) struct Learner(MemberId, String, #[serde(default)] Option<String>);
 
-/// `POST /add-learner`: `[2, "127.0.0.1:21002"]`, and a standby's code as a third item beyond loopback.
+/// `POST /add-learner` with a body such as `[2, "127.0.0.1:21002"]`. Unless the address is loopback, a third item must
+/// give the code that the standby member shows.
 pub(crate) async fn add_learner(
     State(state): Shared,
     client: Client,
@@ -39,7 +40,7 @@ pub(crate) async fn add_learner(
     Ok(NewMembership { change })
 }
 
-/// `POST /change-membership`: `[1, 2]`
+/// `POST /change-membership` with the ids of the new voters, such as `[1, 2]`.
 pub(crate) async fn change_membership(
     State(state): Shared,
     client: Client,

@@ -1,4 +1,4 @@
-//! Work that must not hold the thread of its caller, which may be the one that sends heartbeats.
+//! Runs CPU-heavy work on blocking threads, so that it cannot stall the async thread that sends Raft heartbeats.
 
 use portolan_types::Message;
 use tokio::sync::Semaphore;
@@ -8,10 +8,10 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::ApiError;
 use crate::memory::SHORT;
 
-/// A thread for each request would take the processors from the store's.
+/// Limits how many responses are encoded at once. A thread for each request would starve the store of CPU.
 static ENCODERS: Semaphore = Semaphore::const_new(2);
 
-/// Does what takes long on a thread that may block.
+/// Runs slow work on a blocking thread.
 pub(crate) async fn computed<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
 ) -> Result<T, ApiError> {
@@ -19,7 +19,7 @@ pub(crate) async fn computed<T: Send + 'static>(
     done.map_err(|error| ApiError::internal(Message::verbatim(error)))?
 }
 
-/// Encodes so many bytes of keys and values: at once if they are few, and otherwise on another thread.
+/// Runs `encode` for a response with `bytes` of keys and values: inline if it is small, otherwise on a blocking thread.
 pub(crate) async fn encoded<T: Send + 'static>(
     bytes: usize,
     encode: impl FnOnce() -> T + Send + 'static,
@@ -27,7 +27,7 @@ pub(crate) async fn encoded<T: Send + 'static>(
     if bytes <= SHORT {
         return Ok(encode());
     }
-    // In a task, because a body that its client does not read is not polled, and would keep its turn.
+    // Encode in a separate task: a body whose client stops reading is not polled, and would hold its permit.
     let task = AbortOnDropHandle::new(tokio::spawn(async {
         let turn = ENCODERS.acquire().await;
         computed(move || {

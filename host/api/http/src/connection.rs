@@ -10,7 +10,7 @@ pub(crate) struct Connection {
     pub(crate) local: IpAddr,
     /// The client's address.
     pub(crate) remote: IpAddr,
-    /// Whether it is encrypted.
+    /// Whether the connection uses TLS.
     pub(crate) is_tls: bool,
     /// The common name in the client's certificate, if it presented one that this member trusts.
     pub(crate) certificate: Option<Arc<str>>,

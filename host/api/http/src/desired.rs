@@ -1,5 +1,5 @@
-//! The whole desired state: `/api/v1/desired-state`. Its sections are in several scopes, so the guard lets any known
-//! client pass, and each entry is decided on by itself.
+//! The whole desired state: `/api/v1/desired-state`. Its sections belong to several scopes, so the guard admits any
+//! authenticated client, and each entry is authorized separately.
 
 use axum::extract::{Request, State};
 use portolan_access::{Scope, Target, Verb};
@@ -14,10 +14,11 @@ use crate::openapi::Operation;
 use crate::route::{Download, Route, route};
 use crate::{ApiError, Shared};
 
-/// As much as the files of the command line may have, and more for what their aliases and secrets add.
+/// The size limit of a desired-state request: the command line's limit for its files, plus room for expanded aliases
+/// and secrets.
 const LIMIT: usize = 96 << 20;
 
-/// How many changes of an apply the audit names.
+/// The maximum number of changes that the audit entry of an apply lists by name.
 const NAMED: usize = 20;
 
 #[inline]
@@ -43,7 +44,7 @@ fn describe(operation: &mut Operation<'_>) {
     operation.fails(&[409, 412, 413, 422]);
 }
 
-/// Refuses a client that has this right in no section, before its body is read.
+/// Refuses a client that has `verb` in none of the sections. Runs before the body is read.
 fn check_any(client: &Client, verb: Verb) -> Result<(), ApiError> {
     match DesiredState::scopes().any(|scope| client.may(scope, verb, Target::Unread).is_ok()) {
         true => Ok(()),
@@ -82,7 +83,7 @@ async fn apply(
     for change in applied.changes.iter().filter(|it| DesiredState::is_reported(it)) {
         client.changed(&format!("{}/{}", change.kind, change.name), &change.before, &change.after);
     }
-    // The fields of a few entries fill the audit's summary.
+    // Also list the changes by name, because the audit's summary has room for the fields of only a few entries.
     let first = applied.changes.iter().take(NAMED);
     let first = Vec::from_iter(first.map(|it| format!("{} {}", it.kind, it.name))).join(", ");
     let note = format!("changes: {}, first {first}", applied.changes.len());

@@ -35,10 +35,10 @@ use crate::sse::{self, Follow, Journal};
 use crate::streamed::Streamed;
 use crate::{ApiError, Shared};
 
-/// A zone of 100,000 record sets takes some ten megabytes.
+/// The size limit of a body with a zone's records. A zone of 100,000 record sets takes about ten megabytes.
 const RECORDS_LIMIT: usize = 32 << 20;
 
-/// `POST /api/v1/dns/providers/{name}/check`. It uses the account's quota, so it is not for readers.
+/// `POST /api/v1/dns/providers/{name}/check`. It needs write access, because it uses the account's API quota.
 pub(crate) async fn check_provider(
     State(state): Shared,
     Names(name): Names,
@@ -77,7 +77,7 @@ pub(crate) async fn records(State(state): Shared, Names(zone): Names) -> Found<R
     Ok(state.steering.catalogue.records.get(&zone).await?.into())
 }
 
-/// `PUT /api/v1/dns/zones/{zone}/records`: a zone may be large.
+/// `PUT /api/v1/dns/zones/{zone}/records`: replaces all records of a zone, with a size limit that fits large zones.
 pub(crate) async fn put_records(
     State(state): Shared,
     Names(zone): Names,
@@ -111,7 +111,7 @@ pub(crate) async fn history(
     Ok(Json(ZoneHistory { changes }))
 }
 
-/// `GET /api/v1/dns/zones`: those that the client may read.
+/// `GET /api/v1/dns/zones`: lists the zones that the client may read.
 pub(crate) async fn zones(
     State(state): Shared,
     client: Client,
@@ -131,8 +131,8 @@ pub(crate) async fn put_mode(
     Ok(NoContent)
 }
 
-/// `DELETE /api/v1/dns/zones/{zone}`: the embedded DNS server stops answering for it. Refused while a
-/// `local` provider has the zone, which would bring it back at once.
+/// `DELETE /api/v1/dns/zones/{zone}`: removes the zone from the embedded DNS server. Refused while a `local` provider
+/// lists the zone, because the zone would be recreated at once.
 pub(crate) async fn remove_zone(
     State(state): Shared,
     Names(zone): Names,
@@ -195,7 +195,7 @@ pub(crate) async fn plan(
     Ok(Streamed::list("zones", zones))
 }
 
-/// `GET /api/v1/dns/status`: of the zones that the client may read.
+/// `GET /api/v1/dns/status`: the status of each zone that the client may read.
 pub(crate) async fn status(
     State(state): Shared,
     client: Client,
@@ -217,18 +217,18 @@ pub(crate) async fn verify(
     Ok(Json(zones.await?.into()))
 }
 
-/// `GET /api/v1/dns/health`: the matrix of lines and sites, as the answering member has it.
+/// `GET /api/v1/dns/health`: the health of each site from each ISP line, as the answering member sees it.
 pub(crate) async fn line_health(State(state): Shared) -> Result<Json<LineMatrix>, ApiError> {
     Ok(Json(state.steering.health.lines().await?.into()))
 }
 
-/// `GET /api/v1/dns/survivor`: the state as the answering member sees it, with or without a quorum.
+/// `GET /api/v1/dns/survivor`: the state of survivor mode on the answering member. Works without a quorum.
 pub(crate) async fn survivor(State(state): Shared) -> Json<SurvivorZones> {
     Json(state.steering.survivor.views().into())
 }
 
-/// `GET /api/v1/dns/events`; with `?watch=true` as server-sent events, starting after the one that
-/// `Last-Event-ID` names, or with the oldest that is kept.
+/// `GET /api/v1/dns/events`: lists the events. With `?watch=true`, streams them as server-sent events, starting after
+/// `Last-Event-ID` or with the oldest event kept.
 pub(crate) async fn events(
     State(state): Shared,
     Params(Follow { watch }): Params<Follow>,

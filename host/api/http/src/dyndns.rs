@@ -1,7 +1,8 @@
 //! The dyndns2 protocol, in which routers push the addresses of their site: `GET /nic/update`.
 //!
-//! The answer is a word for each host name, or one word for the whole request. Only `badauth` has another status than
-//! 200, because clients such as ddclient report no other. The header `portolan-error` and the audit have the reason.
+//! A dyndns2 response is one keyword for each host name, or one for the whole request. Only `badauth` has a status
+//! other than 200, because clients such as ddclient do not report the keyword of any other status. The reason for an
+//! error is in the header `portolan-error` and in the audit.
 
 use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
@@ -20,7 +21,7 @@ use crate::openapi::Operation;
 use crate::route::{Route, route};
 use crate::{ApiError, Shared};
 
-/// The protocol's two paths.
+/// The two routes of the dyndns2 protocol.
 #[inline]
 pub(crate) fn routes() -> [Route; 2] {
     let paths = [("/nic/update", "Push addresses"), ("/v3/update", "Push addresses under v3")];
@@ -29,15 +30,16 @@ pub(crate) fn routes() -> [Route; 2] {
     })
 }
 
-/// The query, for the description of the API.
+/// The query of a dyndns2 update.
 #[derive(JsonSchema)]
 #[expect(dead_code, reason = "`DyndnsUpdate` reads it, because options may be repeated")]
 struct UpdateOptions {
-    /// Names that begin with the site's code and a dot, or those of services at the site; up to 20, with commas.
+    /// Up to 20 comma-separated host names. Each must begin with the site's code and a dot, or be the name of a service
+    /// at the site.
     hostname: Option<String>,
-    /// Addresses of either family, with commas. Without any address, that of the caller counts.
+    /// Comma-separated IPv4 or IPv6 addresses. If the request gives no address, the caller's address is used.
     myip: Option<String>,
-    /// IPv6 addresses, with commas.
+    /// Comma-separated IPv6 addresses.
     myipv6: Option<String>,
 }
 
@@ -94,7 +96,8 @@ fn line(name: Option<&DomainName>, outcome: &PushOutcome) -> String {
     format!("{word} {}", Vec::from_iter(addresses).join(","))
 }
 
-/// An error in the form of the protocol. It has no word for a wrong address; `911` has the router try again later.
+/// Converts an error to a dyndns2 response: `badauth` or `911`. The protocol has no keyword for an invalid address;
+/// `911` makes the router retry later.
 pub(crate) fn failed(error: &ApiError) -> Response {
     if error.status != StatusCode::UNAUTHORIZED && error.code != "forbidden" {
         return refusal("911", error);
@@ -109,7 +112,7 @@ pub(crate) fn failed(error: &ApiError) -> Response {
 fn refusal(answer: &str, error: &ApiError) -> Response {
     let mut response = answer.to_owned().into_response();
     let reason = match error.code {
-        // The usual sentences tell clients to send a bearer token.
+        // Replace the usual messages, which tell clients to send a bearer token. Routers send a password.
         "no_token" | "bad_token" => {
             "the password must be a valid token with the role site:CODE".into()
         }

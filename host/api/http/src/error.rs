@@ -1,8 +1,8 @@
 //! A failed request, and its answer.
 //!
-//! Every handler fails with an [`ApiError`]. By itself it answers in the form of the native API,
-//! `{"error":{"code","message","at"?}}`; the KV contract's forms wrap it in [`crate::kv_contract`] and
-//! [`crate::cluster`].
+//! Every handler fails with an [`ApiError`]. By default it is sent in the native format,
+//! `{"error":{"code","message","at"?}}`. The compatibility routes wrap it in their own formats, in
+//! [`crate::kv_contract`] and [`crate::cluster`].
 
 mod domains;
 
@@ -26,11 +26,11 @@ pub struct ApiError {
     pub status: StatusCode,
     /// A stable word in snake case that a program can match on.
     pub code: &'static str,
-    /// What was wrong, on what, and what to do.
+    /// What was wrong, what it concerns, and what to do.
     #[serde(flatten, with = "message_with_id")]
     #[schemars(with = "message_with_id::Fields")]
     pub message: Message,
-    /// Where in the request it was wrong: `line 1 column 8`, a field's path, a record's key.
+    /// Where in the request the error is: a position such as `line 1 column 8`, a field's path or a record's key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
     /// The path of the wrong field, if `at` is a position in the text or names the query as a whole.
@@ -39,13 +39,13 @@ pub struct ApiError {
     /// The oldest revision from which a watch can begin.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oldest: Option<u64>,
-    /// What some clients are told instead.
+    /// A more detailed error, for clients that may read the cluster that it names.
     #[serde(skip)]
     pub(crate) fuller: Option<Box<FullerError>>,
 }
 
-/// An error that names a cluster. It is in the extensions of the response, and takes its place if the client may read
-/// that cluster.
+/// A detailed error that names a cluster. It travels in the response's extensions, and replaces the response if the
+/// client may read that cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FullerError {
     pub(crate) cluster: String,
@@ -66,19 +66,19 @@ impl ApiError {
         }
     }
 
-    /// The same error, with the place in the request.
+    /// Sets the position in the request that the error refers to.
     #[must_use]
     pub fn at(mut self, place: impl Into<String>) -> Self {
         self.at = Some(place.into());
         self
     }
 
-    /// Nothing has that name.
+    /// A 404 error: the named resource does not exist.
     pub fn not_found(message: impl Into<Message>) -> Self {
         Self::new(StatusCode::NOT_FOUND, "not_found", message)
     }
 
-    /// Well-formed, but not something that this route accepts.
+    /// A 422 error: the request is well-formed, but its content is not acceptable.
     pub fn invalid(message: impl Into<Message>) -> Self {
         Self::new(StatusCode::UNPROCESSABLE_ENTITY, "invalid", message)
     }
@@ -88,12 +88,12 @@ impl ApiError {
         Self::new(StatusCode::BAD_REQUEST, "bad_request", message)
     }
 
-    /// A failure of this member, which the client cannot mend.
+    /// A 500 error: a failure of this member, which the client cannot fix.
     pub(crate) fn internal(message: impl Into<Message>) -> Self {
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", message)
     }
 
-    /// The message with the place, if there is one, for forms that have no field for the place.
+    /// The message followed by its position in the request, for response formats that have no field for the position.
     pub fn sentence(&self) -> Cow<'_, str> {
         match &self.at {
             Some(at) => format!("{} (at {at})", self.message).into(),
@@ -101,7 +101,7 @@ impl ApiError {
         }
     }
 
-    /// An answer with this error's status and headers, and with `body` for its body.
+    /// A response with this error's status and headers, but with a custom body.
     pub fn respond_with<T: Serialize + ?Sized>(&self, body: &T) -> Response {
         self.head(exact(self.status, body))
     }
@@ -134,8 +134,7 @@ impl IntoResponse for ApiError {
     }
 }
 
-/// `reason` as a header value: what is not printable ASCII is escaped, and the end of a very long
-/// one is cut off.
+/// Converts `reason` to a header value. Escapes all but printable ASCII, and truncates a very long text.
 pub(crate) fn header_safe(reason: &str) -> HeaderValue {
     const LONGEST: usize = 1024;
     let mut safe = String::with_capacity(reason.len().min(LONGEST));
@@ -169,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_have_happened_is_never_told_as_if_it_had_not() {
+    fn a_write_with_an_unknown_outcome_is_reported_as_unknown() {
         let what = || "the write".to_owned();
         for error in [
             StoreError::Interrupted {
@@ -185,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_passing_error_says_when_to_come_back() {
+    fn a_transient_error_has_retry_after() {
         let busy = ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "no_leader", "no leader");
         assert_eq!(busy.into_response().headers()[header::RETRY_AFTER], "1");
         let gone = ApiError::not_found("no provider named x").into_response();
@@ -193,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_let_in_is_told_how() {
+    fn login_errors_have_www_authenticate_or_retry_after() {
         let stranger = ApiError::from(LoginError::Missing).into_response();
         assert_eq!(stranger.status(), StatusCode::UNAUTHORIZED);
         assert_eq!(stranger.headers()[header::WWW_AUTHENTICATE], "Bearer");

@@ -1,4 +1,4 @@
-//! The form in which a route reports errors. The contracts have forms of their own, which also hold for
+//! The format in which a route reports errors. The compatibility routes have their own formats, which also apply to
 //! errors that occur before the handler runs.
 
 use axum::response::{IntoResponse, Response};
@@ -7,25 +7,25 @@ use crate::ApiError;
 use crate::cluster::ClusterError;
 use crate::kv_contract::{ReadError, WriteError};
 
-/// The form of a route's errors.
+/// The format of a route's error responses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Form {
-    /// `{"error":{"code","message","at"?}}`
+    /// The native API's error format: `{"error":{"code","message","at"?}}`.
     Native,
-    /// `"Err"`, and the reason in a header.
+    /// The error format of `/write`: the body `"Err"`, with the reason in a header.
     Write,
-    /// `{"err":"<reason>"}`
+    /// The error format of `/read` and `/read-all`: `{"err":"<reason>"}`.
     Read,
-    /// `{"Err":{"code","message","at"?}}`
+    /// The error format of the KV contract's membership and metrics routes: `{"Err":{"code","message","at"?}}`.
     Cluster,
-    /// HTTP 200, with a status code in the body.
+    /// The error format of the DNS nodes' `/v1` routes: HTTP 200, with a status code in the body.
     Nodes,
-    /// A word of the dyndns2 protocol.
+    /// The error format of the dyndns2 protocol: a keyword such as `badauth`.
     Dyndns,
 }
 
 impl Form {
-    /// The form of the route at a path.
+    /// The error format of the route at `path`.
     pub(crate) fn of(path: &str) -> Self {
         match path {
             "/write" => Self::Write,
@@ -37,7 +37,7 @@ impl Form {
         }
     }
 
-    /// The answer that reports an error in this form.
+    /// The response that reports an error in this format.
     pub(crate) fn respond(self, error: ApiError) -> Response {
         match self {
             Self::Native => error.into_response(),

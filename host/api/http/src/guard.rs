@@ -1,4 +1,4 @@
-//! The guard of one route: who sends the request, whether they may, and whether they have too much running.
+//! The guard of a route: authenticates a request, authorizes it, and limits the client's concurrent requests.
 //!
 //! What a role allows is decided in one place, [`portolan_access::decide`]. The guard only finds out what a
 //! request is about: its route's scope, its method's verb, and the zone or cluster in its path.
@@ -22,12 +22,12 @@ use crate::route::{Download, Route};
 use crate::supervisor::Supervisor;
 use crate::{ApiError, ApiState, Hosts, subject};
 
-/// The guard of one route.
+/// Authenticates and authorizes the requests of one route.
 pub(crate) struct Guard {
     pub(crate) scope: Scope,
     verbs: Vec<(Method, Verb)>,
     item: Item,
-    /// With these verbs, the handler finds out which zone a request is about.
+    /// The verbs for which the handler, not the guard, finds and checks the zone that a request is about.
     handler_decides: &'static [Verb],
     download: Option<Download>,
     member: Member,
@@ -35,34 +35,35 @@ pub(crate) struct Guard {
     hosts: Arc<Hosts>,
 }
 
-/// Where a request names what it is about.
+/// Where a request names the zone, cluster or keys that it accesses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Item {
-    /// Nowhere: it is about everything in the scope.
+    /// The request names no item, so it needs rights on the whole scope.
     None,
-    /// `{zone}` in the path.
+    /// The zone is the path parameter `{zone}`.
     Zone,
-    /// `?zone=`
+    /// The zone is the query parameter `zone`.
     ZoneQuery,
-    /// `{namespace}` and perhaps `{cluster}` in the path.
+    /// The cluster is named by the path parameters `{namespace}` and, optionally, `{cluster}`.
     Cluster,
-    /// Keys, in the path or in the body, or the site of a router. The handler decides again.
+    /// The guard does not read the target: keys in the path or body, or a router's site. The handler checks access
+    /// again.
     Unread,
 }
 
-/// A request that may pass.
+/// A request that the guard has admitted.
 pub(crate) struct Admitted {
     pub(crate) permit: Option<Permit>,
     pub(crate) identity: Identity,
     pub(crate) is_change: bool,
-    /// None for a read that the audit does not record.
+    /// Audits the request and rechecks the client's rights. `None` for a read that the audit does not record.
     pub(crate) supervisor: Option<Arc<Supervisor>>,
 }
 
-/// A request that may not.
+/// A request that the guard has refused.
 pub(crate) struct Refused {
     error: ApiError,
-    /// The address that has shown a wrong credential.
+    /// The client's address if it sent a wrong credential, so that further guesses can be throttled.
     guessed_from: Option<IpAddr>,
     record: Option<Audited>,
 }
@@ -90,7 +91,7 @@ impl Guard {
         }
     }
 
-    /// The guard of paths that lead nowhere.
+    /// A guard that admits everyone, used for paths that match no route.
     pub(crate) fn public(state: &ApiState) -> Self {
         Self {
             scope: Scope::Public,
@@ -104,7 +105,7 @@ impl Guard {
         }
     }
 
-    /// Lets a request pass, and puts its [`Client`] into its extensions.
+    /// Admits or refuses a request. On admission, puts its [`Client`] into its extensions.
     pub(crate) fn admit(&self, request: &mut Request) -> Result<Admitted, Box<Refused>> {
         let address = request.extensions().get::<Connection>();
         let address = address.map(|connection| connection.remote);
@@ -121,8 +122,8 @@ impl Guard {
         }
         self.refuse_browsers(request).map_err(|error| Refused::boxed(error, None))?;
         if self.scope == Scope::Peers {
-            // Its handler serves it in clear only where clients need no credentials. Elsewhere members prove
-            // by certificates who they are.
+            // Peer routes need no token. Members authenticate with TLS certificates, and the handler accepts clear text
+            // only where clients need no credentials either.
             return Ok(Admitted {
                 permit: None,
                 identity: Identity::nobody(),
@@ -166,7 +167,8 @@ impl Guard {
         Ok(Admitted { permit: Some(permit), identity, is_change: verb == Verb::Write, supervisor })
     }
 
-    /// Changes and backups are checked by the leader; other reads by this member's copy of the tokens alone.
+    /// Creates the request's supervisor, if it needs one. For changes and backups the leader confirms the client's
+    /// rights; other reads rely on this member's copy of the tokens.
     fn supervisor(
         &self,
         verb: Verb,
@@ -182,18 +184,18 @@ impl Guard {
         has_work.then(|| Supervisor::new(&self.access, clearance, confirms, record))
     }
 
-    /// Whether the route's requests are work that clients ask for.
+    /// Whether the route's requests are traced. Public, peer and metrics routes are not.
     pub(crate) fn is_traced(&self) -> bool {
         !matches!(self.scope, Scope::Public | Scope::Peers | Scope::Metrics)
     }
 
-    /// Whether a client that has passed would still be let in.
+    /// Whether a client that was admitted earlier would still be admitted.
     pub(crate) fn still_admits(&self, identity: &Identity) -> bool {
         self.access.still_admits(identity)
     }
 
-    /// A page of another site in a browser on this machine also reaches a loopback listener. It never is let
-    /// in, whatever credentials the browser adds; [`Hosts`] covers the ways around `Sec-Fetch-Site`.
+    /// Refuses cross-site browser requests, whatever credentials they carry: a foreign page in a local browser can
+    /// reach even a loopback listener. [`Hosts`] covers DNS rebinding, which `Sec-Fetch-Site` does not reveal.
     fn refuse_browsers(&self, request: &Request) -> Result<(), ApiError> {
         self.hosts.admit(request)?;
         let site = request.headers().get("sec-fetch-site");
@@ -210,7 +212,8 @@ impl Guard {
         }
     }
 
-    /// What the request does. A method that the route does not have reads: its answer is 405.
+    /// Whether the request counts as a read or a write. A method that the route lacks counts as a read, and gets 405
+    /// later.
     fn verb(&self, request: &Request) -> Verb {
         let asked = request.method();
         let is_asked =
@@ -239,7 +242,8 @@ impl Guard {
         }
     }
 
-    /// The refusal of a client that was not let in. Most of them are not worth an entry in the audit.
+    /// Builds the refusal for a client that failed to authenticate. Only wrong credentials and attempted changes are
+    /// audited, at a limited rate.
     fn stranger(
         &self,
         request: &Request,
@@ -247,7 +251,7 @@ impl Guard {
         address: Option<IpAddr>,
         error: LoginError,
     ) -> Box<Refused> {
-        // Many routers send their token only after they were asked for it.
+        // A router's push without a token is not notable: many routers send credentials only after a 401 challenge.
         let is_change = verb == Verb::Write && self.scope != Scope::Push;
         let is_notable = error != LoginError::NotReady && (error.is_guess() || is_change);
         let record = is_notable && self.access.is_news(address);
@@ -258,7 +262,8 @@ impl Guard {
         })
     }
 
-    /// What the audit is told: every change of anything but the user's keys, and downloads.
+    /// Starts an audit entry if the request needs one. The audit records downloads, and all changes except those of
+    /// users' keys.
     fn record(
         &self,
         request: &Request,
@@ -274,14 +279,14 @@ impl Guard {
             Some(Download::Export) if omits_values(request.uri()) => return None,
             Some(Download::Export) => true,
         };
-        // Changes of the members, and commands to databases, need not write to the store.
+        // Membership changes and commands to databases can have an effect without writing to the store.
         let has_effect = verb != Verb::Write
             || self.scope == Scope::Members
             || self.scope == Scope::Shards && request.method() == Method::POST;
         Some(Audited { is_export, has_effect, ..Audited::new(request, address, identity) })
     }
 
-    /// Tells the audit how a request ended.
+    /// Completes the audit entry with the response's status and note, and records it.
     pub(crate) fn close(&self, record: Option<Audited>, response: &Response) {
         let Some(mut record) = record else { return };
         let extensions = response.extensions();
@@ -295,7 +300,8 @@ impl Guard {
         record.close(&self.access, response.status(), code);
     }
 
-    /// Waits as long as the refusal of a wrong credential takes, and returns it.
+    /// Delays the refusal if the client sent a wrong credential, to throttle guessing. Returns the error and its audit
+    /// entry.
     pub(crate) async fn settle(&self, refused: Refused) -> (ApiError, Option<Audited>) {
         let waited = match refused.guessed_from {
             Some(address) => self.access.slow_down(address).await,
@@ -307,7 +313,7 @@ impl Guard {
 }
 
 impl Refused {
-    /// A refusal that no wrong credential has caused.
+    /// A refusal that was not caused by a wrong credential, and so is not throttled.
     fn boxed(error: ApiError, record: Option<Audited>) -> Box<Self> {
         Box::new(Self { error, guessed_from: None, record })
     }
@@ -322,7 +328,8 @@ pub(crate) async fn may_read_details(access: &Access, request: Request) -> Resul
     match identify(access, &request) {
         Ok(identity) => Ok(identity.may(Scope::Status, Verb::Read, Target::All).is_ok()),
         Err(error) if !error.is_guess() => Ok(false),
-        // The answer tells whether a token is right, so guesses are audited and slow here as anywhere.
+        // The response reveals whether a token is valid, so wrong tokens are audited and throttled here as on any other
+        // route.
         Err(_) => {
             if access.is_news(address) {
                 let mut record = Audited::new(&request, address, &Identity::nobody());
@@ -341,40 +348,41 @@ pub(crate) async fn may_read_details(access: &Access, request: Request) -> Resul
 #[derive(Clone, Copy)]
 pub(crate) struct ErrorCode(pub(crate) &'static str);
 
-/// What the path of a request does not say, for the audit. A handler puts it into the extensions of its
-/// response. It never has a secret.
+/// A remark for the audit entry, with details that the request's path does not show. A handler puts it into its
+/// response's extensions. It must never contain a secret.
 #[derive(Clone)]
 pub(crate) struct Note(pub(crate) String);
 
-/// In the extensions of a response: the request has only repeated what is stored, and the audit leaves it out.
+/// A marker in a response's extensions: the request only repeated what is stored, so the audit skips it.
 #[derive(Clone)]
 pub(crate) struct Unchanged;
 
-/// Whether the query asks for passwords: `?secrets=true`. That needs the same right as a change, and is in the
-/// audit like one.
+/// Whether the query asks for passwords with `?secrets=true`. Such a request needs write access and is audited like a
+/// change.
 fn reveals_secrets(uri: &Uri) -> bool {
     let asks = |(name, value): &(String, String)| name == "secrets" && value != "false";
     uri.query().is_some() && pairs(uri).iter().any(asks)
 }
 
-/// Whether a list has only the names of keys. `/read-all` has no such option, and ignores it.
+/// Whether the request lists only the names of keys (`keys_only=true`). `/read-all` ignores that parameter, so it never
+/// qualifies.
 fn omits_values(uri: &Uri) -> bool {
     let asks = |(name, value): &(String, String)| name == "keys_only" && value == "true";
     uri.path() == "/api/v1/kv" && pairs(uri).iter().any(asks)
 }
 
-/// A zone's name as the store has it.
+/// Normalizes a zone's name to the spelling that the store uses.
 fn canonical(zone: &str) -> String {
     ZoneName::parse(zone).map_or_else(|_| zone.to_owned(), |zone| zone.as_str().to_owned())
 }
 
-/// Parameters of the path, decoded as the handlers decode them. One that the route does not have is empty.
+/// Extracts path parameters, decoded as the handlers decode them. A parameter that the route lacks is empty.
 fn parameters<const N: usize>(
     request: &mut Request,
     names: [&str; N],
 ) -> Result<Option<[String; N]>, ApiError> {
     let (mut parts, body) = std::mem::take(request).into_parts();
-    // It only reads the extensions, and never waits.
+    // The extractor only reads the extensions, so its future is ready at once.
     let found = RawPathParams::from_request_parts(&mut parts, &()).now_or_never();
     *request = Request::from_parts(parts, body);
     let found = match found {

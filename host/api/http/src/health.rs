@@ -1,6 +1,7 @@
 //! Liveness, readiness and the front page.
 //!
-//! Probes have no token, so everybody gets the HTTP status. The details are for those who may read the status.
+//! Health probes have no token, so everybody gets the HTTP status. Only clients that may read the group's status get
+//! details.
 
 mod last_resort;
 
@@ -32,16 +33,16 @@ pub(crate) async fn healthz() -> Json<Health> {
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Ready {
     status: &'static str,
-    /// Mix-ups of members, such as another process that answers for one. The member works, but needs an
-    /// operator's attention.
+    /// Conflicts between member identities, such as another process answering as a member. This member works, but needs
+    /// an operator's attention.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<Message>,
 }
 
 #[derive(Deserialize, JsonSchema)]
 pub(crate) struct ReadyQuery {
-    /// Also answers with 200 while no other member is ready either. DNS and Sentinel clients get answers without a leader, so their
-    /// load balancer should keep the members that still run.
+    /// Answers 200 even if this member is not ready, as long as no other member is ready. DNS and Sentinel clients get
+    /// answers without a leader, so their load balancer should keep the members that still run.
     #[serde(default)]
     last_resort: bool,
 }
@@ -84,8 +85,8 @@ pub(crate) async fn readyz(
     Ok(Json(ready))
 }
 
-/// `GET /` and `GET /v1`: the version and the member's id, as a line of text. Browsers get a page that leads
-/// on to the console.
+/// `GET /` and `GET /v1`: the version and the member's id, as a line of text. Browsers get a page that redirects to the
+/// console.
 pub(crate) async fn root(State(state): Shared, request: Request) -> Result<Response, ApiError> {
     let is_browser = Accept::of(request.headers()).named("text/html") > 0.0;
     let version = env!("CARGO_PKG_VERSION");

@@ -26,7 +26,8 @@ pub struct Hosts {
 }
 
 impl Hosts {
-    /// `configured` are the member's host names, besides the addresses of the group.
+    /// Creates the list of accepted hosts. `configured` are this member's host names in addition to the addresses of
+    /// the group.
     pub fn new(member: Member, configured: Vec<HostName>) -> Self {
         Self { configured, member }
     }
@@ -55,14 +56,14 @@ impl Hosts {
         };
         is_here
             || self.configured.iter().any(|known| known.covers(asked))
-            // Members use these addresses among themselves. Behind a proxy or a port forwarding, the port
-            // differs.
+            // Also accept the addresses that members use among themselves, on any port: behind a proxy or port
+            // forwarding, the port differs.
             || is_member(self.member.advertise(), asked)
             || self.member.addresses().values().any(|known| is_member(known, asked))
     }
 
-    /// A page of this member was served under the name that the request asks for, or under a configured name
-    /// that a proxy does not pass on.
+    /// Whether an origin is a page of this member: it matches the requested host, or a configured name (a proxy may
+    /// rewrite `Host`).
     fn is_our_page(&self, origin: &Origin, asked: &[HostName]) -> bool {
         let is_same = |known: &HostName| {
             known.host == origin.site.host
@@ -72,7 +73,7 @@ impl Hosts {
     }
 }
 
-/// Whether a member's address has this host.
+/// Whether the member address `known` has the requested host, ignoring the port.
 fn is_member(known: &str, asked: &HostName) -> bool {
     known.parse().is_ok_and(|known: HostName| known.host == asked.host)
 }
@@ -87,11 +88,11 @@ pub struct HostName {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Host {
     Address(IpAddr),
-    /// In lower case, without the dot of the root.
+    /// A host name in lower case, without a trailing dot.
     Name(String),
 }
 
-/// Text that is neither a name nor an address.
+/// The error for a text that is neither a host name nor an IP address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{0:?} is not a host: expected a name or an address, with an optional port")]
 #[message("api-not-a-host", host)]
@@ -106,7 +107,7 @@ impl HostName {
         }
     }
 
-    /// A name without a port covers all ports.
+    /// Whether this name matches the requested one. A name without a port matches all ports.
     fn covers(&self, asked: &Self) -> bool {
         self.host == asked.host && (self.port.is_none() || self.port == asked.port)
     }
@@ -161,7 +162,7 @@ impl fmt::Display for HostName {
     }
 }
 
-/// The origin of a page.
+/// The origin of a web page, parsed from the `Origin` header.
 struct Origin {
     scheme: &'static str,
     standard_port: u16,
@@ -274,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn one_host_has_many_spellings() {
+    fn equivalent_spellings_of_a_host_are_equal() {
         for (text, same) in [
             ("LocalHost:8420", "localhost:8420"),
             ("portolan.example.:80", "portolan.example:80"),

@@ -22,7 +22,7 @@ pub struct HttpMetrics {
 }
 
 impl HttpMetrics {
-    /// Registers the two families.
+    /// Registers the request counter and the duration histogram.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let requests = IntCounterVec::new(
             Opts::new("portolan_http_requests_total", "HTTP requests answered."),
@@ -59,7 +59,7 @@ pub(crate) struct RouteMetrics {
     methods: [OnceLock<MethodMetrics>; METHODS.len()],
 }
 
-/// Any other method is counted as the last one.
+/// The values of the `method` label. Methods that are not listed are counted as `other`.
 const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "other"];
 
 struct MethodMetrics {

@@ -1,4 +1,4 @@
-//! Who sends a request: from its credentials, and in its extensions for the handlers.
+//! Identifies the client of a request from its credentials, and passes the identity to the handlers.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -27,9 +27,9 @@ use crate::supervisor::Supervisor;
 pub(crate) struct Client {
     pub(crate) identity: Identity,
     pub(crate) address: Option<IpAddr>,
-    /// The memory of its request.
+    /// This request's reservation in the memory budget that all requests share.
     pub(crate) memory: Option<RequestMemory>,
-    /// None for a read that the audit does not record.
+    /// Audits the request and rechecks the client's rights. `None` for a read that the audit does not record.
     pub(crate) supervisor: Option<Arc<Supervisor>>,
 }
 
@@ -53,44 +53,45 @@ impl Client {
         client.ok_or_else(|| ApiError::internal("the request has passed no guard"))
     }
 
-    /// Decides on something that the guard could not see, because it stands in the body.
+    /// Checks a right that the guard could not check, because the target is named in the request body.
     pub(crate) fn may(&self, scope: Scope, verb: Verb, target: Target<'_>) -> Result<(), ApiError> {
         Ok(self.identity.may(scope, verb, target)?)
     }
 
-    /// Waits until there is room for the handler to build so many bytes.
+    /// Reserves memory for `bytes` that the handler is about to build, and waits until it is available.
     pub(crate) async fn reserve(&self, bytes: usize) -> Result<(), ApiError> {
         let memory = self.memory.as_ref().filter(|_| bytes > SHORT);
         memory::take(memory, MemoryUse::Built, bytes).await
     }
 
-    /// The same for reading a file. The readers' own limits keep what is packed within the share.
+    /// Reserves memory for parsing an uploaded file. A file that expands, such as an archive, reserves the maximum; the
+    /// parsers' own limits keep it within that.
     pub(crate) async fn reserve_for_file(&self, file: &[u8]) -> Result<(), ApiError> {
         const GROWTH: usize = 128;
-        // The rest is for the client's other requests.
+        // Reserve at most three quarters of the client's share, leaving the rest for its other requests.
         let share = self.memory.as_ref().map_or(0, |it| it.share(MemoryUse::Built) / 4 * 3);
         let is_packed = matches!(file, [b'P', b'K', ..] | [0x1f, 0x8b, ..])
-            // A zone file with `$GENERATE`, in any case and encoding.
+            // A zone file with `$GENERATE` also expands. Detect it in any letter case and text encoding.
             || file.split(|it| *it == b'$').skip(1).any(|after| after.iter().find(|it| **it != 0).is_some_and(|it| it.eq_ignore_ascii_case(&b'g')));
         let bytes = if is_packed { share } else { share.min(GROWTH * file.len()) };
         self.reserve(bytes).await
     }
 
-    /// Tells the histories of zones what the request does as a whole.
+    /// Labels the request's changes in the history of zones, for example as an import or an apply.
     pub(crate) fn came_via(&self, via: Via) {
         if let Some(supervisor) = &self.supervisor {
             supervisor.edit(|it| it.via = Some(via));
         }
     }
 
-    /// Tells the audit what the path of the request does not say.
+    /// Adds a remark to the audit entry, with details that the request's path does not show.
     pub(crate) fn note(&self, note: String) {
         if let Some(supervisor) = &self.supervisor {
             supervisor.edit(|it| it.entry.note = Some(note));
         }
     }
 
-    /// Tells the audit of a change that the documents in the store do not show. `None` stands for no value.
+    /// Adds to the audit entry a change that the stored documents do not show. `None` stands for no value.
     pub(crate) fn changed(&self, what: &str, before: impl Serialize, after: impl Serialize) {
         if let Some(supervisor) = &self.supervisor {
             supervisor.edit(|it| it.entry.compare(what, || (json!(before), json!(after))));
@@ -108,13 +109,14 @@ impl<S: Sync> FromRequestParts<S> for Client {
     }
 }
 
-/// Who sends a request, by its token or by the certificate of its connection.
+/// Identifies the client by its token, or by the certificate of its connection.
 pub(crate) fn identify(access: &Access, request: &Request) -> Result<Identity, LoginError> {
     let connection = request.extensions().get::<Connection>();
     let certificate = connection.and_then(|it| it.certificate.as_deref());
     let identity = access.identify(Credentials { token: token(request)?, certificate });
     match identity {
-        // The client has tried, and needs to know what is wrong with its header.
+        // An `Authorization` header without a usable token is reported as malformed rather than missing, so that the
+        // client knows what to fix.
         Err(LoginError::Missing) if request.headers().contains_key(header::AUTHORIZATION) => {
             Err(LoginError::Malformed)
         }
@@ -122,8 +124,8 @@ pub(crate) fn identify(access: &Access, request: &Request) -> Result<Identity, L
     }
 }
 
-/// Who pushes the addresses of a site. A router sends its token as the password of Basic authentication (RFC 7617),
-/// with any user name. It needs one on loopback, too, because the token says which site it is.
+/// Identifies a router that pushes a site's addresses. It sends its token as the password of Basic authentication (RFC
+/// 7617), with any user name. A token is required even on loopback, because it identifies the site.
 pub(crate) fn identify_router(access: &Access, request: &Request) -> Result<Identity, LoginError> {
     let header = request.headers().get(header::AUTHORIZATION);
     let words = header.and_then(|it| it.to_str().ok()?.trim().split_once(' '));
@@ -149,11 +151,12 @@ fn token(request: &Request) -> Result<Option<&str>, LoginError> {
         if scheme.eq_ignore_ascii_case(b"bearer") {
             let shown = words.next().and_then(|it| str::from_utf8(it).ok());
             let shown = shown.filter(|_| token.is_none());
-            // `$(cat FILE)` passes the file's byte order mark on.
+            // Strip a byte order mark, which `$(cat FILE)` copies from the token's file.
             let shown = shown.ok_or(LoginError::Malformed)?.trim();
             token = Some(shown.trim_start_matches('\u{feff}'));
         } else if scheme.starts_with(TOKEN_PREFIX.as_bytes()) {
-            // Its sender means to act with this token's role, and not as an administrator.
+            // Refuse a token without `Bearer`. Ignoring it could admit the sender as an anonymous administrator instead
+            // of with the token's role.
             return Err(LoginError::Malformed);
         }
     }
@@ -167,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_stands_behind_one_word() {
+    fn a_token_is_accepted_only_after_the_word_bearer() {
         let read = |headers: &[&str]| {
             let mut request = Request::builder();
             for value in headers {

@@ -1,7 +1,7 @@
-//! How new members enter the group: invitations, and the call to a standby.
+//! How new members join the group: with an invitation, or as a standby that the group contacts.
 //!
-//! The two routes for new members are public: whoever has the secret in the request may use them, and nobody
-//! else. They are served over TLS alone, because the answer has the group's keys.
+//! The two routes for new members need no token: the secret in the request authorizes them. They are served only over
+//! TLS, because the exchange contains the group's keys.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -16,9 +16,9 @@ use crate::connection::Connection;
 use crate::json::{self, Json};
 use crate::{ApiError, Shared};
 
-/// Larger than any request of a new member, or to one.
+/// The size limit of a request from or to a new member.
 const BODY_LIMIT: usize = 64 << 10;
-/// An invitation that is forgotten must not stay open for ever.
+/// The maximum lifetime of an invitation, so that a forgotten one does not stay valid forever.
 const LONGEST: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 /// `POST /api/v1/members/invitations`: an invitation for one new member.
@@ -45,7 +45,7 @@ pub(crate) async fn join(
     let application: Application = json::parse(&body, "")?;
     let invitations = state.member.invitations();
     let admission = invitations.accept(&application, remote).await?;
-    // The route is public, so its guard writes no entry.
+    // Write the audit entry here, because the guard does not audit public routes.
     state.access.record(AuditEntry {
         who: "invitation".to_owned(),
         address: Some(remote.to_canonical()),
@@ -58,7 +58,7 @@ pub(crate) async fn join(
     Ok(Json(admission))
 }
 
-/// `POST /api/v1/members/welcome`: a group adds this standby.
+/// `POST /api/v1/members/welcome`: a group calls this on a standby member to add it.
 pub(crate) async fn welcome(State(state): Shared, request: Request) -> Result<Json<()>, ApiError> {
     let remote = over_tls(&request)?;
     let body = json::read(request, BODY_LIMIT).await?;
@@ -67,7 +67,7 @@ pub(crate) async fn welcome(State(state): Shared, request: Request) -> Result<Js
     Ok(Json(()))
 }
 
-/// The address of a client that nobody can listen to.
+/// Returns the client's address, or an error if the connection does not use TLS.
 fn over_tls(request: &Request) -> Result<IpAddr, ApiError> {
     let reached = request.extensions().get::<Connection>();
     let reached = reached.filter(|reached| reached.is_tls);

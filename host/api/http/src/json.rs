@@ -1,4 +1,4 @@
-//! JSON bodies and answers, with size limits and errors that name the place.
+//! Reads JSON request bodies and writes JSON responses, with size limits and errors that give the position.
 //!
 //! Malformed JSON is 400 with line and column. JSON of the wrong shape is 422 with what was expected. The
 //! `Content-Type` is ignored: `curl -d` declares a form, and the routes accept only JSON anyway.
@@ -25,9 +25,9 @@ use crate::upload::receive;
 
 /// The largest body of a native route.
 const NATIVE_LIMIT: usize = 4 << 20;
-/// A body of at most this many bytes cannot become much when it is parsed.
+/// A body up to this size needs no memory reservation, because it cannot grow large when it is parsed.
 const UNWEIGHED: usize = 512;
-/// If a body takes longer than this, its client's right is confirmed again.
+/// If receiving a body takes longer than this, the client's rights are checked again.
 const SLOW: Duration = Duration::from_millis(100);
 
 /// A request's body as JSON. Fails in the native form if it does not match `T`.
@@ -49,7 +49,7 @@ impl<T: Serialize> IntoResponse for Json<T> {
     }
 }
 
-/// 200, with the JSON of a `T` that is written already.
+/// A 200 response whose body is a `T` that is already encoded as JSON.
 pub(crate) struct Encoded<T>(Response, PhantomData<fn() -> T>);
 
 impl<T: Serialize> Encoded<T> {
@@ -82,8 +82,8 @@ impl<T: JsonSchema> Reply for Json<T> {
     }
 }
 
-/// The request's body, at most `limit` bytes of it, as UTF-8 without a byte order mark. It returns once there is room
-/// to parse it.
+/// Reads a JSON body of at most `limit` bytes, and converts it to UTF-8 without a byte order mark. Waits until there is
+/// memory to parse it.
 pub(crate) fn read(
     request: Request,
     limit: usize,
@@ -91,10 +91,11 @@ pub(crate) fn read(
     read_collections(request, limit, &[])
 }
 
-/// The paths in a body at which any number of documents may stand.
+/// The paths in a JSON body that may hold any number of documents. The memory limit applies to each document
+/// separately.
 type Collections = &'static [&'static [&'static str]];
 
-/// Like [`read`], for a body with collections.
+/// Like [`read`], for a body that may hold any number of documents at the paths in `collections`.
 pub(crate) fn read_collections(
     request: Request,
     limit: usize,
@@ -103,7 +104,7 @@ pub(crate) fn read_collections(
     read_as(request, limit, Some(collections))
 }
 
-/// The same byte for byte, for a body that is not JSON.
+/// Reads a body that is not JSON, of at most `limit` bytes, without converting its encoding.
 pub(crate) fn read_exactly(
     request: Request,
     limit: usize,
@@ -132,7 +133,8 @@ fn read_as(
                 client.reserve(bytes).await?;
             }
         }
-        // Otherwise a client could hold the end of its body back until its token is revoked.
+        // Check the client's rights again after a slow body. Otherwise a client could delay the end of its body and
+        // still act after its token is revoked.
         if let Some((supervisor, began)) = supervised
             && began.elapsed() > SLOW
         {
@@ -154,11 +156,11 @@ fn too_many_values(mut path: Vec<String>) -> ApiError {
 }
 
 fn as_utf8(received: Bytes) -> Bytes {
-    // Plain JSON, which nearly all bodies are, begins with ASCII. It is not copied.
+    // Fast path: nearly all bodies are UTF-8 JSON that begins with ASCII, and need no conversion or copy.
     if !matches!(*received, [0 | 0x80..=0xff, ..] | [_, 0, ..]) {
         return received;
     }
-    // What is not text stays as it is, and the parser says where it is wrong.
+    // A body that cannot be decoded is left unchanged, so that the JSON parser reports the position of the error.
     decode(received.to_vec(), Kind::Json).map_or(received, Bytes::from)
 }
 
@@ -170,7 +172,7 @@ pub(crate) fn parse<'a, T: Deserialize<'a>>(body: &'a [u8], expected: &str) -> R
     parsed.map_err(|unexpected| refusal(body, expected, &unexpected))
 }
 
-/// Parses a body, and keeps track of the path on the way, which the routes for single keys have no time for.
+/// Parses a body so that an error names the invalid field. Tracking the path is too slow for the single-key routes.
 pub(crate) fn parse_naming_field<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
     let mut json = serde_json::Deserializer::from_slice(body);
     let mut track = serde_path_to_error::Track::new();
@@ -203,7 +205,7 @@ fn refusal(body: &[u8], expected: &str, unexpected: &serde_json::Error) -> ApiEr
     ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, "unexpected_json", text).at(place)
 }
 
-/// serde_json ends its text with the place, which is a separate field here.
+/// Splits a serde_json error into its message and its position, which the API reports in separate fields.
 fn reason_and_place(error: &serde_json::Error) -> (String, String) {
     let place = format!("line {} column {}", error.line(), error.column());
     let text = error.to_string();
@@ -269,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_of_its_fields_is_no_object() {
+    fn an_array_is_not_accepted_in_place_of_an_object() {
         let wrong = error("[1]");
         assert_eq!(wrong.status, StatusCode::UNPROCESSABLE_ENTITY);
         assert!(wrong.message.contains("invalid type: sequence"), "{}", wrong.message);

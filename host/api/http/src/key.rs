@@ -1,4 +1,4 @@
-//! `/api/v1/key`: the cluster key and its rotation. Keys appear by their ids alone.
+//! `/api/v1/key`: the cluster key and its rotation. Responses show only the ids of keys.
 
 use axum::extract::{Request, State};
 use portolan_api_types::group::NewRotation;
@@ -8,7 +8,7 @@ use crate::json::{self, Json};
 use crate::replies::Accepted;
 use crate::{ApiError, Shared};
 
-/// Larger than any list of members.
+/// The size limit of a request body. It fits any list of members.
 const BODY_LIMIT: usize = 64 << 10;
 
 /// `GET /api/v1/key`
@@ -16,7 +16,7 @@ pub(crate) async fn show(State(state): Shared) -> Result<Json<KeyStatus>, ApiErr
     Ok(Json(state.keyring.status().await?))
 }
 
-/// `POST /api/v1/key/rotate` `{"without":[3]}`; the body is optional. It answers when the rotation has begun.
+/// `POST /api/v1/key/rotate`, with an optional body such as `{"without":[3]}`. Responds once the rotation has begun.
 pub(crate) async fn rotate(
     State(state): Shared,
     request: Request,

@@ -1,4 +1,4 @@
-//! The users' keys: `/api/v1/kv`. One key travels as it is, and several travel in JSON.
+//! The key-value API: `/api/v1/kv`. A single value is sent as the raw body, and several are sent as JSON.
 
 pub(crate) mod leases;
 pub(crate) mod txn;
@@ -27,7 +27,7 @@ use crate::{ApiError, ApiState, Shared, sse};
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const BINARY: &str = "application/octet-stream";
-/// About how many bytes of memory a byte of a value takes until it is JSON.
+/// About how many bytes of memory it takes to encode one byte of a value as JSON.
 pub(crate) const ENCODED: usize = 3;
 const USUAL_PAGE: usize = 1_000;
 const LARGEST_PAGE: usize = 10_000;
@@ -35,32 +35,34 @@ const LARGEST_PAGE: usize = 10_000;
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct ListQuery {
-    /// Only keys that begin with this.
+    /// Lists only keys with this prefix.
     prefix: String,
-    /// Only this key and later ones: the `next` of the page before.
+    /// Lists only this key and later ones. Pass the `next` of the previous page.
     start: String,
-    /// Keys that have this after the prefix, such as `/`, are listed as `folders`. Each counts as one key.
+    /// A separator such as `/`. Keys that contain it after the prefix are grouped into `folders`, each of which counts
+    /// as one key.
     delimiter: String,
-    /// The most keys; 1,000 if it is left out. A page also ends after 4 MiB.
+    /// The maximum number of keys; 1,000 by default. A page also ends after 4 MiB.
     #[schemars(range(min = 1, max = LARGEST_PAGE))]
     limit: Option<usize>,
-    /// Leaves the values out.
+    /// Lists the keys without their values.
     #[serde(deserialize_with = "sse::flag")]
     keys_only: bool,
-    /// The `revision` of the first page. Its member keeps it for a minute after each page.
+    /// The `revision` of the first page, for consistent paging. The member that served a page keeps its revision for a
+    /// minute.
     revision: Option<Revision>,
-    /// `stale` reads what this member has, also without a leader.
+    /// `stale` reads this member's local copy, and works without a leader.
     consistency: Consistency,
 }
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct PutQuery {
-    /// The lease with which the key ends.
+    /// Attaches the key to a lease. The key is deleted when the lease ends.
     lease: Option<LeaseId>,
 }
 
-/// A change that a majority has on disk.
+/// The result of a write that a majority of members has stored on disk.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Written {
     revision: Revision,
@@ -101,7 +103,7 @@ pub(crate) async fn list(
     }))
 }
 
-/// `GET /api/v1/kv/{key}`: the value itself.
+/// `GET /api/v1/kv/{key}`: returns the raw value.
 pub(crate) async fn get(
     State(state): Shared,
     client: Client,
@@ -112,12 +114,12 @@ pub(crate) async fn get(
     client.may(Scope::Keys, Verb::Read, Target::One(&key))?;
     let mut item = state.kv.get(&key, consistency).await?;
     if let Some(length) = item.take_if(|it| it.value.len() > SHORT).map(|it| it.value.len()) {
-        // It does not keep a value alive while it waits.
+        // Drop a large value while waiting for memory, and read it again afterwards.
         client.reserve(length).await?;
         item = state.kv.get(&key, Consistency::Stale).await?;
     }
     let Some(item) = item else {
-        // Only now: a key may be older than the limit.
+        // Check the key's length only if it was not found: an existing key may predate the current limit.
         check_length(&state, &key)?;
         return Err(ApiError::not_found(message!(
             "api-there-is-no-key",

@@ -32,7 +32,8 @@ const ESCAPED: usize = 6;
 
 /// The size of one piece of `/read-all`, in bytes.
 const CHUNK: usize = 64 << 10;
-/// The most keys that one piece looks at. The client may be allowed to read none of them.
+/// The maximum number of keys scanned for one chunk of `/read-all`. It bounds the work when the client may read none of
+/// them.
 const CHUNK_KEYS: usize = 4_096;
 
 const WRITE_EXAMPLE: &str =
@@ -107,10 +108,10 @@ pub(crate) async fn read(State(state): Shared, request: Request) -> Result<Respo
     Ok(json::raw(StatusCode::OK, encoded(length, encode).await?))
 }
 
-/// `GET /read-all`: all keys at one revision, in order; or those of them that the client may read.
+/// `GET /read-all`: all keys that the client may read, in order and at one revision.
 ///
-/// The answer walks through a state that it shares with the store, piece by piece as the client reads. So it needs the
-/// same memory for any number of keys.
+/// The response is streamed from a snapshot that shares its data with the store, so its memory use does not depend on
+/// the number of keys.
 pub(crate) async fn read_all(
     State(state): Shared,
     client: Client,
@@ -118,7 +119,7 @@ pub(crate) async fn read_all(
 ) -> Result<Response, ReadError> {
     let consistency = consistency(&uri)?;
     let pieces = JsonChunks::new(state.member.state(consistency).await?, client.identity);
-    // A piece can have a value of any length.
+    // Always encode on a blocking thread, because a chunk can contain a value of any length.
     let pieces = stream::try_unfold(pieces, async |mut pieces| {
         let next = encoded(usize::MAX, move || pieces.next().map(|piece| (piece, pieces))).await;
         next.map_err(|error| std::io::Error::other(error.message))
@@ -150,7 +151,7 @@ fn reads(operation: &mut Operation<'_>, found: serde_json::Value) {
     answers(operation, schema);
 }
 
-/// These answers are written without serde, so no type has their schema.
+/// Describes a 200 response with a hand-written schema, because the KV contract's responses have no serde type.
 fn answers(operation: &mut Operation<'_>, schema: serde_json::Value) {
     operation.response(200)["content"]["application/json"]["schema"] = schema;
 }
@@ -160,7 +161,7 @@ struct JsonChunks {
     keys: Keys,
     reader: Identity,
     at: Cursor,
-    /// What goes before the next pair.
+    /// The separator before the next key-value pair: empty at first, then a comma.
     separator: &'static str,
 }
 
@@ -209,7 +210,7 @@ impl Iterator for JsonChunks {
 
 /// A record's value, as text. Bytes that are not UTF-8, which only the native API writes, become U+FFFD.
 fn text(record: &Record) -> Cow<'_, str> {
-    // For valid text, the strict check is the faster one.
+    // Try `from_utf8` first: for valid text it is faster than the lossy conversion.
     match str::from_utf8(&record.value) {
         Ok(text) => text.into(),
         Err(_) => String::from_utf8_lossy(&record.value),
@@ -338,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_two_words_are_a_consistency() {
+    fn consistency_must_be_linearizable_or_stale() {
         let of = |query: &str| consistency(&format!("/read{query}").parse().unwrap());
         assert_eq!(of("").unwrap(), Consistency::Linearizable);
         assert_eq!(of("?consistency=linearizable").unwrap(), Consistency::Linearizable);

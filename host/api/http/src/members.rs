@@ -31,8 +31,8 @@ pub(crate) async fn add(
     Ok(Created(added.0))
 }
 
-/// Adds a standby as a learner. One that is reached over TLS needs its code, which is `at` this place in the
-/// request.
+/// Adds a standby as a learner. A standby that is reached over TLS needs its `code`; `at` is the code's position in the
+/// request, for errors.
 pub(crate) async fn add_standby(
     member: &Member,
     client: &Client,
@@ -50,13 +50,14 @@ pub(crate) async fn add_standby(
     })
 }
 
-/// Tells the audit which address a member is to have. That comes first: the change goes on if the client hangs up.
+/// Adds a member's new address to the audit entry. Call this before the change, which continues even if the client
+/// disconnects.
 pub(crate) fn audit_address(member: &Member, client: &Client, id: MemberId, address: Option<&str>) {
     let what = format!("member/{id} address");
     client.changed(&what, member.addresses().get(&id), address);
 }
 
-/// `DELETE /api/v1/members/{id}`: a leader hands over first.
+/// `DELETE /api/v1/members/{id}`: removes a member. A leader hands over its leadership first.
 pub(crate) async fn remove(
     State(state): Shared,
     client: Client,
@@ -86,7 +87,7 @@ pub(crate) async fn demote(
     changed(&state.member, id, change)
 }
 
-/// `PUT /api/v1/members/{id}/address`: the member may move there afterwards.
+/// `PUT /api/v1/members/{id}/address`: records a member's new address, to which the member can then be moved.
 pub(crate) async fn set_address(
     State(state): Shared,
     client: Client,
@@ -99,7 +100,7 @@ pub(crate) async fn set_address(
     changed(&state.member, id, change)
 }
 
-/// `POST /api/v1/members/{id}/transfer`: makes this member the leader.
+/// `POST /api/v1/members/{id}/transfer`: makes the given member the leader.
 pub(crate) async fn transfer_to(
     State(state): Shared,
     Names(id): Names<MemberId>,
@@ -135,7 +136,8 @@ fn changed(
     Ok(Json(ChangedMember { id, address: address.to_owned(), role: MemberRole::of(leads, votes) }))
 }
 
-/// The group's contracts name the ids of a list that are unknown; here the path names one.
+/// Converts a membership error. A single unknown member id becomes a 404, because these routes name the member in their
+/// path.
 fn refused(member: &Member, error: StoreError) -> ApiError {
     match error {
         StoreError::NotMembers { ids } if ids.len() == 1 => no_such_member(member, ids[0]),

@@ -1,4 +1,4 @@
-//! How requests wait for the memory that they need, and what they are told if there is none.
+//! Reserves memory for requests from a shared budget, and builds the errors for when none is available.
 
 use std::time::Duration;
 
@@ -9,12 +9,13 @@ use tokio::time::timeout;
 
 use crate::ApiError;
 
-/// A body or a parsed body of at most this many bytes is short, and so is work on that many.
+/// Bodies up to this size count as small: parsing them needs no memory reservation, and encoding them needs no separate
+/// thread.
 pub(crate) const SHORT: usize = 64 << 10;
-/// At most this many bytes of a body or of an answer are covered by the limit on the number of requests.
+/// Bodies and responses up to this size reserve no memory. The limit on concurrent requests bounds their total.
 pub(crate) const UNCOUNTED: usize = 8 << 10;
 
-/// Waits for room, and keeps it until the request's handler has ended.
+/// Waits for `bytes` of the memory budget, and holds them until the request's handler ends.
 pub(crate) async fn take(
     memory: Option<&RequestMemory>,
     usage: MemoryUse,
@@ -36,7 +37,8 @@ pub(crate) async fn take(
             ),
         ));
     }
-    // Bodies and answers are on their way for moments. What is built can stay for as long as a large import takes.
+    // Wait longer for `Built` memory, which a large import can hold for its whole duration. Bodies and responses hold
+    // their memory only briefly.
     let within = Duration::from_secs(if usage == MemoryUse::Built { 60 } else { 10 });
     if memory.try_take(usage, bytes) {
         return Ok(());

@@ -19,11 +19,12 @@ const JSON: &str = "application/json";
 const TEXT: &str = "text/plain";
 const OPEN_METRICS: &str = "application/openmetrics-text";
 
-/// A body on a GET that is longer than this is not the contract's `null`.
+/// The most bytes read from the body of `GET /metrics`. KV contract clients send `null` there, so a longer body is not
+/// from one of them.
 const HINT_LIMIT: usize = 4 << 10;
 
-/// `GET /metrics`: two contracts share the path. A request that prefers JSON in `Accept`, or has a JSON body,
-/// gets JSON; every other gets the text format of Prometheus.
+/// `GET /metrics`, which both the KV contract and Prometheus use. A request that prefers JSON in `Accept`, or has a
+/// JSON body, gets JSON. Any other gets the Prometheus text format.
 pub(crate) async fn by_accept(
     State(state): Shared,
     request: Request,
@@ -32,7 +33,7 @@ pub(crate) async fn by_accept(
     if wants_json { Ok(raft_json(&state.member)) } else { prometheus_text(&state.registry) }
 }
 
-/// `GET /raft/metrics`: always the JSON.
+/// `GET /raft/metrics`: the Raft metrics, always as JSON.
 pub(crate) async fn raft(State(state): Shared) -> Response {
     raft_json(&state.member)
 }
@@ -51,7 +52,7 @@ fn prefers_json(headers: &HeaderMap) -> bool {
     declared || (json > 0.0 && json >= text)
 }
 
-/// Whether the request has a JSON body, whatever it declares: `curl -X GET -d null` declares a form.
+/// Whether the request has a JSON body, regardless of its `Content-Type`: `curl -X GET -d null` declares a form.
 async fn carries_json(request: Request) -> bool {
     if request.body().is_end_stream() {
         return false;
@@ -60,8 +61,8 @@ async fn carries_json(request: Request) -> bool {
     body.is_ok_and(|body| serde_json::from_slice::<IgnoredAny>(&body).is_ok())
 }
 
-/// The contract's example has `heartbeat` and `replication` beside `Ok`, and the contract's origin has them
-/// inside `Ok`. So the answer has them in both places.
+/// The Raft metrics in the KV contract's format. `heartbeat` and `replication` appear twice: beside `Ok`, as in the
+/// contract's example, and inside `Ok`, as in the implementation that the contract comes from.
 fn raft_json(member: &Member) -> Response {
     #[derive(Serialize)]
     struct Answer<'a, Heartbeat, Replication> {
@@ -115,9 +116,9 @@ mod tests {
 
     use super::*;
 
-    /// What a client says, and whether it gets JSON.
+    /// Each case gives a request's `Accept`, `Content-Type` and body, and whether the response is JSON.
     #[tokio::test]
-    async fn the_two_contracts_of_metrics_are_told_apart() {
+    async fn metrics_are_json_or_prometheus_text_depending_on_the_request() {
         let prometheus_scraper = "application/openmetrics-text;version=1.0.0;q=0.5,\
             application/openmetrics-text;version=0.0.1;q=0.4,text/plain;version=0.0.4;q=0.3,*/*;q=0.1";
         for (accept, content_type, body, json) in [
@@ -151,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn the_process_describes_itself() {
+    fn process_metrics_are_registered() {
         let registry = Registry::new();
         register_process(&registry).unwrap();
         let text = TextEncoder::new().encode_to_string(&registry.gather()).unwrap();

@@ -1,5 +1,5 @@
-//! The middleware of every route: it has the route's guard decide, limits the time, contains panics, counts,
-//! and tells the audit. Its errors have the route's own form.
+//! The middleware of every route: runs the route's guard, enforces a timeout, catches panics, and records metrics and
+//! audit entries. Its errors use the route's own format.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -24,18 +24,18 @@ use crate::permitted_body::{count, counted_length, hold};
 use crate::route::{Answer, AnyHandler};
 use crate::{ApiError, ApiState};
 
-/// The time limit of a handler: a last resort, so that no client waits for ever. It is longer than any wait
-/// within a handler (a change of the membership: 60 s).
+/// The timeout of a handler, as a last resort so that no client waits forever. It exceeds every wait inside a handler,
+/// of which the longest is 60 s for a membership change.
 const HANDLER_TIME: Duration = Duration::from_secs(90);
 
-/// The middleware of one route, with its handlers. To axum it is one handler: each layer of services would cost every
-/// request several allocations. `Clone` is cheap.
+/// The middleware of one route, with its handlers. It is a single axum handler, because each tower layer would cost
+/// several allocations per request. `Clone` is cheap.
 #[derive(Clone)]
 pub(crate) struct Middleware(Arc<Route>);
 
 struct Route {
     template: String,
-    /// None at paths that lead nowhere.
+    /// The handler of each method. Empty for the fallback that answers unknown paths.
     handlers: Vec<(Method, AnyHandler)>,
     guard: Guard,
     form: Form,
@@ -93,7 +93,7 @@ impl Route {
         ([(header::ALLOW, Vec::from_iter(allowed).join(","))], error).into_response()
     }
 
-    /// Tells the audit and the metrics how a request has ended.
+    /// Builds the final response, and records the request's outcome in the audit and the metrics.
     fn close(
         &self,
         answer: Result<Response, ApiError>,
@@ -106,7 +106,8 @@ impl Route {
         response
     }
 
-    /// The span of a request that was let in. Probes and scrapes would only fill the collector.
+    /// Creates the tracing span of an admitted request. Health probes and metrics scrapes get none, because they would
+    /// only flood the collector.
     fn span(&self, request: &Request) -> Span {
         if !self.guard.is_traced() {
             return Span::none();
@@ -148,7 +149,7 @@ impl Handler<Middleware, Arc<ApiState>> for Middleware {
         let handler = route.dispatch(request, state);
         Box::pin(async move {
             let handler = match &admitted.supervisor {
-                // Boxed, because every read has room for this future.
+                // Box this large future: unboxed, it would enlarge the future of every request, including plain reads.
                 Some(supervisor) => Box::pin(supervisor.run(handler)).left_future(),
                 None => handler.map(Ok).right_future(),
             };
@@ -174,7 +175,8 @@ impl Handler<Middleware, Arc<ApiState>> for Middleware {
     }
 }
 
-/// The answer, or the fuller error that this client may know.
+/// Replaces the response by its more detailed error, if it carries one and the client may read the cluster that it
+/// names.
 fn told_to(client: &Identity, mut answer: Response) -> Result<Response, ApiError> {
     let may_read =
         |it: &FullerError| client.may(Scope::Shards, Verb::Read, Target::One(&it.cluster)).is_ok();
@@ -191,7 +193,7 @@ async fn contained(
     let handler = AssertUnwindSafe(handler).catch_unwind();
     match tokio::time::timeout(HANDLER_TIME, handler).await {
         Ok(Ok(answer)) => answer,
-        // The panic hook has counted and logged it.
+        // The panic hook has already counted and logged the panic.
         Ok(Err(_panic)) => Err(panicked()),
         Err(_) => Err(ApiError::new(
             StatusCode::GATEWAY_TIMEOUT,
@@ -218,14 +220,14 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_panic_ends_its_request_alone() {
+    async fn a_panic_in_a_handler_becomes_a_500() {
         let broken = async { panic!("on purpose") };
         let error = contained(broken).await.unwrap_err();
         assert_eq!(error.status, StatusCode::INTERNAL_SERVER_ERROR);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn no_client_waits_for_ever() {
+    async fn a_handler_that_never_ends_becomes_a_504() {
         let error = contained(std::future::pending()).await.unwrap_err();
         assert_eq!(error.status, StatusCode::GATEWAY_TIMEOUT);
     }

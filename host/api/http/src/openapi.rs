@@ -1,7 +1,7 @@
 //! The API's description in OpenAPI 3.1, made of the table of routes and the types of their handlers.
 //!
-//! A handler only fits into the table if it takes [`Argument`]s and returns a [`Reply`]. Schemas
-//! come from the same derives and attributes that serde reads.
+//! A handler can be added to the table of routes only if it takes [`Argument`]s and returns a [`Reply`]. Schemas come
+//! from the same derives and attributes that serde reads.
 
 mod codes;
 pub(crate) mod document;

@@ -1,5 +1,4 @@
-//! The parts of a request besides its body: names in the path and options in the query.
-//! Errors have the native form.
+//! Extractors for path parameters and query parameters, with errors in the native format.
 
 use axum::extract::{FromRequestParts, Path, Query};
 use http::request::Parts;
@@ -12,7 +11,7 @@ use serde::de::DeserializeOwned;
 use crate::ApiError;
 use crate::openapi::{Argument, Operation};
 
-/// The parameter of the path, or all of them in order.
+/// Extracts the path parameter, or all path parameters as a tuple.
 pub(crate) struct Names<T = String>(pub(crate) T);
 
 impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for Names<T> {
@@ -25,7 +24,7 @@ impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for Names<T
     }
 }
 
-/// The query's options.
+/// Extracts the query parameters as a `T`.
 pub(crate) struct Params<T>(pub(crate) T);
 
 impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Params<T> {
@@ -39,7 +38,8 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Params<T> {
     }
 }
 
-/// axum has the wrong parameter only in its message, between colons.
+/// Builds the error for an invalid query. The parameter's name is parsed out of axum's message, which is the only place
+/// that has it.
 fn wrong_query(query: &str, message: Message) -> ApiError {
     let mut names = query.split('&').filter_map(|pair| pair.split('=').next());
     let named = message.split(": ").nth(1);
@@ -68,7 +68,7 @@ impl<T: JsonSchema> Argument for Params<T> {
     }
 }
 
-/// `?consistency=stale` reads what this member has, also without a leader.
+/// `?consistency=stale` reads this member's local copy, and works without a leader.
 #[derive(Default, serde::Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Freshness {

@@ -1,8 +1,8 @@
 //! `GET /raft/peer`: upgrades another member's connection from HTTP to the members' protocol.
 //!
-//! Nobody proves who they are here, and whoever speaks that protocol can read the whole store and change it. So the
-//! route only serves those who are administrators anyway, because this member asks them for no credentials. All
-//! other members present a certificate before the first byte of the protocol ([`crate::serve()`]).
+//! `/raft/peer` has no authentication, and the members' protocol gives full access to the store. So the route works
+//! only on a member that requires no credentials, where every client is an administrator anyway. Otherwise, members
+//! must present a TLS certificate before the protocol begins ([`crate::serve()`]).
 
 use std::sync::Arc;
 
@@ -23,7 +23,8 @@ use crate::{ApiError, Shared};
 
 /// Answers 101 and hands the connection to the member, which serves it until either side ends it.
 pub(crate) async fn upgrade(State(state): Shared, mut request: Request) -> Response {
-    // A client has shown no certificate, and so must not get to the members' protocol.
+    // An HTTP request over TLS comes from a client without a member's certificate, which must not reach the members'
+    // protocol.
     let reached = request.extensions().get::<Connection>();
     if reached.is_some_and(|reached| reached.is_tls) {
         return ApiError::new(
@@ -34,7 +35,7 @@ pub(crate) async fn upgrade(State(state): Shared, mut request: Request) -> Respo
         .into_response();
     }
     if !state.access.lets_all_in() {
-        // The caller tries again over TLS, if it has a certificate.
+        // This error makes a calling member retry over TLS, if it has a certificate.
         return ApiError::new(
             StatusCode::BAD_REQUEST,
             TLS_REQUIRED,
@@ -63,9 +64,9 @@ pub(crate) async fn upgrade(State(state): Shared, mut request: Request) -> Respo
     switching_to_peer(StatusCode::SWITCHING_PROTOCOLS)
 }
 
-/// A connection counts as idle until its caller has said something. From then on it keeps its slot.
+/// Serves an upgraded peer connection. It counts as idle, and can be evicted, until the peer sends its first bytes.
 fn serve(member: &Member, connection: Upgraded, slot: Option<Arc<Slot>>) -> BoxFuture<'_, ()> {
-    // Behind `dyn`, it is compiled in this crate, which is built for speed.
+    // Boxing the future makes it compile in this crate, which is optimized for speed.
     Box::pin(async move {
         let Some(slot) = slot else { return };
         let mut connection = BufReader::new(TokioIo::new(connection));

@@ -1,5 +1,5 @@
-//! Responses that still run after their head: they count for their client until the last byte, and streams of events
-//! end with the right of their client.
+//! Response bodies that outlive their handler. They count against their client's limits until the last byte is sent,
+//! and event streams end when the client loses access.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -18,8 +18,8 @@ use crate::ApiError;
 use crate::memory::{self, UNCOUNTED};
 use crate::sse::KEEP_ALIVE;
 
-/// Keeps the permit of a request until its response is complete. A stream of events counts as such, and ends soon after
-/// its client is not admitted any more.
+/// Holds a request's permit until its streamed response is complete. An event stream counts against the limit on
+/// streams instead, and ends soon after `is_admitted` turns false.
 pub(crate) fn hold(
     response: Response,
     mut permit: Option<Permit>,
@@ -40,14 +40,14 @@ pub(crate) fn hold(
     Ok(response.map(|body| Body::new(PermittedBody { body, right, _permit: permit })))
 }
 
-/// The length of an answer that is in memory, if it is too long to go uncounted.
+/// The length of a buffered response, if it is large enough to count against the memory budget.
 pub(crate) fn counted_length(response: &Response) -> Option<usize> {
     let length = usize::try_from(response.body().size_hint().exact()?).ok()?;
     (length > UNCOUNTED).then_some(length)
 }
 
-/// Counts such an answer until the connection has let go of its last byte. Without room, it waits if memory was
-/// reserved for it or if it tells of a change. Any other is dropped.
+/// Counts a large response against the memory budget until its last byte is sent. If the budget is full, the response
+/// waits if it reports a change or had memory reserved, and is otherwise replaced by an error.
 pub(crate) async fn count(
     response: Response,
     length: usize,
@@ -77,7 +77,8 @@ fn unsent(status: StatusCode) -> ApiError {
     ApiError::new(StatusCode::GATEWAY_TIMEOUT, "unknown_outcome", text)
 }
 
-/// The permit keeps the client's budget known.
+/// A response's memory reservation, together with the request's permit, which keeps the client's budget from being
+/// forgotten.
 type Held = Arc<(RequestMemory, Option<Permit>)>;
 
 struct CountedBody {
@@ -85,7 +86,8 @@ struct CountedBody {
     held: Held,
 }
 
-/// The connection takes a frame whole and drops the body, so the bytes themselves hold their room.
+/// Bytes that hold their own memory reservation. The body cannot hold it, because the connection takes the whole frame
+/// and then drops the body.
 struct CountedBytes {
     bytes: Bytes,
     _held: Held,
@@ -121,19 +123,19 @@ impl HttpBody for CountedBody {
 
 struct PermittedBody {
     body: Body,
-    /// None for a response that ends by itself.
+    /// The periodic access check of an event stream. `None` for a response that ends by itself.
     right: Option<AdmissionCheck>,
     _permit: Permit,
 }
 
-/// The right of a client to a stream. It is checked as often as the stream sends a sign of life.
+/// Checks that a client may still read an event stream, once per keep-alive interval.
 struct AdmissionCheck {
     is_admitted: Box<dyn Fn() -> bool + Send>,
     checks: Interval,
 }
 
 impl AdmissionCheck {
-    /// Whether it has ended. Otherwise the task is woken for the next check.
+    /// Whether the client has lost access. If not, the task is woken for the next check.
     fn has_ended(&mut self, cx: &mut Context<'_>) -> bool {
         while self.checks.poll_tick(cx).is_ready() {
             if !(self.is_admitted)() {

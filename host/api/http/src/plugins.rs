@@ -28,17 +28,18 @@ use crate::{ApiError, ApiState, Shared};
 /// The header with the signature file of an uploaded component, in base64.
 const SIGNATURE: HeaderName = HeaderName::from_static("portolan-signature");
 
-/// How much of a digest `portolan plugin list` shows.
+/// The number of a digest's characters that `portolan plugin list` shows.
 const SHORT_DIGEST: usize = 12;
 
-/// `?after=` is the `next` of an earlier answer.
+/// `?after=` continues the log from the `next` of an earlier response.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct After {
     after: String,
 }
 
-/// `?digest=` is a digest or its beginning; without it, there must be only one held version.
+/// `?digest=` selects a version by its digest or a prefix of it. It may be omitted if only one version waits to be
+/// accepted.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Choice {
@@ -54,7 +55,7 @@ pub(crate) async fn list(State(state): Shared) -> Json<PluginList> {
     Json(PluginList { plugins: join_all(views).await })
 }
 
-/// `GET /api/v1/plugins/{name}`: the version that runs, if one does.
+/// `GET /api/v1/plugins/{name}`: shows a plugin, preferring its running version.
 pub(crate) async fn one(
     State(state): Shared,
     Names(name): Names,
@@ -68,7 +69,7 @@ pub(crate) async fn one(
     Ok(Json(view(&state, &reports, users.as_ref(), plugin).await))
 }
 
-/// `GET /api/v1/plugins/{name}/log`: the last lines of all members.
+/// `GET /api/v1/plugins/{name}/log`: the plugin's latest log lines from all members.
 pub(crate) async fn log(
     State(state): Shared,
     Names(name): Names,
@@ -106,7 +107,7 @@ async fn view(
             previous: trusted.previous,
         }),
         elsewhere: match held {
-            // What runs has an entry of its own.
+            // A held version lists no differences between members: the running version has its own entry, which does.
             Some(_) => Vec::new(),
             None => differing_from(&status, reports),
         },
@@ -116,7 +117,8 @@ async fn view(
     }
 }
 
-/// `PUT /api/v1/plugins/{name}`: the body is the component, and a header has its signature.
+/// `PUT /api/v1/plugins/{name}`: installs the WebAssembly component in the body. Its signature is in the header
+/// `portolan-signature`.
 pub(crate) async fn install(
     State(state): Shared,
     client: Client,
@@ -127,7 +129,8 @@ pub(crate) async fn install(
     state.plugins.check_mode()?;
     let signature = signature(request.headers())?;
     let received = json::read_exactly(request, state.plugins.component_bytes()).await?;
-    // Other bodies may need its room while it is compiled.
+    // Move the upload from the budget for bodies to the budget for built data, so that other bodies can be received
+    // while it is compiled.
     client.reserve(received.len()).await?;
     client.memory.iter().for_each(|it| it.release(MemoryUse::Body));
     let package = Package { component: received.into(), signature };
@@ -160,7 +163,7 @@ pub(crate) async fn accept(
     Params(Choice { digest, force }): Params<Choice>,
 ) -> Result<AcceptedReply, ApiError> {
     state.plugins.check_mode()?;
-    // To name the version that runs declines an included one.
+    // The digest may also name the running version. Accepting it declines the version that is included in the program.
     let running = state.plugins.record(&name).map(|it| it.digest);
     let running =
         running.filter(|it| digest.len() >= SHORT_DIGEST && it.to_string().starts_with(&digest));
@@ -173,7 +176,7 @@ pub(crate) async fn accept(
     Ok(AcceptedReply(accepted))
 }
 
-/// `POST /api/v1/plugins/{name}/rollback`: back to the version before.
+/// `POST /api/v1/plugins/{name}/rollback`: returns to the plugin's previous version.
 pub(crate) async fn roll_back(
     State(state): Shared,
     client: Client,
@@ -194,7 +197,7 @@ pub(crate) async fn remove(
     Ok(NoContent)
 }
 
-/// The version that runs from now on. The audit notes which it is.
+/// The response that names a plugin's newly accepted version. The version is also noted in the audit.
 pub(crate) struct AcceptedReply(Accepted);
 
 impl Reply for AcceptedReply {
@@ -214,7 +217,7 @@ impl IntoResponse for AcceptedReply {
     }
 }
 
-/// The digests of the versions of a plugin that are held on any member.
+/// The digests of a plugin's versions that wait to be accepted on any member.
 async fn held_versions(state: &ApiState, name: &str) -> BTreeSet<String> {
     let (own, reports) = tokio::join!(state.plugins.list(), state.monitor.reports());
     let own = own.into_iter().map(PluginFact::from);
@@ -223,7 +226,7 @@ async fn held_versions(state: &ApiState, name: &str) -> BTreeSet<String> {
     all.filter_map(|plugin| plugin.held_as(name)).collect()
 }
 
-/// The only held version whose digest begins like this.
+/// Picks the one held version whose digest starts with `beginning`. Fails if none or several match.
 fn chosen(name: &str, held: &BTreeSet<String>, beginning: &str) -> Result<Digest, ApiError> {
     let fitting = held.iter().filter(|digest| digest.starts_with(beginning));
     match fitting.collect::<Vec<_>>()[..] {
@@ -251,7 +254,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_is_chosen_by_the_beginning_of_its_digest_or_because_it_is_the_only_one() {
+    fn a_version_is_chosen_by_digest_prefix_or_as_the_only_one() {
         let [a, b] = [b"a", b"b"].map(|component| Digest::of(component));
         let choose = |digests: &[Digest], beginning: &str| {
             let held: BTreeSet<String> = digests.iter().map(ToString::to_string).collect();

@@ -10,27 +10,28 @@ use portolan_types::message;
 use crate::ApiError;
 use crate::openapi::{Argument, Operation};
 
-/// What both headers look like.
+/// The syntax of `If-Match` and `If-None-Match`, as a regular expression.
 const PATTERN: &str = r#"^(\*|(W/)?"[!#-~]*"(, ?(W/)?"[!#-~]*")*)$"#;
 
-/// The conditions of a request.
+/// The `If-Match` and `If-None-Match` headers of a request.
 pub(crate) struct Preconditions {
     if_match: Option<Tags>,
     if_none_match: Option<Tags>,
-    /// Whether the request ends in 404 if there is no such document. Its conditions do not count then (13.2.1).
+    /// Whether the request fails with 404 if the document does not exist. In that case the preconditions are ignored
+    /// (RFC 9110, 13.2.1).
     needs_document: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 enum Tags {
-    /// `*`
+    /// The wildcard `*`, which matches any existing document.
     Any,
-    /// Tags that are no revisions match nothing, and are left out.
+    /// The revisions in the header's ETags. ETags that are not revisions can never match, and are left out.
     Of(Vec<Revision>),
 }
 
 impl Tags {
-    /// The revision 0 stands for a document that does not exist.
+    /// Whether the tags match the document's current revision. Revision 0 matches a document that does not exist.
     fn matches(&self, current: Option<Revision>) -> bool {
         match self {
             Self::Any => current.is_some(),
@@ -38,7 +39,7 @@ impl Tags {
         }
     }
 
-    /// Reads all lines of a header.
+    /// Parses the ETags in all lines of a header.
     fn of(headers: &HeaderMap, name: HeaderName) -> Result<Option<Self>, ApiError> {
         let lines = headers.get_all(&name).iter();
         let lines: Vec<_> = lines.map(|line| String::from_utf8_lossy(line.as_bytes())).collect();
@@ -55,7 +56,8 @@ impl Tags {
         })
     }
 
-    /// `If-Match` compares strongly: a weak tag matches nothing there.
+    /// Parses `*` or a list of ETags. Weak tags count only with `takes_weak`, because `If-Match` uses strong
+    /// comparison.
     fn parse(text: &str, takes_weak: bool) -> Option<Self> {
         const SEPARATORS: [char; 3] = [',', ' ', '\t'];
         if text.trim() == "*" {
@@ -82,7 +84,7 @@ impl Tags {
 }
 
 impl Preconditions {
-    /// The request also succeeds if there is no such document.
+    /// Evaluates the preconditions even if the document does not exist, for requests that do not fail with 404 then.
     pub(crate) fn even_if_absent(mut self) -> Self {
         self.needs_document = false;
         self
@@ -145,7 +147,7 @@ impl Preconditions {
         tags.is_none_or(|it| !it.matches(current))
     }
 
-    /// The revision for which the conditions were found to hold.
+    /// Evaluates the preconditions against the current revision. Returns the revision that the write must expect.
     pub(crate) fn check(&self, current: Option<Revision>) -> Result<Revision, ApiError> {
         let holds = self.if_match_holds(current) && self.if_none_match_holds(current);
         match holds || current.is_none() && self.needs_document {

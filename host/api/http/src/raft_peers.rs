@@ -16,7 +16,7 @@ use crate::{ApiError, Shared, check_address};
 
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Peers {
-    /// None while no leader is known.
+    /// The leader's id, or null while no leader is known.
     leader: Option<MemberId>,
     /// Each member's address.
     peers: BTreeMap<MemberId, String>,

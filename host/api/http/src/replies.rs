@@ -1,4 +1,4 @@
-//! Answers whose types say their status and their headers.
+//! Response types that determine their HTTP status and headers.
 
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
@@ -64,8 +64,8 @@ impl<T: JsonSchema> Reply for Document<T> {
     }
 }
 
-/// A document that is stored, and perhaps why it cannot work yet. The reason goes into the header `Warning`, as
-/// Kubernetes sends it: `299 - "TEXT"`.
+/// A stored document, with an optional warning about why it cannot work yet. The warning goes into the `Warning` header
+/// in the format that Kubernetes uses: `299 - "TEXT"`.
 pub(crate) struct Warned<T>(pub(crate) Document<T>, pub(crate) Option<Message>);
 
 impl<T: Serialize> IntoResponse for Warned<T> {

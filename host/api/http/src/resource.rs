@@ -21,18 +21,19 @@ use crate::replies::{Document, Found, Warned};
 use crate::route::{Route, route};
 use crate::{ApiError, ApiState, Shared};
 
-/// What a role needs for a resource beyond its scope.
+/// Access checks for a resource, in addition to the guard's check of its scope.
 pub(crate) trait Rights<R: Managed>: 'static {
-    /// The verbs with which a role with some zones passes the guard. The methods of this trait then decide.
+    /// The verbs for which the guard admits a role that is limited to some zones. This trait's methods must then check
+    /// the zone.
     const HANDLER_DECIDES: &[Verb] = &[];
 
-    /// What a client may see of one; none if it may not see it at all.
+    /// Redacts a resource for a client. Returns `None` if the client may not see it at all.
     fn shown(_client: &Client, view: R::View) -> Option<R::View> {
         Some(view)
     }
 
-    /// Refuses a change that the client may not make. Returns the revision that the change must be based on, so that it
-    /// holds for what was checked.
+    /// Refuses a change that the client may not make. Returns the revision that the write must expect, so that the
+    /// resource cannot change after this check.
     fn check(
         write: WriteRequest<'_>,
         _change: Change<'_>,
@@ -41,12 +42,12 @@ pub(crate) trait Rights<R: Managed>: 'static {
     }
 }
 
-/// The scope alone decides.
+/// No additional access checks: the right on the resource's scope is enough.
 pub(crate) struct ByScope;
 
 impl<R: Managed> Rights<R> for ByScope {}
 
-/// Only a client that may change grants gives a resource's plugin more hosts, or another way to them.
+/// Requires write access to plugins for granting a resource's plugin new hosts, or for changing how they are reached.
 pub(crate) struct ByGrants;
 
 impl<R: Managed> Rights<R> for ByGrants {
@@ -76,17 +77,17 @@ pub(crate) enum Change<'a> {
     Put(&'a Value),
     Patch(&'a Value),
     Delete,
-    /// It leaves the settings as they are, as the fail-back of a service does.
+    /// An action that does not change the resource's settings, such as the fail-back of a service.
     Order,
 }
 
-/// Who changes or deletes which document.
+/// A request to change or delete a document: the client, the document's name and its expected revision.
 #[derive(Clone, Copy)]
 pub(crate) struct WriteRequest<'a> {
     pub(crate) state: &'a ApiState,
     pub(crate) client: &'a Client,
     pub(crate) name: &'a str,
-    /// The revision that the document must have; none for any.
+    /// The revision that the document must have. `None` accepts any revision.
     pub(crate) revision: Option<Revision>,
 }
 
@@ -97,7 +98,8 @@ pub(crate) fn routes<R: Patchable, G: Rights<R>>() -> [Route; 2] {
     [all, one.example(R::example_patch())]
 }
 
-/// The routes without `PATCH`, below any path. `suffix` ends their summaries, from which the ids of operations follow.
+/// The list and item routes of a resource at `path`, without `PATCH`. `suffix` is appended to their summaries, and so
+/// to their operation ids.
 pub(crate) fn routes_at<R: Managed, G: Rights<R>>(path: &str, suffix: &str) -> [Route; 2] {
     let noun = R::NOUN;
     [
@@ -138,7 +140,7 @@ async fn get<R: Managed, G: Rights<R>>(
     Ok(Document(view, revision))
 }
 
-/// The error for one that a client may not see.
+/// The 404 error for a resource that the client may not see.
 pub(crate) fn hidden(noun: &str, name: &str) -> ApiError {
     ApiError::not_found(message!(
         "api-no-zones-role-may-read",
@@ -216,12 +218,12 @@ impl<'a> WriteRequest<'a> {
         Self { state, client, name, revision: None }
     }
 
-    /// The revision that the document has now; none if it does not exist.
+    /// The document's current revision, or `None` if it does not exist.
     async fn current<R: Managed>(self) -> Result<Option<Revision>, ApiError> {
         revision(R::find(&self.state.desired(), self.name), |found| found.1).await
     }
 
-    /// What an operator has set until now, if the audit has to be told.
+    /// The resource's settings before the change, if the audit cannot read them from the store itself.
     async fn audited<R: Managed>(self) -> Option<Value> {
         let audited = R::AUDITED?;
         let (view, _) = R::find(&self.state.desired(), self.name).await.ok()?;
@@ -236,7 +238,7 @@ impl<'a> WriteRequest<'a> {
     }
 }
 
-/// JSON that is meant to be a `T`.
+/// A JSON body that the OpenAPI document describes as a `T`, but that is not deserialized yet.
 pub(crate) struct Unparsed<T>(pub(crate) Value, pub(crate) PhantomData<fn() -> T>);
 
 /// A JSON merge patch of a `T`.

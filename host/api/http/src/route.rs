@@ -1,5 +1,4 @@
-//! A route and its methods. They are built like axum's, and also tell what each does with the route's scope, and how
-//! it is described.
+//! A builder for routes, similar to axum's. It also records each method's access verb and its OpenAPI description.
 
 use std::sync::Arc;
 
@@ -14,20 +13,20 @@ use serde_json::Value;
 use crate::ApiState;
 use crate::openapi::{Endpoint, Operation, Signature};
 
-/// A line of the table of routes. There is none without a scope.
+/// An entry in the table of routes. Every route must have an access scope.
 pub(crate) struct Route {
     pub(crate) template: String,
     pub(crate) scope: Scope,
     pub(crate) handlers: Vec<(Method, AnyHandler)>,
-    /// In the order in which they were added.
+    /// The route's methods, in the order in which they were added.
     pub(crate) endpoints: Vec<Endpoint>,
     /// Whether the query selects a zone: `?zone=example.com`.
     pub(crate) has_zone_query: bool,
-    /// With these verbs, a role with some zones passes the guard.
+    /// The verbs for which the guard admits a role that is limited to some zones, leaving the check to the handler.
     pub(crate) handler_decides: &'static [Verb],
     /// Whether `access.public_status` opens the route to everybody.
     pub(crate) can_be_public: bool,
-    /// What its `GET` hands out, if the audit records that.
+    /// The kind of data that the route's `GET` returns, if the audit records such reads.
     pub(crate) download: Option<Download>,
 }
 
@@ -40,7 +39,7 @@ pub(crate) enum Download {
     Export,
 }
 
-/// A route without methods.
+/// Starts a route, to which methods are then added.
 pub(crate) fn route(template: impl Into<String>, scope: Scope) -> Route {
     Route {
         template: template.into(),
@@ -55,22 +54,23 @@ pub(crate) fn route(template: impl Into<String>, scope: Scope) -> Route {
 }
 
 impl Route {
-    /// The last method only reads, although others of its kind change something.
+    /// Marks the method that was added last as a read, for example a `POST` that changes nothing.
     pub(crate) fn that_reads(self) -> Self {
         self.with_last(|last| last.verb = Verb::Read)
     }
 
-    /// The last method changes something, although others of its kind only read.
+    /// Marks the method that was added last as a write, for example a `GET` that changes something.
     pub(crate) fn that_writes(self) -> Self {
         self.with_last(|last| last.verb = Verb::Write)
     }
 
-    /// Adds to the last method's description what the types of its handler do not show.
+    /// Extends the OpenAPI description of the method that was added last, with details that its handler's types do not
+    /// show.
     pub(crate) fn also(self, describe: fn(&mut Operation<'_>)) -> Self {
         self.with_last(|last| last.descriptions.push(describe))
     }
 
-    /// An example of the last method's body.
+    /// Sets the example request body of the method that was added last.
     pub(crate) fn example(self, body: Value) -> Self {
         self.with_last(|last| last.example = Some(body))
     }
@@ -87,19 +87,20 @@ impl Route {
         self
     }
 
-    /// With these verbs, a role with some zones passes the guard. The handler must then decide for each zone.
+    /// Makes the guard admit a role that is limited to some zones for these verbs. The handler must then check each
+    /// zone.
     pub(crate) fn with_handler_deciding(mut self, verbs: &'static [Verb]) -> Self {
         self.handler_decides = verbs;
         self
     }
 
-    /// The audit records the route's `GET`.
+    /// Makes the audit record `GET` requests to this route.
     pub(crate) fn that_downloads(mut self, download: Download) -> Self {
         self.download = Some(download);
         self
     }
 
-    /// The description marks all of its methods as deprecated.
+    /// Marks all methods of the route as deprecated in the OpenAPI document.
     pub(crate) fn that_is_deprecated(mut self) -> Self {
         for endpoint in &mut self.endpoints {
             endpoint.descriptions.push(|it| it.deprecate());
@@ -115,8 +116,8 @@ impl Route {
 
 pub(crate) type Answer = BoxFuture<'static, Response>;
 
-/// A handler without its type. Otherwise axum's services are compiled for each handler, which takes longer than all
-/// else in this crate.
+/// A type-erased handler. Without erasure, axum's services are compiled once per handler, which would dominate this
+/// crate's build time.
 pub(crate) type AnyHandler = Box<dyn Fn(Request, Arc<ApiState>) -> Answer + Send + Sync>;
 
 macro_rules! methods {

@@ -22,9 +22,9 @@ pub struct RouteMethod {
     pub template: String,
     /// The HTTP method.
     pub method: Method,
-    /// The part of the API that it belongs to.
+    /// The access scope that the route belongs to.
     pub scope: Scope,
-    /// What it does there.
+    /// Whether the method reads or writes in its scope.
     pub verb: Verb,
 }
 
@@ -48,14 +48,14 @@ fn all() -> impl Iterator<Item = Route> {
     table().into_iter().flat_map(|(_, routes)| routes)
 }
 
-/// All routes over one daemon. Each gets its middleware.
+/// Builds the router for a daemon, with each route behind its middleware.
 #[inline]
 pub fn router(state: Arc<ApiState>) -> Router {
     let mut router = Router::new();
     for route in all() {
         router = router.route(&route.template.clone(), any(middleware(route, &state)));
     }
-    // All other paths count as one route.
+    // All unknown paths share the route label `unknown` in the metrics.
     let nowhere = Middleware::new("unknown", Vec::new(), Guard::public(&state), &state.http);
     router.fallback(nowhere).with_state(state)
 }
@@ -65,8 +65,8 @@ fn middleware(route: Route, state: &ApiState) -> Middleware {
     Middleware::new(&route.template, route.handlers, guard, &state.http)
 }
 
-/// The keys' routes whose paths have no parameters, behind the same middleware. A `POST` to one of them needs nothing of
-/// the router, whose layers each box it and its answer once more.
+/// A fast path for `POST` requests to key routes without path parameters. It runs the same middleware but bypasses
+/// axum's router, whose layers each add allocations.
 pub(crate) struct Shortcuts {
     routes: Vec<(String, Middleware)>,
     state: Arc<ApiState>,
@@ -80,7 +80,7 @@ impl Shortcuts {
         Self { routes, state }
     }
 
-    /// What answers this request, if it is for one of them.
+    /// Returns the handler for a request, if it is a `POST` to one of the fast-path routes.
     pub(crate) fn find<'a>(
         &'a self,
         request: &Request,

@@ -1,8 +1,9 @@
-//! The table of routes: path, scope, handlers, and what their types do not say.
+//! The table of routes: each route's path, scope and handlers, and the OpenAPI details that the handlers' types do not
+//! show.
 //!
-//! A handler is compiled in the crate that compiles the function which lists it. This crate is built for speed, which
-//! only the keys' routes need. The functions that list all others are `#[inline]`, so the program's crate compiles their
-//! handlers, and that is built for size.
+//! A handler is compiled in the crate that compiles the function which lists it. This crate is optimized for speed,
+//! which only the key routes need. The functions that list the other routes are `#[inline]`, so their handlers are
+//! compiled in the binary's crate, which is optimized for size.
 
 mod clusters;
 mod dns;
@@ -23,7 +24,7 @@ use crate::answer::raw;
 use crate::openapi::document::document;
 use crate::route::{Route, route};
 
-/// All routes, under the tags of the description.
+/// All routes, grouped by their OpenAPI tag.
 #[inline]
 pub(crate) fn table() -> [(&'static str, Vec<Route>); 14] {
     let described = route("/openapi.json", Scope::Public)
@@ -47,7 +48,7 @@ pub(crate) fn table() -> [(&'static str, Vec<Route>); 14] {
     ]
 }
 
-/// The routes of the table that have to do with keys.
+/// The routes in the `keys` scope, from both the native API and the KV contract.
 pub(crate) fn of_keys() -> impl Iterator<Item = Route> {
     let routes = keys::native().into_iter().chain(keys::contract());
     routes.filter(|route| route.scope == Scope::Keys)

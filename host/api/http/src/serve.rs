@@ -1,8 +1,8 @@
 //! The server: accepts connections, speaks TLS or plain HTTP with them, and on shutdown finishes running
 //! requests.
 //!
-//! The first bytes of a connection tell TLS, HTTP/1 and HTTP/2 apart. Plain HTTP is only served where nobody else can
-//! listen.
+//! The first bytes of a connection tell TLS, HTTP/1 and HTTP/2 apart. Plain HTTP is served only on an open listener,
+//! where nobody can eavesdrop.
 
 mod exchange;
 mod gate;
@@ -54,29 +54,32 @@ const HEAD_TIME: Duration = Duration::from_secs(120);
 /// How long a caller may take to begin, and to finish, a TLS handshake.
 const HANDSHAKE_TIME: Duration = Duration::from_secs(10);
 
-/// The most requests at a time on one HTTP/2 connection, and the longest head of one, in bytes.
+/// The maximum number of concurrent requests on one HTTP/2 connection, and the maximum size of a request's headers in
+/// bytes.
 const HTTP2_STREAMS: u32 = 512;
 const HTTP2_HEAD: u32 = 64 << 10;
 
 /// The pause between two attempts to accept when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Whom the listener serves in clear, and its certificates for all others. `Clone` is cheap.
+/// The listener's security settings: whether it serves plain HTTP, its TLS certificates, and its limits per client
+/// address. `Clone` is cheap.
 #[derive(Clone)]
 pub struct Security {
     is_open: bool,
     certificates: Arc<Certificates>,
     waiting: NetworkLimiter,
-    /// The connections of clients, where strangers can reach the listener.
+    /// Limits the connections per client address. Not enforced on an open listener.
     connected: NetworkLimiter,
     strangers: Arc<RefusalLog>,
 }
 
-/// For each handshake that one address may have in progress, it may have this many connections.
+/// An address may have this many times as many connections as it may have concurrent handshakes.
 const CONNECTIONS: usize = 4;
 
 impl Security {
-    /// An open listener serves plain HTTP besides TLS. `handshakes` is how many one address may have at a time.
+    /// With `is_open`, the listener serves plain HTTP as well as TLS. `handshakes` limits the concurrent handshakes of
+    /// one address.
     pub fn new(is_open: bool, certificates: Arc<Certificates>, handshakes: usize) -> Self {
         Self {
             is_open,
@@ -88,7 +91,8 @@ impl Security {
     }
 }
 
-/// Binds a listener. With the usual backlog of 128, some of a pool's connections would wait a second for their next try.
+/// Binds a listener with a large backlog. With the usual 128, some connections of a client's pool would be dropped and
+/// retried only after a second.
 pub fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
     const BACKLOG: u32 = 4_096;
     let socket = match address {
@@ -101,9 +105,10 @@ pub fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
 }
 
 /// Serves until `shutdown` is cancelled, then stops accepting, closes idle connections, and gives running requests up
-/// to ten seconds. It does not wait for connections of other members: whoever took them over closes them.
+/// to ten seconds. It does not wait for connections from other members, which the Raft member owns and closes.
 ///
-/// `connections` returns how many connections it may have. Beyond that, idle ones make room for new ones.
+/// `connections` returns the maximum number of open connections. At that limit, idle connections are closed to admit
+/// new ones.
 pub fn serve(
     listener: TcpListener,
     gate: StartupGate,
@@ -111,7 +116,7 @@ pub fn serve(
     connections: fn() -> usize,
     shutdown: CancellationToken,
 ) -> BoxFuture<'static, ()> {
-    // Behind `dyn`, the server is compiled in this crate, which is built for speed.
+    // Boxing the future makes the server compile in this crate, which is optimized for speed.
     Box::pin(accept(listener, gate, security, connections, shutdown))
 }
 
@@ -138,14 +143,15 @@ async fn accept(
                         gate: gate.clone(),
                         pacer: pacer.clone(),
                         security: security.clone(),
-                        // Its own, because every poll takes the token's lock.
+                        // Each connection gets its own child token, because every poll takes the token's lock.
                         stop: stop.child_token(),
                     };
                     connections.spawn(server.until_evicted(stream));
                 }
                 Err(error) => {
                     tracing::warn!(%error, "could not accept a connection");
-                    // Others have taken the descriptors; the caller may be a member.
+                    // The process is probably out of file descriptors. Evict an idle connection, because the caller may
+                    // be a member.
                     if slots.evict().await.is_none() {
                         tokio::time::sleep(ACCEPT_PAUSE).await;
                     }
@@ -167,7 +173,7 @@ async fn accept(
     }
 }
 
-/// What one connection needs.
+/// The state for serving one connection.
 struct Server {
     slot: Arc<Slot>,
     gate: StartupGate,
@@ -189,12 +195,13 @@ impl Server {
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "could not set TCP_NODELAY");
         }
-        // The kernel would take megabytes for a client that does not read, and encoding them would delay the other clients.
+        // Limit unsent data: the kernel would otherwise buffer megabytes for a client that does not read, and encoding
+        // them would delay other clients.
         #[cfg(target_os = "linux")]
         if let Err(error) = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(256 << 10) {
             tracing::debug!(%error, "could not set TCP_NOTSENT_LOWAT");
         }
-        // A client that is gone already has no address.
+        // Getting the addresses fails if the client has already disconnected.
         let (Ok(local), Ok(remote)) = (stream.local_addr(), stream.peer_addr()) else {
             return;
         };
@@ -223,7 +230,8 @@ impl Server {
         }
     }
 
-    /// Finds out what the caller speaks; none if it does not say so in time, or fails to shake hands.
+    /// Detects the caller's protocol and completes a TLS handshake if there is one. Returns `None` on a timeout or a
+    /// failed handshake.
     async fn greet(&self, stream: TcpStream, remote: IpAddr) -> Option<Protocol> {
         let strangers = &self.security.strangers;
         let is_open = self.security.is_open;
@@ -248,7 +256,8 @@ impl Server {
                         let reason = format!("no member of this group, calling {wanted}: {error}");
                         strangers.refused(remote, reason);
                     }
-                    // Clients that do not know the certificate are no strangers.
+                    // A failed handshake of an ordinary client usually means that it does not trust the certificate, so
+                    // it is not logged as a refusal.
                     None => tracing::debug!(%remote, %error, "a TLS handshake failed"),
                 }
                 None
@@ -268,8 +277,8 @@ impl Server {
                     Connection { is_tls: true, certificate: common_name(&stream), ..reached };
                 self.answer(stream, reached, is_http2).await;
             }
-            // Not a part of this task, for which the shutdown waits. While the daemon starts, the other member
-            // has to call again.
+            // Serve a member in a separate task, so that shutdown does not wait for it. While the daemon is starting,
+            // the connection is dropped and the member reconnects.
             Caller::Member(stream) => {
                 if let Some(member) = self.gate.member().cloned()
                     && let Some(busy) = self.slot.for_member()
@@ -319,7 +328,7 @@ impl Server {
         }
     }
 
-    /// Tells a client that speaks plain HTTP what this port expects.
+    /// Answers a plain HTTP request with an error that asks for TLS.
     async fn ask_for_tls(&self, stream: TcpStream, reached: Connection, is_http2: bool) {
         let strangers = &self.security.strangers;
         strangers.refused(reached.remote, "plain HTTP, where this member speaks TLS");
@@ -348,7 +357,8 @@ impl Server {
         self.finish(connection, |it| it.graceful_shutdown()).await;
     }
 
-    /// Drives a connection to its end. On shutdown, `close` lets it finish what runs.
+    /// Drives a connection to its end. On shutdown, calls `close` so that it finishes its running requests and then
+    /// closes.
     async fn finish<C: Future<Output = hyper::Result<()>>>(
         &self,
         connection: C,
@@ -368,7 +378,7 @@ impl Server {
     }
 }
 
-/// What a caller speaks.
+/// The protocol that a caller speaks on a new connection.
 enum Protocol {
     Plain { stream: TcpStream, is_http2: bool },
     Tls(Box<Caller>),

@@ -1,4 +1,4 @@
-//! Whole sites: their forecasts, and the plans that evacuate them and bring them back.
+//! The routes of sites: forecasts of a site's loss, and the plans that evacuate a site and return it.
 
 use axum::extract::{Request, State};
 use portolan_api_types::sites::{
@@ -13,7 +13,7 @@ use crate::params::{Names, Params};
 use crate::replies::Created;
 use crate::{ApiError, Shared};
 
-/// The largest request for a plan. Bytes.
+/// The size limit of a request that creates a plan, in bytes.
 const REQUEST_LIMIT: usize = 16 << 10;
 
 /// `GET /api/v1/sites`
@@ -29,7 +29,7 @@ pub(crate) async fn show(
     Ok(Json(state.sites.show(&site).await?))
 }
 
-/// `GET /api/v1/sites/{site}/check`
+/// `GET /api/v1/sites/{site}/check`: forecasts what the loss of this site would cause.
 pub(crate) async fn check(
     State(state): Shared,
     Names(site): Names,
@@ -42,7 +42,7 @@ pub(crate) async fn check(
     })
 }
 
-/// `GET /api/v1/site-check`
+/// `GET /api/v1/site-check`: forecasts what the loss of each site would cause.
 pub(crate) async fn check_all(
     State(state): Shared,
     Params(options): Params<CheckOptions>,
@@ -51,7 +51,7 @@ pub(crate) async fn check_all(
     Ok(Json(forecasts.await?.into()))
 }
 
-/// `POST /api/v1/sites/{site}/evacuate` and `…/return`
+/// `POST /api/v1/sites/{site}/evacuate` and `…/return`: creates a plan that evacuates or returns the site.
 pub(crate) async fn create_plan(
     direction: Direction,
     State(state): Shared,
@@ -82,7 +82,7 @@ pub(crate) async fn plan(
     Ok(Json(state.sites.plans.show(id).await?))
 }
 
-/// `POST /api/v1/site-plans/{id}/apply`, and the other actions.
+/// `POST /api/v1/site-plans/{id}/{action}`: runs an action on a plan, such as `apply`, `pause` or `approve`.
 pub(crate) async fn act(
     action: PlanAction,
     State(state): Shared,
@@ -91,7 +91,8 @@ pub(crate) async fn act(
     Params(ExpectedStep { mut step }): Params<ExpectedStep>,
 ) -> Result<Json<PlanView>, ApiError> {
     let plans = &state.sites.plans;
-    // The audit names the step that a person has decided on, so the action must hold for that one alone.
+    // Pin the action to the current step: the audit names the step that was decided on, so the action must not apply to
+    // a later one.
     if step.is_none()
         && matches!(action, PlanAction::Skip | PlanAction::Approve | PlanAction::Reject)
     {
@@ -118,7 +119,7 @@ pub(crate) async fn move_resource(
     Ok(Json(stored.document))
 }
 
-/// For the audit: `plan 3 (evacuation of sh to bj, traffic-first, forced): running`.
+/// Summarizes a plan for the audit, as in `plan 3 (evacuation of sh to bj, traffic-first, forced): running`.
 fn summary(plan: &Plan) -> String {
     let Plan { id, scenario, order, state, .. } = plan;
     let (change, site) = (scenario.change, &scenario.site);

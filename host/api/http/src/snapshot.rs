@@ -7,8 +7,8 @@ use http::header;
 
 use crate::{ApiError, Shared};
 
-/// A backup that has everything that was acknowledged before the request. Its body may take longer than other
-/// requests: their time limit ends with the head of the answer.
+/// Streams a backup that contains every write acknowledged before the request. The handler timeout covers only the
+/// response head, so the download may take longer.
 pub(crate) async fn show(State(state): Shared) -> Result<Response, ApiError> {
     let backup = state.backups.begin().await?;
     let revision = backup.header().revision;

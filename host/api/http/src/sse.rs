@@ -17,7 +17,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::json::Json;
 use crate::openapi::{Operation, Reply};
 
-/// Proxies close connections that are idle for longer.
+/// The interval of keep-alive messages on an event stream, so that proxies do not close it as idle.
 pub(crate) const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// `?watch=true`, or `?watch` alone, keeps the connection open and sends each event as it happens.
@@ -28,7 +28,7 @@ pub(crate) struct Follow {
     pub(crate) watch: bool,
 }
 
-/// An option of the query that may stand without a value.
+/// Deserializes a boolean query parameter that is also true when it has no value, as in `?watch`.
 pub(crate) fn flag<'de, D: Deserializer<'de>>(value: D) -> Result<bool, D::Error> {
     match String::deserialize(value)?.as_str() {
         "" | "true" => Ok(true),
@@ -37,12 +37,12 @@ pub(crate) fn flag<'de, D: Deserializer<'de>>(value: D) -> Result<bool, D::Error
     }
 }
 
-/// The number of the last event that the client has, by its `Last-Event-ID`.
+/// The event number in the `Last-Event-ID` header, if there is a valid one.
 pub(crate) fn last_event(headers: &HeaderMap) -> Option<u64> {
     headers.get("last-event-id")?.to_str().ok()?.parse().ok()
 }
 
-/// The answer of a journal: a list `L` of the entries so far, or each entry `E` as it happens.
+/// The response for an event log: either a list `L` of the entries so far, or a stream of entries `E` as they happen.
 pub(crate) struct Journal<L, E>(Response, PhantomData<fn() -> (L, E)>);
 
 impl<L: Serialize, E: Serialize + 'static> Journal<L, E> {
@@ -50,7 +50,7 @@ impl<L: Serialize, E: Serialize + 'static> Journal<L, E> {
         Self(Json(list).into_response(), PhantomData)
     }
 
-    /// Sends entries until the client disconnects. `head` gives each its id and its type.
+    /// Streams entries as server-sent events until the client disconnects. `head` sets each event's id and type.
     pub(crate) fn stream(
         entries: impl Stream<Item = E> + Send + 'static,
         head: fn(&E) -> Event,
@@ -63,7 +63,7 @@ impl<L: Serialize, E: Serialize + 'static> Journal<L, E> {
     }
 }
 
-/// The id and the type of an event of clusters or sites.
+/// Starts a server-sent event with the id and type of a cluster's or site's event.
 pub(crate) fn head<K: Kind + ToString>(event: &JournalEvent<K>) -> Event {
     Event::default().id(event.number.to_string()).event(event.kind.to_string())
 }

@@ -24,29 +24,29 @@ use crate::{ContractSecret, Hosts};
 /// The argument in which a handler gets the state.
 pub(crate) type Shared = State<Arc<ApiState>>;
 
-/// The daemon, as the API sees it: one immutable value behind an `Arc`. The handler of a change gets a copy whose
-/// writes carry the right of its client.
+/// The daemon's components as the API sees them: one immutable value behind an `Arc`. A handler that writes gets a copy
+/// whose writes are conditional on its client's rights.
 #[derive(Clone)]
 pub struct ApiState {
     /// This daemon's member of the Raft group.
     pub member: Member,
-    /// Who may do what.
+    /// Authentication, authorization and the audit log.
     pub access: Arc<Access>,
-    /// What administrators set for all members.
+    /// The group-wide settings.
     pub settings: Settings,
-    /// The users' keys.
+    /// The key-value store for users' keys.
     pub kv: Arc<Kv>,
-    /// Sharded clusters.
+    /// The manager of sharded clusters.
     pub shards: Arc<Shards>,
     /// DNS steering.
     pub steering: Arc<Steering>,
-    /// Whole sites, and their evacuations.
+    /// Sites, and the plans that evacuate and return them.
     pub sites: Arc<Sites>,
-    /// Taking over what providers have.
+    /// The adoption of existing zones and records from providers.
     pub adoption: Adoption,
-    /// The lines files of this member, if it answers DNS queries.
+    /// This member's files that map networks to ISP lines, if it answers DNS queries.
     pub lines: Option<LinesView>,
-    /// The keys of signed zones.
+    /// DNSSEC signing of zones, and its keys.
     pub signing: Arc<ZoneSigning>,
     /// This member's automatic backups.
     pub backups: Arc<Backups>,
@@ -56,13 +56,13 @@ pub struct ApiState {
     pub plugins: Arc<PluginTrust>,
     /// The addresses and host names of this member.
     pub hosts: Arc<Hosts>,
-    /// The secret that other DNS nodes send to this one.
+    /// The shared secret with which other DNS nodes authenticate on the `/v1` routes.
     pub contract: ContractSecret,
     /// The largest key and value. The limits on request bodies follow from them.
     pub limits: Limits,
     /// The metrics that `GET /metrics` shows.
     pub registry: Registry,
-    /// Who is told of troubles.
+    /// The webhooks that are notified of troubles.
     pub webhooks: Webhooks,
     /// The status of the whole system.
     pub monitor: Arc<StatusMonitor>,
@@ -71,10 +71,11 @@ pub struct ApiState {
 }
 
 impl ApiState {
-    /// The state for a route of this scope, written through the handle of one request.
+    /// A copy of the state that writes through one request's `member` handle. Only the domains that `scope` can reach
+    /// are rebuilt.
     pub(crate) fn through(&self, member: Member, scope: Scope) -> Self {
         let kv = Arc::new(self.kv.through(&member));
-        // Those routes reach no other domain, and each allocation would slow them down.
+        // Key routes use no other domain, so skip rebuilding the rest: the allocations would slow them down.
         if scope == Scope::Keys {
             return Self { member, kv, ..self.clone() };
         }
@@ -97,7 +98,7 @@ impl ApiState {
         }
     }
 
-    /// The domains that keep what operators define.
+    /// The domains that store the desired state.
     pub(crate) fn desired(&self) -> DesiredState {
         DesiredState {
             access: Arc::clone(&self.access),

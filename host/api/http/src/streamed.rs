@@ -1,4 +1,4 @@
-//! A long list in JSON that is sent while its items are made, so that it is never in memory as a whole.
+//! Streams a long JSON list while its items are produced, so that it is never in memory as a whole.
 
 use std::io;
 use std::marker::PhantomData;
@@ -17,12 +17,12 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::answer::raw;
 use crate::openapi::{Operation, Reply};
 
-/// 200, with the JSON of a `T`: an object whose only field is a list.
+/// A streamed 200 response with the JSON of a `T`, which is an object whose only field is a list.
 pub(crate) struct Streamed<T>(Body, Written, PhantomData<T>);
 
 impl<T> Streamed<T> {
-    /// Items are made and encoded on the caller's runtime, as fast as the client reads them. If that fails, the
-    /// connection breaks: a client cannot take a part of the list for all of it.
+    /// Streams `items` as the list in `field`. They are produced and encoded on the caller's runtime, as fast as the
+    /// client reads. A failure breaks the connection, so that a client cannot mistake a partial list for the whole.
     pub(crate) fn list(
         field: &str,
         items: impl Stream<Item: Serialize> + Send + Unpin + 'static,
@@ -41,7 +41,7 @@ impl<T> Streamed<T> {
     }
 }
 
-/// The items that are left, and what goes before the next one. None after the end of the list.
+/// The remaining items and the separator before the next one. `None` after the end of the list.
 type Rest<S> = Option<(S, &'static str)>;
 
 async fn next_piece<S>(
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn items_are_made_when_they_are_read_and_a_failure_does_not_end_the_list() {
+    async fn items_are_produced_lazily_and_a_failure_aborts_the_body() {
         let mut body = body((0..3).inspect(|item| assert!(*item < 1, "on purpose")));
         for piece in ["{\"all\":[", "0"] {
             let frame = body.frame().await.unwrap().unwrap();

@@ -1,5 +1,5 @@
-//! The key or the zone of a request that the guard refuses before a handler has read it. It only words the refusal,
-//! which then suggests a right for that one, and never decides anything.
+//! Finds the key or zone of a request that the guard refuses before a handler has read it, so that the refusal can
+//! suggest the exact right. It affects only the wording, never the decision.
 
 use axum::extract::Request;
 use percent_encoding::percent_decode_str;
@@ -8,7 +8,7 @@ use portolan_api_types::SUBJECT_HEADER;
 
 use crate::audited::pairs;
 
-/// The refusal for what the request names in its URL or in its header, if it names something.
+/// The refusal worded for the key, prefix or zone in the request's URL or subject header, if it names one.
 pub(crate) fn refusal(
     identity: &Identity,
     scope: Scope,

@@ -1,5 +1,5 @@
-//! Follows a change or a download from its guard to its answer: its writes carry the client's right, and the audit
-//! learns what they did.
+//! Supervises a change or a download from the guard to the response: makes its writes conditional on the client's
+//! rights, and records them for the audit.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -19,13 +19,15 @@ use tokio::time::Instant;
 use crate::ApiError;
 use crate::audited::{Audited, changes_rows, summarise};
 
-/// The supervisor of one request.
+/// Rechecks the client's rights on each write of one request, and collects the request's audit entry.
 pub(crate) struct Supervisor {
     access: Arc<Access>,
-    /// None for a client whose right is not in the store.
+    /// The client's token and role, as conditions for each write. `None` if the client's rights do not come from the
+    /// store.
     clearance: Option<Clearance>,
-    /// The member that has the leader confirm the right before the handler acts. Writes of keys need none: they are
-    /// transactions and nothing else, while other requests also change members, or call nodes and providers.
+    /// The member through which the leader confirms the client's rights before the handler runs. `None` for key writes,
+    /// which consist only of guarded transactions; other requests may also change the membership or call nodes and
+    /// providers.
     confirms: Option<Member>,
     record: Mutex<Option<Audited>>,
 }
@@ -45,12 +47,12 @@ impl Supervisor {
         })
     }
 
-    /// The handle through which the request writes.
+    /// A handle to the member whose writes pass through this supervisor.
     pub(crate) fn handle(self: &Arc<Self>, member: &Member) -> Member {
         member.with_hook(Arc::<Self>::clone(self))
     }
 
-    /// Runs a handler, and ends it when the group refuses its client.
+    /// Runs a handler, and aborts it as soon as a write shows that the client has lost its rights.
     pub(crate) async fn run<T>(
         self: &Arc<Self>,
         handler: impl Future<Output = T>,
@@ -65,7 +67,7 @@ impl Supervisor {
         let mut work = pin!(work);
         poll_fn(|cx| {
             let polled = work.as_mut().poll(cx);
-            // To the handler, the refusal looks like a lost race, which it would run again.
+            // Abort here: to the handler, the refusal looks like a write conflict, which it would retry.
             match self.clearance.as_ref().and_then(Clearance::lost) {
                 Some(error) => Poll::Ready(Err(error.into())),
                 None => polled,
@@ -74,14 +76,15 @@ impl Supervisor {
         .await
     }
 
-    /// Has the leader check the token and the role now, with a transaction that has only their guards.
+    /// Has the leader check the client's token and role now, with an empty transaction that has only their guards.
     pub(crate) async fn confirm(self: &Arc<Self>) -> Result<(), ApiError> {
         let Some(member) = &self.confirms else {
             return Ok(());
         };
         let began = Instant::now();
         match self.handle(member).txn(Txn::new()).await {
-            // Whatever became of that transaction, the request has changed nothing.
+            // The check wrote nothing, so its unknown outcome is reported as "no leader": the request has certainly
+            // changed nothing.
             Err(StoreError::UnknownOutcome { .. } | StoreError::Interrupted { .. }) => {
                 let waited_ms = began.elapsed().as_millis() as u64;
                 Err(StoreError::NoLeader { waited_ms }.into())
@@ -90,14 +93,14 @@ impl Supervisor {
         }
     }
 
-    /// Changes what the audit will be told.
+    /// Modifies the request's pending audit entry, if it has one.
     pub(crate) fn edit(&self, change: impl FnOnce(&mut Audited)) {
         if let Some(record) = self.record.lock().as_mut() {
             change(record);
         }
     }
 
-    /// What the audit is to be told, once the answer is known.
+    /// Takes the pending audit entry, to be recorded with the response's status.
     pub(crate) fn finish(&self) -> Option<Audited> {
         self.record.lock().take()
     }
@@ -117,7 +120,7 @@ impl WriteHook for Supervisor {
         next: Committer<'a>,
     ) -> BoxFuture<'a, Result<Revision, StoreError>> {
         Box::pin(async move {
-            // Before the commit, which still happens if the client hangs up meanwhile.
+            // Update the audit entry before the commit, which still happens if the client disconnects meanwhile.
             let mut earlier = None;
             self.edit(|record| {
                 earlier = Some(Box::new(record.entry.clone()));
@@ -140,7 +143,7 @@ impl WriteHook for Supervisor {
     }
 }
 
-/// A client cannot keep its change out of the audit by hanging up.
+/// Records a pending audit entry on drop, so that a client cannot keep its change out of the audit by disconnecting.
 impl Drop for Supervisor {
     fn drop(&mut self) {
         if let Some(mut record) = self.finish().filter(|record| !record.is_export) {

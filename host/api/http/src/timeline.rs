@@ -1,4 +1,5 @@
-//! The timeline, incidents and availability. Each member answers from its own copy, so also without a leader.
+//! The timeline, incidents and availability. Each member answers from its local copy, so these routes work without a
+//! leader.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry::{Occupied, Vacant};
@@ -31,7 +32,8 @@ const USUAL: usize = 100;
 #[inline]
 pub(crate) fn routes() -> Vec<Route> {
     vec![
-        // The handlers with the scope `Own` leave out what the client may not read.
+        // Routes with the scope `Own` admit any authenticated client. Their handlers leave out what the client may not
+        // read.
         route(TIMELINE, Scope::Own).get(entries, "Read the timeline"),
         route(INCIDENTS, Scope::Status).get(incidents, "List incidents"),
         route(format!("{INCIDENTS}/{{number}}"), Scope::Status).get(incident, "Get an incident"),
@@ -39,7 +41,8 @@ pub(crate) fn routes() -> Vec<Route> {
     ]
 }
 
-/// With `watch` as server-sent events, after the one that `Last-Event-ID` names or from the oldest that matches.
+/// Lists timeline entries. With `watch`, streams them as server-sent events, starting after `Last-Event-ID` or with the
+/// oldest match.
 async fn entries(
     State(state): Shared,
     client: Client,
@@ -112,7 +115,8 @@ async fn availability(
 ) -> Result<Json<AvailabilityPage>, ApiError> {
     check_int64("offset", query.offset)?;
     let (name, find) = (given("name", query.name)?, given("find", query.find)?);
-    // In this order, a gap that is being stored is in at least one of the two.
+    // Read the monitor before the timeline, so that an observation gap that is just being stored appears in at least
+    // one of them.
     let unobserved_ms = state.monitor.unobserved_ms();
     let (limit, timeline) = (checked_limit(query.limit)?, Timeline::of(&state.member).await?);
     let page = computed(move || {
@@ -146,7 +150,7 @@ async fn availability(
     Ok(Json(page))
 }
 
-/// An entry needs the right that its own list needs.
+/// Whether a client may read a timeline entry. It needs the same right as for reading the entry's source directly.
 fn may_read_entry(identity: &Identity, entry: &Entry) -> bool {
     let name = entry.subject.split(' ').next().unwrap_or_default();
     let (scope, target) = match entry.kind {
@@ -155,7 +159,7 @@ fn may_read_entry(identity: &Identity, entry: &Entry) -> bool {
             (Scope::Dns, Target::All)
         }
         EntryKind::Database if name.contains('/') => (Scope::Shards, Target::One(name)),
-        // A site resource, or a site that a cluster names.
+        // A database entry that names no cluster is about a site resource, or about a site of a cluster's nodes.
         EntryKind::Database => (Scope::Sites, Target::All),
         EntryKind::Member => (Scope::Members, Target::All),
         EntryKind::Plan => (Scope::Sites, Target::All),
@@ -175,7 +179,7 @@ fn may_read_subject(identity: &Identity, Subject(kind, name): &Subject) -> bool 
         }
 }
 
-/// A text of the query, unless it is empty, as the fields of a form are.
+/// Trims a query parameter and checks its length. An empty one counts as absent, because HTML forms send empty fields.
 fn given(field: &str, text: Option<String>) -> Result<Option<String>, ApiError> {
     match text.as_deref().map(str::trim) {
         None | Some("") => Ok(None),
@@ -202,7 +206,7 @@ fn checked_limit(limit: Option<usize>) -> Result<usize, ApiError> {
     }
 }
 
-/// The description of the API says that no integer is larger.
+/// Rejects a number that does not fit `int64`, the limit that the OpenAPI document states.
 fn check_int64(field: &str, number: Option<impl TryInto<i64>>) -> Result<(), ApiError> {
     match number.is_some_and(|it| it.try_into().is_err()) {
         true => Err(ApiError::invalid(message!(

@@ -1,4 +1,4 @@
-//! Request bodies: their arrival within the budgets of memory, and the draining of unread ones.
+//! Receives request bodies within the memory budgets, and drains bodies that handlers leave unread.
 //!
 //! A client may send its whole body before it reads a byte of the answer. If the server answered first (413,
 //! 404, 403) and closed the connection, such a client would see a broken pipe instead of the answer. So the
@@ -39,7 +39,7 @@ pub(crate) async fn receive(
         return Err(too_large(limit));
     }
     let mut collecting = pin!(collect(body, limit, memory));
-    // Most bodies have come with their head, and need no timer.
+    // Most bodies have arrived together with the headers, and need no timer.
     if let Some(received) = poll_immediate(&mut collecting).await {
         return received;
     }
@@ -62,8 +62,8 @@ async fn collect(
     limit: usize,
     memory: Option<&RequestMemory>,
 ) -> Result<Bytes, ApiError> {
-    // If the length is declared, the body waits for room before its first byte is read, so it stays with the
-    // client.
+    // If the length is declared, reserve the memory before reading the first byte, so that a waiting body is not
+    // buffered here.
     let told = body.size_hint().exact();
     let told = told.and_then(|length| usize::try_from(length).ok());
     let mut room = UNCOUNTED;
@@ -124,11 +124,11 @@ fn too_large(limit: usize) -> ApiError {
 
 /// A body as it comes from the connection. When it is dropped, the rest is drained.
 pub(crate) struct Upload {
-    /// What was taken from `body` to see whether it is complete.
+    /// The first frame, which was read from `body` early to see whether the body is complete.
     first: Option<Result<Frame<Bytes>, hyper::Error>>,
     body: Option<Incoming>,
-    /// Set if the client waits for permission to send (`Expect`); cancelled once the answer is decided.
-    /// Reading earlier would give the permission.
+    /// Present if the client sent `Expect: 100-continue`, and cancelled once the response is decided. Draining waits
+    /// for that, because an earlier read would send `100 Continue`.
     answered: Option<CancellationToken>,
 }
 
@@ -138,14 +138,15 @@ impl Upload {
         let waits = request.headers().contains_key(header::EXPECT);
         let answered = waits.then(CancellationToken::new);
         let guard = answered.clone().map(CancellationToken::drop_guard);
-        // HTTP/1 reads a body only on demand.
+        // Only HTTP/2 can have buffered the body already: HTTP/1 reads it on demand.
         let may_have_arrived = request.version() == Version::HTTP_2 && !waits;
         let wrap = |mut body: Incoming| {
             if body.is_end_stream() {
                 return Body::empty();
             }
             let mut first = may_have_arrived.then(|| body.frame().now_or_never()?).flatten();
-            // HTTP/2 needs no `Content-Length`. Without one, only this shows that a body is short.
+            // If the first frame is the whole body, give it a known length. HTTP/2 needs no `Content-Length`, so
+            // nothing else shows that the body is short.
             if body.is_end_stream()
                 && let Some(Ok(frame)) = &mut first
                 && let Some(whole) = frame.data_mut()
@@ -219,7 +220,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_body_over_the_limit_is_refused_whether_or_not_its_length_is_told() {
+    async fn a_body_over_the_limit_is_refused_with_or_without_a_declared_length() {
         for body in [Body::from(vec![b' '; 11]), chunked(&["123456", "78901"])] {
             assert_eq!(receive(body, 10, None).await.unwrap_err().code, "too_large");
         }

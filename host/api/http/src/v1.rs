@@ -1,7 +1,8 @@
-//! The contract `/v1` of DNS nodes: what monitors and other nodes ask, and what they push.
+//! The CocoaSyncer-compatible `/v1` routes, through which monitors and other DNS nodes read this member's state and
+//! push theirs.
 //!
-//! The two calls for programs always answer HTTP 200 and report the result in `statusCode`; both require this
-//! member's secret. The two pages can be made public, so they show nothing secret.
+//! `getClusterInfo` and `updateClusterInfo` require this member's secret, always answer HTTP 200, and report the result
+//! in `statusCode`. The badge and the status page can be made public, so they show nothing secret.
 
 mod badge;
 mod escape;
@@ -23,12 +24,12 @@ use crate::openapi::Operation;
 use crate::supervisor::Supervisor;
 use crate::{ApiError, ApiState, Shared, json};
 
-/// Larger than any list of nodes and services.
+/// The size limit of a request body. It fits any list of nodes and services.
 const BODY_LIMIT: usize = 4 << 20;
 const EXPECTED: &str = r#"{"cocoaSecret":"<secret>","cocoaBasic":{...}}"#;
 
-/// The answer of both calls to an error, for which the contract has no code. It gets its HTTP status as the code,
-/// with Portolan's message.
+/// Converts an error for which the `/v1` contract has no code. `statusCode` is the error's HTTP status, and
+/// `statusString` is Portolan's message.
 pub(crate) fn failed(error: ApiError) -> Response {
     respond(NodeAnswer {
         status_string: error.sentence().into_owned(),
@@ -45,7 +46,7 @@ pub(crate) fn describe(operation: &mut Operation<'_>) {
     operation.answers::<NodeAnswer>(200);
 }
 
-/// `POST /v1/getClusterInfo`: all that this member knows.
+/// `POST /v1/getClusterInfo`: this member's view of the DNS nodes and services, in CocoaSyncer's format.
 pub(crate) async fn get_cluster_info(State(state): Shared, request: Request) -> Response {
     let answer = answer_info(&state, request).await;
     answer.map_or_else(failed, respond)
@@ -64,8 +65,8 @@ async fn answer_info(state: &ApiState, request: Request) -> Result<NodeAnswer, A
     Ok(NodeAnswer { cocoa_basic, ..NodeAnswer::new(code) })
 }
 
-/// `POST /v1/updateClusterInfo`: takes over nodes, services and platforms. A [`DeploymentRole::Leader`] refuses, as a
-/// CocoaSyncer leader does: it takes no orders from other nodes.
+/// `POST /v1/updateClusterInfo`: stores the nodes, services and platforms that another node pushes. A
+/// [`DeploymentRole::Leader`] refuses the push, as a CocoaSyncer leader does.
 pub(crate) async fn update_cluster_info(State(state): Shared, request: Request) -> Response {
     let answer = apply_push(&state, request).await;
     answer.map_or_else(failed, respond)
@@ -108,7 +109,7 @@ async fn apply_push(state: &ApiState, request: Request) -> Result<NodeAnswer, Ap
     }
 }
 
-/// An entry in the audit. Both routes are public, so their guards write none.
+/// Builds the audit entry for a `/v1` call. These routes are public, so their guards do not audit them.
 fn entry(client: &Client, path: &str) -> AuditEntry {
     AuditEntry {
         who: "contract".to_owned(),
@@ -120,8 +121,8 @@ fn entry(client: &Client, path: &str) -> AuditEntry {
     }
 }
 
-/// The request's body if it has the right secret. Without a configured secret, every request is refused. A
-/// wrong secret is refused more and more slowly, and is in the audit once a minute for each address.
+/// Returns the request's body if it has the right secret. Without a configured secret, every request is refused. Wrong
+/// secrets are answered with a growing delay, and audited once a minute per address.
 async fn admitted(state: &ApiState, request: Request) -> Result<Option<NodeCall>, ApiError> {
     if !state.contract.is_set() {
         return Ok(None);

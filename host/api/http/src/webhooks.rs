@@ -1,4 +1,4 @@
-//! What webhooks have beyond other resources: a test.
+//! The route that tests a webhook. Its other routes are the generic ones of a resource.
 
 use axum::extract::State;
 use axum::response::NoContent;
@@ -6,8 +6,8 @@ use axum::response::NoContent;
 use crate::params::Names;
 use crate::{ApiError, Shared};
 
-/// `POST /api/v1/webhooks/{name}/test`: sends a test message. An error has the answer of the webhook's
-/// service.
+/// `POST /api/v1/webhooks/{name}/test`: sends a test message. On failure, the error includes the receiving service's
+/// response.
 pub(crate) async fn test(State(state): Shared, Names(name): Names) -> Result<NoContent, ApiError> {
     state.webhooks.test(&name).await?;
     Ok(NoContent)

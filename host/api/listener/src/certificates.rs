@@ -13,24 +13,24 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use tokio_util::sync::CancellationToken;
 
-/// How often the operator's files are compared with those in use.
+/// How often the operator's certificate files are checked for changes.
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// The certificates of the listener.
+/// The listener's TLS configurations for clients and for members.
 pub struct Certificates {
     group: Tls,
     files: TlsFiles,
     loaded: RwLock<LoadedConfig>,
 }
 
-/// What the last readable files made.
+/// The last valid contents of the operator's certificate files, and the TLS configuration built from them.
 struct LoadedConfig {
     pem: OperatorPem,
     config: Arc<ServerConfig>,
 }
 
 impl Certificates {
-    /// Reads the operator's files, if there are any.
+    /// Loads the certificates, including the operator's files if any are configured.
     ///
     /// # Errors
     /// The option and the file that is missing or damaged.
@@ -41,23 +41,25 @@ impl Certificates {
         Ok(Self { group, files, loaded: RwLock::new(LoadedConfig { pem, config }) })
     }
 
-    /// The operator's certificate that clients see now. The group renews its own.
+    /// The operator's certificate that clients are currently shown, if there is one. Unlike the group's own, it is not
+    /// renewed automatically.
     pub fn of_operator(&self) -> Option<CertificateInfo> {
         CertificateInfo::of(self.loaded.read().pem.clients.parse().ok()?.identity?.certificate())
             .ok()
     }
 
-    /// For clients of the API.
+    /// The TLS configuration for clients of the API.
     pub(super) fn for_clients(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.loaded.read().config)
     }
 
-    /// For members of the group; none until the group has certified this one.
+    /// The TLS configuration for other members. `None` until the group has issued this member a certificate.
     pub(super) fn for_members(&self) -> Option<Arc<ServerConfig>> {
         self.group.for_members()
     }
 
-    /// Takes up the operator's files when they change, until `stop`. Damaged files leave the old ones in use.
+    /// Reloads the operator's certificate files when they change, until `stop` is cancelled. If the new files are
+    /// invalid, the old certificates stay in use.
     pub async fn follow(self: Arc<Self>, stop: CancellationToken) {
         if self.files == TlsFiles::default() {
             return;
@@ -82,14 +84,15 @@ impl Certificates {
         }
     }
 
-    /// Returns whether the files have changed.
+    /// Reloads the operator's certificate files, and returns whether they have changed.
     fn reload(&self) -> Result<bool, TlsError> {
         let pem = self.files.read()?;
         let mut loaded = self.loaded.write();
         if pem == loaded.pem {
             return Ok(false);
         }
-        // Damaged files for clients do not hold back those for members, nor the other way round.
+        // Update both sets independently, so that invalid files for clients do not block new files for members, or the
+        // reverse.
         let clients = loaded.set_clients(&self.group, pem.clients);
         let members = loaded.set_members(&self.group, pem.members);
         clients.and(members).map(|()| true)
@@ -131,7 +134,8 @@ struct SniResolver {
 
 impl ResolvesServerCert for SniResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        // Who joins the group, or adds this standby, knows the group's certificates and no others.
+        // A joining member, or a group that adds this standby, trusts only the group's certificates, so it must not get
+        // the operator's.
         let by_member = hello.server_name().is_some_and(is_between_members);
         match &self.operator {
             Some(operator) if !by_member => Some(Arc::clone(operator)),

@@ -1,4 +1,4 @@
-//! TLS handshakes: who calls, with which protocol, and how many at a time.
+//! TLS handshakes: detects a caller's protocol, tells members from clients, and limits concurrent handshakes.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -16,21 +16,23 @@ use tokio_rustls::server::TlsStream;
 
 use super::certificates::Certificates;
 
-/// What a connection begins with.
+/// The protocol that the first bytes of a connection indicate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Opening {
-    /// A handshake record.
+    /// A TLS handshake record.
     Tls,
     /// The preface of HTTP/2 with prior knowledge (RFC 9113, 3.3).
     Http2,
-    /// Anything else.
+    /// Anything that is neither TLS nor the HTTP/2 preface.
     Http1,
 }
 
 impl Opening {
-    /// Looks at the first bytes, and leaves them in the stream. None if it ends before.
+    /// Detects the protocol by peeking at the first bytes, which stay in the stream. Returns `None` if the stream ends
+    /// first.
     pub async fn of(stream: &TcpStream) -> Option<Self> {
-        /// Nothing signals more bytes while some are unread.
+        /// The polling interval while the first bytes are ambiguous. `peek` returns at once while bytes are unread, so
+        /// it cannot wait for more.
         const LOOKS_AGAIN: Duration = Duration::from_millis(50);
         let mut first = [0; 3];
         loop {
@@ -46,7 +48,7 @@ impl Opening {
     }
 }
 
-/// A connection after its handshake.
+/// A connection after its TLS handshake, classified as a member or a client.
 pub enum Caller {
     /// Another member, with a certificate of a trusted authority.
     Member(TlsStream<TcpStream>),
@@ -56,13 +58,14 @@ pub enum Caller {
 
 /// Why a handshake failed.
 pub struct HandshakeError {
-    /// The name of the member that was wanted, if the caller wanted to speak as one.
+    /// The server name that the caller asked for, if it tried to connect as a member.
     pub as_member: Option<String>,
-    /// Why it failed.
+    /// The error of the TLS handshake.
     pub error: io::Error,
 }
 
-/// Shakes hands with the configuration for what the caller asks for.
+/// Performs the TLS handshake, with the configuration for members or for clients depending on the caller's ALPN
+/// protocol.
 pub async fn shake(
     stream: TcpStream,
     certificates: &Certificates,
@@ -101,16 +104,17 @@ pub fn is_http2(stream: &TlsStream<TcpStream>) -> bool {
     connection.alpn_protocol() == Some(b"h2".as_slice())
 }
 
-/// How many connections an address may have although others have taken all places of its network.
+/// How many connections an address may still open after other addresses have used up its network's limit.
 const RESERVED: usize = 4;
-/// How many times its limit a network may have in this way: somebody in it can take any number of addresses.
+/// With reserved connections, a network may reach this multiple of its limit. The cap is needed because one host can
+/// use any number of its network's addresses.
 const CROWDED: usize = 4;
 
-/// Counts the connections that have not said yet what they want, by network. So the handshakes of a stranger leave room
-/// for others, and a few places for each of its neighbours.
+/// Limits connections, such as those still in their handshake, per network (an IPv4 address or an IPv6 /64). One
+/// abusive client thus leaves room for other networks, and a few connections for each of its neighbours.
 #[derive(Clone)]
 pub struct NetworkLimiter {
-    /// The most from one network.
+    /// The maximum number of connections from one network.
     limit: usize,
     networks: Arc<Mutex<HashMap<IpAddr, NetworkCounts>>>,
 }
@@ -123,12 +127,12 @@ struct NetworkCounts {
 }
 
 impl NetworkLimiter {
-    /// Allows so many for each network.
+    /// Creates a limiter that allows `limit` connections per network.
     pub fn new(limit: usize) -> Self {
         Self { limit, networks: Arc::default() }
     }
 
-    /// A permit for one more connection from this address, until it is dropped; none if there are too many.
+    /// Returns a permit for one more connection from this address, or `None` if it has too many.
     pub fn admit(&self, from: IpAddr) -> Option<ConnectionPermit> {
         let from = from.to_canonical();
         let mut networks = self.networks.lock();
@@ -171,7 +175,8 @@ impl Drop for ConnectionPermit {
     }
 }
 
-/// An IPv6 host has a whole /64 of addresses.
+/// The network that an address is counted under: its /64 for IPv6, because one host can use all of it, and the address
+/// itself for IPv4.
 fn network(ip: IpAddr) -> IpAddr {
     match ip.to_canonical() {
         IpAddr::V6(ip) => {
@@ -187,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_address_cannot_take_the_places_of_all() {
+    fn one_address_at_its_limit_does_not_block_others() {
         let waiting = NetworkLimiter::new(3);
         let [stranger, other] = ["10.0.0.2", "10.0.0.1"].map(|it| it.parse().unwrap());
         let mut permits: Vec<_> = (0..3).map(|_| waiting.admit(stranger).unwrap()).collect();
@@ -200,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_leaves_a_few_places_to_each_neighbour() {
+    fn a_full_network_still_admits_a_few_connections_per_address() {
         const LIMIT: usize = 8;
         let waiting = &NetworkLimiter::new(LIMIT);
         let host = |number: u16| IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, number]);
@@ -209,7 +214,7 @@ mod tests {
         assert_eq!(permits.len(), LIMIT);
         permits.extend(admitted(2));
         assert_eq!(permits.len(), LIMIT + RESERVED);
-        // But one /64 cannot have any number of connections.
+        // The reserved connections of all addresses in one /64 are capped too.
         permits.extend((3..99).flat_map(admitted));
         assert_eq!(permits.len(), LIMIT * CROWDED);
     }

@@ -1,7 +1,7 @@
-//! Who gets a connection to the daemon's port, before any request is read.
+//! Admits connections to the daemon's port, before any request is read.
 //!
-//! [`Slots`] are the listener's share of the file descriptors, [`handshake`] tells members from clients, and
-//! [`Certificates`] are what they are shown.
+//! [`Slots`] limit the listener's use of file descriptors, [`handshake`] tells members from clients, and
+//! [`Certificates`] holds the TLS certificates that both are shown.
 
 #![forbid(unsafe_code)]
 

@@ -1,8 +1,8 @@
 //! The listener's share of the file descriptors.
 //!
-//! A member that cannot open the next file of its log ends. So the listener has a limited number of connections. At the
-//! limit, a new one takes the slot of the connection that has been idle for longest. Requests of clients never keep all
-//! slots busy, so another member always finds one.
+//! A member exits if it cannot open the next file of its log, so the listener must not use up all file descriptors. At
+//! its limit, a new connection replaces the one that has been idle longest. Client requests can never keep all slots
+//! busy, so another member can always connect.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,16 +12,17 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-/// One slot in so many is not for the requests of clients, and another one not for their streams.
+/// One in `SPARE` connection slots is reserved from client requests, and a further one in `SPARE` from client streams.
 const SPARE: usize = 8;
-/// How long a new connection waits for the one that it replaces, before it takes the next.
+/// How long a new connection waits for an evicted one to close, before it evicts another.
 const CLOSES_WITHIN: Duration = Duration::from_millis(100);
-/// How often the log says that the limit is reached.
+/// The minimum interval between log warnings that the connection limit is reached.
 const WARNS_EVERY: Duration = Duration::from_secs(60);
 
-/// The connections of one listener.
+/// Limits the open connections of one listener, and evicts idle ones at the limit.
 pub struct Slots {
-    /// Is asked for each new connection: an operator can change the limit of a running process.
+    /// Returns the connection limit. It is called for each new connection, because an operator can change the limit of
+    /// a running process.
     limit: fn() -> usize,
     table: Mutex<Table>,
 }
@@ -31,7 +32,7 @@ struct Table {
     limit: usize,
     open: usize,
     busy: usize,
-    /// By the order in which they became idle.
+    /// The idle connections, keyed by the order in which they became idle.
     idle: BTreeMap<u64, Arc<Signals>>,
     turns: u64,
     warned: Option<Instant>,
@@ -62,13 +63,13 @@ impl Table {
 }
 
 impl Slots {
-    /// Slots for as many connections as `limit` says at the time.
+    /// Creates slots for as many connections as `limit` returns at any time.
     pub fn new(limit: fn() -> usize) -> Arc<Self> {
         let table = Mutex::default();
         Arc::new(Self { limit, table })
     }
 
-    /// A slot for a new connection; none if all are busy.
+    /// Returns a slot for a new connection, evicting idle connections if necessary. `None` if all slots are busy.
     pub async fn admit(self: &Arc<Self>) -> Option<Arc<Slot>> {
         let limit = (self.limit)();
         loop {
@@ -90,7 +91,7 @@ impl Slots {
         }
     }
 
-    /// Closes the connection that has been idle for longest; none if no connection is idle.
+    /// Closes the connection that has been idle longest. Returns `None` if no connection is idle.
     pub async fn evict(&self) -> Option<()> {
         let (_, oldest) = self.table.lock().idle.pop_first()?;
         oldest.evicted.cancel();
@@ -99,29 +100,29 @@ impl Slots {
     }
 }
 
-/// The slot of one connection, until it is dropped.
+/// One connection's place within the connection limit. Dropping it frees the place.
 pub struct Slot {
     slots: Arc<Slots>,
     signals: Arc<Signals>,
-    /// Locked after the table, never before it.
+    /// Whether the connection is idle or busy. Lock order: the table first, then this.
     usage: Mutex<Usage>,
 }
 
 #[derive(Clone, Copy)]
 enum Usage {
-    /// With its key among the idle ones. If that is gone, it was evicted.
+    /// Idle, with its key in `Table::idle`. If the key is no longer there, the connection was evicted.
     Idle(u64),
-    /// With so many requests.
+    /// Busy with this number of requests.
     Busy(usize),
 }
 
 impl Slot {
-    /// Returns when the connection is to be closed at once.
+    /// Completes when the connection has been evicted and must be closed at once.
     pub async fn evicted(&self) {
         self.signals.evicted.cancelled().await;
     }
 
-    /// Tells one idle period from the next; none while it is busy.
+    /// A number that identifies the connection's current idle period. `None` while the connection is busy.
     pub fn idle_period(&self) -> Option<u64> {
         match *self.usage.lock() {
             Usage::Idle(turn) => Some(turn),
@@ -129,12 +130,14 @@ impl Slot {
         }
     }
 
-    /// Keeps the connection for a client's request. None if it was evicted, or only spare slots are left.
+    /// Marks the connection as busy for a client's request. Returns `None` if it was evicted, or if only reserved slots
+    /// are left.
     pub fn for_client(self: &Arc<Self>) -> Option<Busy> {
         self.occupy(|table| table.busy < table.limit - table.limit.div_ceil(SPARE))
     }
 
-    /// Keeps the connection for another member, a probe, or a request that was let in. None if it was evicted.
+    /// Marks the connection as busy for another member, a health probe or an already admitted request, which may use
+    /// the reserved slots. Returns `None` if it was evicted.
     pub fn for_member(self: &Arc<Self>) -> Option<Busy> {
         self.occupy(|_| true)
     }
@@ -167,11 +170,11 @@ impl Drop for Slot {
     }
 }
 
-/// A connection is not evicted while this lives.
+/// A guard that protects a connection from eviction.
 pub struct Busy(Arc<Slot>);
 
 impl Busy {
-    /// Whether it may last for as long as its client likes. Streams leave slots to short requests.
+    /// Whether the request may become a long-lived stream. Streams must leave some slots free for short requests.
     pub fn may_stream(&self) -> bool {
         let table = self.0.slots.table.lock();
         let is_shared = matches!(*self.0.usage.lock(), Usage::Busy(2..));

@@ -1,4 +1,4 @@
-//! The clients that may speak in clear on a port that otherwise requires TLS.
+//! The clients that may connect without TLS to a Sentinel port that otherwise requires it.
 
 use std::io;
 use std::net::IpAddr;
@@ -12,15 +12,16 @@ use subtle::ConstantTimeEq;
 
 use crate::options::SentinelOptions;
 
-/// Their networks, and the digest of their password. That is no token: whoever overhears it learns only addresses.
+/// The networks that may connect without TLS, and the digest of their password. The password is not an API token, so an
+/// eavesdropper gains only the addresses of nodes.
 pub struct ClearText {
     networks: Vec<IpNet>,
     password: Option<[u8; 32]>,
-    /// Who these clients are without the password; none if they need it.
+    /// The identity of clear-text clients that send no password. `None` if the password is required.
     guest: Option<Identity>,
 }
 
-/// Why `sentinel.password_file` is of no use.
+/// The error for a `sentinel.password_file` that is unreadable or empty.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot read sentinel.password_file {}: {source}", path.display())]
 pub struct PasswordFileError {
@@ -29,7 +30,7 @@ pub struct PasswordFileError {
 }
 
 impl ClearText {
-    /// None unless the options allow clear text.
+    /// Reads the clear-text settings and the password file. Returns `None` unless the options allow clear text.
     ///
     /// # Errors
     /// If the file cannot be read, or is empty.
@@ -51,7 +52,7 @@ impl ClearText {
         self.networks.iter().any(|network| network.contains(&remote))
     }
 
-    /// The time that the comparison takes reveals nothing.
+    /// Whether the client is in a clear-text network and has the right password. The comparison takes constant time.
     pub(crate) fn admits(&self, remote: IpAddr, password: &[u8]) -> bool {
         self.covers(remote)
             && self.password.is_some_and(|it| it.ct_eq(&Sha256::digest(password)).into())

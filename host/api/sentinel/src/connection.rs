@@ -1,4 +1,4 @@
-//! Moves the bytes of one client, within its time limits.
+//! Reads and writes the connection of one Sentinel client, and enforces its timeouts.
 //!
 //! Most connections are idle subscribers. They hold no buffer, and the futures of all other states are boxed so that
 //! their tasks stay small.
@@ -22,7 +22,7 @@ use crate::metrics::{Disconnect, GaugeGuard};
 use crate::request;
 use crate::session::Session;
 
-/// The type of the first record of a TLS connection.
+/// The first byte of a TLS connection: the record type of a handshake.
 const TLS_HANDSHAKE: u8 = 0x16;
 /// How much is read at once, and how much output is collected before it is sent.
 const CHUNK_BYTES: usize = 4_096;
@@ -54,7 +54,7 @@ pub(crate) async fn serve(stream: TcpStream, mut session: Box<Session>) {
     session.server.metrics.disconnected(reason);
 }
 
-/// Tells TLS from clear text by the first byte.
+/// Opens a connection as TLS or clear text, depending on its first byte. Refuses clear text where it is not allowed.
 async fn open(
     mut stream: TcpStream,
     session: &mut Session,
@@ -77,7 +77,8 @@ async fn open(
         return Ok(Box::new(stream));
     }
     server.refusals.refused(remote, "clear text, where the sentinel port speaks TLS");
-    // Closing with unread input resets the connection, and the client may lose the reply.
+    // Read the client's command first: closing with unread input resets the connection, and the client may lose the
+    // reply.
     read(&mut stream, &mut Vec::new()).await?;
     let _ = stream
         .write_all(b"-ERR this port speaks TLS: turn it on for the client's sentinels\r\n")
@@ -103,7 +104,7 @@ async fn open_tls(
     }
 }
 
-/// Appends what arrives next to `input`. It needs no buffer while it waits.
+/// Waits for input and appends it to `input`. No buffer is held while it waits.
 fn read(
     stream: &mut dyn ClientStream,
     input: &mut Vec<u8>,
@@ -123,10 +124,10 @@ fn read(
 struct ClientConnection<'a> {
     stream: Box<dyn ClientStream>,
     session: &'a mut Session,
-    /// The beginning of the next command.
+    /// The received bytes of a command that is not complete yet.
     input: Vec<u8>,
     login_by: Instant,
-    /// When the command in `input` must be complete.
+    /// The deadline by which the partial command in `input` must be complete.
     command_by: Option<Instant>,
 }
 
@@ -153,7 +154,7 @@ impl ClientConnection<'_> {
         }
     }
 
-    /// Whether the client may stay.
+    /// Fails if the client has missed its deadline or its token was revoked.
     fn check(&self) -> Result<(), Disconnect> {
         if self.deadline().is_some_and(|it| it <= Instant::now()) {
             return Err(Disconnect::Timeout);
@@ -197,7 +198,7 @@ impl ClientConnection<'_> {
         Ok(())
     }
 
-    /// Sends these events and all that wait behind them, in few writes.
+    /// Sends these events, and all further events that are already queued, in as few writes as possible.
     async fn forward(&mut self, mut events: Arc<[SentinelEvent]>) -> Result<(), Disconnect> {
         loop {
             self.check()?;

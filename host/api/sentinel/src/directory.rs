@@ -1,4 +1,5 @@
-//! What the follower shares with all connections: the index, how long it is valid, and its events.
+//! The state that the follower task shares with all connections: the index of replica sets, its expiry time, and its
+//! events.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,20 +15,20 @@ use crate::index::NameIndex;
 /// A subscriber that is behind by more broadcasts than this is disconnected.
 pub(crate) const BACKLOG: usize = 1_024;
 
-/// What all subscribers are told.
+/// A message to the connections of all subscribers.
 #[derive(Clone)]
 pub(crate) enum Broadcast {
     Events(Arc<[SentinelEvent]>),
-    /// This member would miss a failover, so they should go to another one.
+    /// This member has lost the quorum and could miss a failover, so subscribers should connect to another member.
     NoQuorum,
 }
 
 pub(crate) struct MasterDirectory {
-    /// The index, and when it expires.
+    /// The index that the quorum has confirmed, and the time at which it expires.
     current: RwLock<(Arc<NameIndex>, Instant)>,
-    /// The same for the replica sets that need no quorum.
+    /// The index of the replica sets that can be served without a quorum, and the time at which it expires.
     undisputed: RwLock<(Arc<NameIndex>, Instant)>,
-    /// They change with every write, so they are not in the index.
+    /// The replication offset of each node. Offsets change with every write, so they are kept outside the index.
     offsets: RwLock<HashMap<NodeId, u64>>,
     broadcasts: broadcast::Sender<Broadcast>,
 }
@@ -42,8 +43,8 @@ impl MasterDirectory {
         }
     }
 
-    /// None without recent contact to the quorum or the nodes. Each command reads the clock, because after a pause of the
-    /// process it may run before any timer.
+    /// The index to answer from, or `None` without recent contact with the quorum or the nodes. Expiry is checked on
+    /// each call, because after a process pause a command may run before any timer.
     pub(crate) fn index(&self) -> Option<Arc<NameIndex>> {
         [&self.current, &self.undisputed].into_iter().find_map(|it| {
             let (index, expires) = &*it.read();
@@ -55,7 +56,7 @@ impl MasterDirectory {
         Instant::now() < self.current.read().1
     }
 
-    /// The index as the quorum has last confirmed it, however long ago.
+    /// The last index that the quorum confirmed, even if it has expired.
     pub(crate) fn last_index(&self) -> Arc<NameIndex> {
         Arc::clone(&self.current.read().0)
     }
@@ -64,7 +65,7 @@ impl MasterDirectory {
         *self.undisputed.write() = (index, expires);
     }
 
-    /// 0 if it is not known.
+    /// A node's replication offset, or 0 if it is not known.
     pub(crate) fn offset(&self, node: &NodeId) -> u64 {
         self.offsets.read().get(node).copied().unwrap_or(0)
     }
@@ -75,7 +76,8 @@ impl MasterDirectory {
 
     pub(crate) fn set(&self, index: Arc<NameIndex>, expires: Instant) {
         if Instant::now() < expires {
-            // The quorum may have confirmed a failover since the nodes were asked.
+            // Expire the index for use without a quorum: the quorum may have confirmed a failover since the nodes were
+            // asked.
             self.undisputed.write().1 = Instant::now();
         }
         *self.current.write() = (index, expires);
@@ -86,7 +88,7 @@ impl MasterDirectory {
     }
 
     pub(crate) fn broadcast(&self, broadcast: Broadcast) {
-        // It fails when nobody has subscribed.
+        // Sending fails only if there are no subscribers.
         let _ = self.broadcasts.send(broadcast);
     }
 }

@@ -1,4 +1,5 @@
-//! The events that lead from one index to the next. Clients compare names, so each name has events of its own.
+//! Derives Sentinel events from the difference between two indexes. Clients match events by master name, so each name
+//! of a replica set gets its own events.
 
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use crate::index::NameIndex;
 use crate::replica_set::{Instance, ReplicaSet};
 use crate::reply::Reply;
 
-/// A channel on which the port publishes.
+/// A Sentinel pub/sub channel on which events are published.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Channel {
     SwitchMaster,
@@ -50,7 +51,7 @@ impl Channel {
 /// One message for subscribers.
 pub(crate) struct SentinelEvent {
     pub(crate) channel: Channel,
-    /// Only clients that may read it get the message.
+    /// The replica set that the event is about. Only clients that may read it get the event.
     pub(crate) set: Arc<ReplicaSet>,
     /// The channel and the text, as two bulk strings.
     pub(crate) encoded: Bytes,
@@ -106,7 +107,8 @@ fn changes(
     } else if !was_up && new.master.is_up() {
         events.extend([(Channel::SdownEnded, master.clone()), (Channel::OdownEnded, master)]);
     } else if has_switched && new.replicas.is_empty() {
-        // node-redis does not hear `+switch-master`, and no `+slave` follows.
+        // Also publish `-sdown`: node-redis ignores `+switch-master`, and without replicas no `+slave` follows to alert
+        // it.
         events.push((Channel::SdownEnded, master));
     }
 
@@ -125,7 +127,7 @@ fn changes(
             _ => {}
         }
     }
-    // Sentinel has no event for a replica that was removed, but its readers must leave it.
+    // Sentinel has no event for a removed replica, so publish `+sdown` to make clients stop reading from it.
     for replica in old.replicas.iter().filter(|it| it.is_up()) {
         if new.replicas.iter().chain([&new.master]).all(|it| it.addr != replica.addr) {
             add(Channel::Sdown, replica);
@@ -149,7 +151,7 @@ mod tests {
     use crate::replica_set::InstanceState;
 
     #[test]
-    fn the_life_of_a_replica_set() {
+    fn each_change_of_a_replica_set_publishes_its_events() {
         let mut set = ReplicaSet::sample("shop/m");
         let mut after = |change: fn(&mut ReplicaSet)| {
             let old = set.clone();

@@ -1,6 +1,6 @@
 //! The fields of masters, replicas and sentinels, with the names and in the order of Sentinel 7.0.
 //!
-//! Portolan keeps no times of pings. Clients parse these fields as numbers, so they are 0.
+//! Portolan does not record ping times. Clients parse the ping fields as numbers, so they are reported as 0.
 
 use portolan_engine::NodeAddr;
 
@@ -11,7 +11,7 @@ use crate::reply::Reply;
 /// The default of `replica-priority`.
 const DEFAULT_PRIORITY: u32 = 100;
 
-/// What all three kinds begin with.
+/// The fields that the entries of masters, replicas and sentinels all begin with.
 struct CommonFields<'a> {
     name: &'a str,
     addr: &'a NodeAddr,

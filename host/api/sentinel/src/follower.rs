@@ -1,7 +1,8 @@
 //! Keeps the directory equal to the store, for as long as the quorum confirms this member's copy.
 //!
-//! The confirmation is a linearizable read. It fails on a leader that is cut off, on a follower of such a leader, and on
-//! a member that has not applied all that is committed. So no answer is older than `quorum_timeout_ms`.
+//! The quorum confirms this member's copy by a linearizable read. The read fails on a partitioned leader, on a follower
+//! of such a leader, and on a member that has not applied all committed entries. So no answer is older than
+//! `quorum_timeout_ms`.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -22,15 +23,16 @@ use crate::replica_set::ReplicaSet;
 use crate::server::SentinelServer;
 use crate::undisputed;
 
-/// How often the quorum is asked within its timeout, so that an election fits in.
+/// How many confirmations are attempted per quorum timeout, so that one election does not let the index expire.
 const CONFIRMATIONS: u32 = 10;
-/// The longest time between two confirmations, and the time between two questions to the other members.
+/// The longest interval between two quorum confirmations, and the interval at which other members are asked for their
+/// Sentinel addresses.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often the leader is asked what the nodes have told it.
+/// How often the nodes' latest reports are fetched from the leader.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Without their offsets.
+/// The latest report of each node, with its replication offset cleared.
 type Reports = HashMap<NodeId, InstanceReport>;
 
 /// The background work of a [`SentinelServer`]. Without it, the server names no master.
@@ -45,7 +47,7 @@ pub struct Follower {
 }
 
 impl Follower {
-    /// `defaults` apply to clusters without settings of their own.
+    /// Creates the follower. `defaults` apply to clusters without settings of their own.
     pub fn new(server: Arc<SentinelServer>, shards: Arc<Shards>, defaults: ShardsOptions) -> Self {
         Self {
             server,
@@ -85,7 +87,8 @@ impl Follower {
         mut reports: watch::Receiver<Reports>,
     ) {
         let mut store = self.server.member.watch(Space::Shards, CLUSTER_PREFIX, Revision::ZERO);
-        // What the member knew before its start, so that early subscribers hear what has changed since.
+        // Start from the state stored before this member started, so that early subscribers get events for what has
+        // changed since.
         self.refresh(Instant::now(), Sentinels::default(), None).await;
         loop {
             tokio::select! {
@@ -94,7 +97,8 @@ impl Follower {
                 _ = sentinels.changed() => {}
             }
             let expires = *expiry.borrow_and_update();
-            // A member that catches up passes through old failovers. Subscribers must hear only the result.
+            // Refresh only while the quorum confirms this copy. A member that catches up replays old failovers, and
+            // subscribers must see only the result.
             if Instant::now() < expires {
                 let sentinels = sentinels.borrow_and_update().clone();
                 let is_news = reports.has_changed().unwrap_or(false);
@@ -108,8 +112,8 @@ impl Follower {
         }
     }
 
-    /// Puts this member's copy of the store into the directory, and returns what has changed. `reports` are given if
-    /// they are new.
+    /// Updates the directory from this member's copy of the store, and returns the events for the changes. `reports` is
+    /// `Some` only if there are new reports.
     async fn refresh(
         &mut self,
         expires: Instant,
@@ -134,7 +138,7 @@ impl Follower {
         events
     }
 
-    /// Returns whether a replica set has changed.
+    /// Decodes the changed cluster documents, and returns whether any replica set has changed.
     fn update_clusters(&mut self, records: &[(Key, Record)]) -> bool {
         let known = self.clusters.iter().map(|(key, (modified, _))| (key, *modified));
         if known.eq(records.iter().map(|(key, record)| (key, record.modified))) {
@@ -161,11 +165,11 @@ impl Follower {
     }
 }
 
-/// Moves the expiry ahead whenever the quorum confirms this member's copy.
+/// Extends the index's expiry time whenever the quorum confirms this member's copy of the store.
 async fn confirm(server: &SentinelServer, expiry: &watch::Sender<Instant>) {
     let timeout = server.quorum_timeout;
     loop {
-        // A read vouches for the moment at which it began, however long it takes.
+        // Count the expiry from the start of the read: a linearizable read proves freshness only as of that moment.
         let began = Instant::now();
         if server.member.state(Consistency::Linearizable).await.is_ok() {
             expiry.send_replace(began + timeout);
@@ -174,10 +178,10 @@ async fn confirm(server: &SentinelServer, expiry: &watch::Sender<Instant>) {
     }
 }
 
-/// Tells the log, the metric and the subscribers when the quorum is lost.
+/// Reports the loss of the quorum to the log, the metric and the subscribers.
 ///
-/// Clients can still subscribe then, since libraries treat an error there as final. They are disconnected once in each
-/// timeout.
+/// Without a quorum, clients can still subscribe, because libraries treat an error from `SUBSCRIBE` as final. Instead,
+/// subscribers are disconnected once per timeout.
 async fn report_expiry(server: &SentinelServer, mut expiry: watch::Receiver<Instant>) {
     let mut had_quorum = false;
     let mut due = Instant::now() + server.quorum_timeout;
@@ -219,7 +223,7 @@ async fn discover(server: &SentinelServer, sentinels: &watch::Sender<Sentinels>)
     }
 }
 
-/// The last reports stand while there is no leader.
+/// Periodically fetches the nodes' reports from the leader. The last reports stay in effect while there is no leader.
 async fn fetch_reports(server: &SentinelServer, shards: &Shards, reports: &watch::Sender<Reports>) {
     loop {
         if let Some(mut found) = shards.inventory.instance_reports(&server.member).await {

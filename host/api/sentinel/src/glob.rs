@@ -2,7 +2,7 @@
 
 /// Whether the pattern matches all of `text`. It takes at most as many steps as the product of their lengths.
 pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
-    // Only the last star ever needs to take more of the text.
+    // Backtrack only to the last `*`: an earlier one never needs to match more of the text.
     let mut last_star = None;
     loop {
         if let [b'*', rest @ ..] = pattern {
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn classes_and_escapes() {
+    fn patterns_support_character_classes_and_escapes() {
         for pattern in ["*", "[-+]sdown", "?[t-r]*n", "[^-]sdow[n", "\\+s*", "[\\]+]*"] {
             assert!(matches(pattern.as_bytes(), b"+sdown"), "{pattern}");
         }
@@ -62,7 +62,7 @@ mod tests {
         }
     }
 
-    /// Tries every length for every star.
+    /// A reference matcher that tries every length for every `*`.
     fn exhaustive(pattern: &[u8], text: &[u8]) -> bool {
         match (pattern, text) {
             ([b'*', rest @ ..], _) => (0..=text.len()).any(|at| exhaustive(rest, &text[at..])),
@@ -73,7 +73,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_agrees_with_an_exhaustive_search(
+        fn matching_agrees_with_an_exhaustive_search(
             pattern in r"(a|b|\*|\*a|\?|\[\^a\]|[\[\]\\-]){0,6}",
             text in "[ab]{0,7}",
         ) {

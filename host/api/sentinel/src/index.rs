@@ -12,17 +12,17 @@ use crate::peers::Sentinels;
 use crate::replica_set::ReplicaSet;
 use crate::reply::{Reply, RespVersion};
 
-/// What commands are answered from. A change makes a new one.
+/// An immutable index of replica sets by name, from which commands are answered. Every change builds a new index.
 #[derive(Default)]
 pub(crate) struct NameIndex {
-    /// Each replica set under its path, and under its short name unless another one has that.
+    /// Each replica set under its path, and also under its short name unless another set has claimed that name.
     pub(crate) names: BTreeMap<String, Arc<ReplicaSet>>,
     pub(crate) sentinels: Sentinels,
     resp2: OnceLock<EncodedMasters>,
     resp3: OnceLock<EncodedMasters>,
 }
 
-/// The entries of `SENTINEL MASTERS`, which redis-py sends before each of its connections.
+/// The pre-encoded reply to `SENTINEL MASTERS`, which redis-py sends before each new connection.
 struct EncodedMasters {
     bytes: Bytes,
     entries: Vec<(Arc<ReplicaSet>, Range<usize>)>,
@@ -32,7 +32,8 @@ impl NameIndex {
     pub(crate) fn new(mut sets: Vec<Arc<ReplicaSet>>, sentinels: Sentinels) -> Self {
         let paths = sets.iter().map(|set| (set.path.clone(), Arc::clone(set)));
         let mut names: BTreeMap<_, _> = paths.collect();
-        // The first claim wins, so that a new cluster never takes the clients of another.
+        // Explicit names come first, and then the oldest cluster wins, so that a new cluster does not take over
+        // another's clients.
         sets.sort_by_key(|set| (set.sentinel_name.is_none(), set.created));
         for set in sets {
             names.entry(set.short_name().to_owned()).or_insert(set);
@@ -40,20 +41,20 @@ impl NameIndex {
         Self { names, sentinels, ..Self::default() }
     }
 
-    /// The replica sets with these paths, under the names that they have here.
+    /// A copy of the index with only the replica sets at these paths, under the same names.
     pub(crate) fn only(&self, paths: &BTreeSet<String>) -> Self {
         let mut names = self.names.clone();
         names.retain(|_, set| paths.contains(&set.path));
         Self { names, sentinels: self.sentinels.clone(), ..Self::default() }
     }
 
-    /// A replica set that the client may not read does not exist for it.
+    /// Looks up a replica set by name. A set that the client may not read is treated as missing.
     pub(crate) fn find(&self, name: &[u8], who: &Identity) -> Option<(&str, &ReplicaSet)> {
         let (name, set) = self.names.get_key_value(str::from_utf8(name).ok()?)?;
         set.is_visible_to(who).then_some((name, set))
     }
 
-    /// The names that have a master for this client.
+    /// The names and replica sets that have a master and that this client may read.
     pub(crate) fn masters(&self, who: &Identity) -> Vec<(&String, &Arc<ReplicaSet>)> {
         self.with_master().filter(|(_, set)| set.is_visible_to(who)).collect()
     }

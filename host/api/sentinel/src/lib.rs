@@ -1,6 +1,6 @@
 //! The protocol of Redis Sentinel: it tells clients where the master and the replicas of a replica set are.
 //!
-//! The port reports what the store and the leader say, and changes nothing.
+//! The Sentinel port is read-only: it reports what the store and the leader say, and changes nothing.
 //!
 //! ```text
 //! store, other members ──> follower ──> directory ──> session ──> connection ──> client

@@ -1,4 +1,4 @@
-//! Who a client is. The tokens, the throttling and the audit are those of the API.
+//! Authenticates Sentinel clients, with the same tokens, throttling and audit as the HTTP API.
 
 use std::net::IpAddr;
 
@@ -8,20 +8,21 @@ use portolan_access::{
 
 use crate::server::SentinelServer;
 
-/// Who a client is before it has sent a password; none if it needs one.
+/// The identity of a client that has sent no password, or `None` if it needs one.
 pub(crate) fn without_token(
     server: &SentinelServer,
     certificate: Option<&str>,
 ) -> Option<Identity> {
     let shown = Credentials { token: None, certificate };
     let who = server.security.access.identify(shown).ok()?;
-    // The API may be on loopback and let everybody in, while this port is not.
+    // Accept anonymous clients only if this port is open: the API may admit everybody on loopback while this port is
+    // exposed.
     let is_known = who.kind() != IdentityKind::Anonymous || server.security.is_open;
     (is_known && may_read_clusters(&who).is_ok()).then_some(who)
 }
 
-/// The holder of a token or of the port's own password, or the error for the client. A wrong one is refused after a
-/// growing delay.
+/// Authenticates a client by a token or by the port's own password, or returns the error reply. A wrong credential is
+/// refused after a growing delay.
 pub(crate) async fn with_token(
     server: &SentinelServer,
     remote: IpAddr,

@@ -15,7 +15,7 @@ pub(crate) enum Disconnect {
     Protocol,
     /// The client did not log in, or finish a command, in time.
     Timeout,
-    /// The client does not take what it is sent.
+    /// The client does not read its replies or events in time.
     Slow,
     Revoked,
     NoQuorum,
@@ -80,7 +80,7 @@ fn register<M: Collector + Clone + 'static>(
     Ok(metric)
 }
 
-/// Adds one to a gauge while it lives.
+/// A guard that increments a gauge, and decrements it when dropped.
 pub(crate) struct GaugeGuard(IntGauge);
 
 impl GaugeGuard {

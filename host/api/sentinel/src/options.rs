@@ -14,22 +14,24 @@ use serde::{Deserialize, Serialize};
 pub struct SentinelOptions {
     /// The listen address. Without it, the port is off.
     pub listen: Option<SocketAddr>,
-    /// `host:port` under which the other members name this port to their clients.
+    /// The `host:port` of this Sentinel port that the other members give to their clients.
     pub advertise: Option<String>,
-    /// The networks whose clients may speak in clear, such as `["10.1.0.0/16"]`. With the password in
+    /// The networks whose clients may connect without TLS, such as `["10.1.0.0/16"]`. With the password in
     /// `password_file`, they see all replica sets.
     pub clear_text_networks: Vec<IpNet>,
-    /// The file that holds the password of those clients and nothing else. Do not use a token.
+    /// A file that holds only the password for clients in `clear_text_networks`. Do not use an API token.
     pub password_file: Option<PathBuf>,
-    /// The replica sets that those clients see without a password, such as `["shop/cache", "blog/*"]`.
+    /// The replica sets that clients in `clear_text_networks` see without a password, such as
+    /// `["shop/cache", "blog/*"]`.
     pub public_sets: Vec<Pattern>,
-    /// How long after its last contact with the quorum this member still names the masters that it has stored.
+    /// How long this member still reports its stored masters after its last contact with the quorum.
     pub quorum_timeout_ms: u64,
-    /// Whether it names no master after that. Otherwise it names one that all of its replicas still follow.
+    /// Whether this member reports no master once `quorum_timeout_ms` has passed. Otherwise it still reports a master
+    /// that all of its replicas follow.
     pub require_quorum: bool,
-    /// The most open connections.
+    /// The maximum number of open connections.
     pub max_connections: usize,
-    /// How long a client may take to log in, to finish a command, and to take a reply or an event.
+    /// How long a client may take to log in, to send a complete command, and to read a reply or an event.
     pub client_timeout_ms: u64,
 }
 
@@ -55,7 +57,7 @@ pub enum SentinelOptionError {
     /// A number is out of its range.
     #[error("sentinel.{option} must be from {} to {}", range.start(), range.end())]
     OutOfRange {
-        /// Its name.
+        /// The name of the option.
         option: &'static str,
         range: RangeInclusive<u64>,
     },
@@ -75,7 +77,7 @@ impl SentinelOptions {
     /// Checks the options.
     ///
     /// # Errors
-    /// The first one that is wrong.
+    /// The first invalid option.
     pub fn check(&self) -> Result<(), SentinelOptionError> {
         if let Some(wrong) = self.public_sets.iter().find(|it| !it.to_string().contains(['/', '*']))
         {
@@ -94,7 +96,8 @@ impl SentinelOptions {
         within("client_timeout_ms", self.client_timeout_ms, 100..=600_000)
     }
 
-    /// Where clients reach a port that is bound to `bound`, on a member that advertises `member`.
+    /// The address at which clients reach the Sentinel port, given its `bound` address and the member's own advertised
+    /// address.
     pub fn advertised(&self, bound: SocketAddr, member: &str) -> String {
         match (&self.advertise, member.rsplit_once(':')) {
             (Some(address), _) => address.clone(),

@@ -7,11 +7,12 @@ use futures_util::future::join_all;
 use portolan_consensus::{Member, MemberId};
 use portolan_engine::NodeAddr;
 
-/// The question is empty. The answer is `host:port`, or empty from a member without the port.
+/// The topic of the request for a member's Sentinel address. The request is empty. The answer is `host:port`, or empty
+/// if the member has no Sentinel port.
 const TOPIC: &str = "sentinel-address";
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Tells the members that ask where this member's Sentinel port is, or that it has none.
+/// Registers the handler that tells other members this member's Sentinel address, or that it has none.
 pub fn advertise(member: &Member, address: Option<String>) {
     let answer = address.unwrap_or_default().into_bytes();
     member.on_ask(TOPIC, move |_| std::future::ready(answer.clone()));
@@ -20,12 +21,12 @@ pub fn advertise(member: &Member, address: Option<String>) {
 /// The group, as Sentinel's clients see it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Sentinels {
-    /// The majority of the voters.
+    /// The number of voters that make a majority.
     pub(crate) quorum: usize,
     pub(crate) others: BTreeMap<MemberId, OtherSentinel>,
 }
 
-/// Another member that has the port.
+/// Another member that has a Sentinel port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct OtherSentinel {
     pub(crate) run_id: String,
@@ -34,12 +35,13 @@ pub(crate) struct OtherSentinel {
 }
 
 impl Sentinels {
-    /// Before any other member has answered.
+    /// The initial view of the group, with no other sentinels known yet.
     pub(crate) fn new(member: &Member) -> Self {
         Self { quorum: member.voters().len() / 2 + 1, others: BTreeMap::new() }
     }
 
-    /// Asks all other members. One that does not answer keeps its last address.
+    /// Asks all other members for their Sentinel addresses. A member that does not answer keeps its last address and is
+    /// marked down.
     pub(crate) async fn refreshed(&self, member: &Member) -> Self {
         let ids = member.addresses().into_keys().filter(|id| *id != member.id());
         let asked = ids.map(|id| async move {
@@ -55,7 +57,7 @@ impl Sentinels {
     }
 }
 
-/// A member's id as 40 hexadecimal digits, which differ from group to group.
+/// A member's Sentinel run id: 40 hexadecimal digits made of the group's id and the member's id.
 pub(crate) fn run_id(member: &Member, id: MemberId) -> String {
     format!("{:0<24.24}{id:016x}", member.group_id().unwrap_or_default())
 }

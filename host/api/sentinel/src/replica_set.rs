@@ -10,11 +10,11 @@ use portolan_shards::{Cluster, InstanceReport, Node, Outage, ShardsOptions};
 /// The part of a cluster's document that Sentinel's protocol can express.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ReplicaSet {
-    /// `namespace/cluster`.
+    /// The cluster's path, as `namespace/cluster`.
     pub(crate) path: String,
     pub(crate) sentinel_name: Option<String>,
     pub(crate) created: Revision,
-    /// The version of its topology.
+    /// The version of the cluster's topology, reported as `config-epoch`.
     pub(crate) epoch: u64,
     pub(crate) down_after_ms: u64,
     pub(crate) is_handing_over: bool,
@@ -35,10 +35,10 @@ pub(crate) struct Instance {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum InstanceState {
     Up,
-    /// It answers, but cannot store writes, or is a replica that is drained or lacks data.
+    /// The node answers, but it cannot store writes, or it is a replica that is drained or lacks data.
     Unfit,
     Down,
-    /// Another server answers at its address.
+    /// A different server answers at the node's address.
     Stranger,
 }
 
@@ -63,7 +63,7 @@ impl Instance {
 }
 
 impl ReplicaSet {
-    /// None for a sharded cluster.
+    /// Builds the replica set of a cluster. Returns `None` for a sharded cluster, or one without a master.
     pub(crate) fn new(
         path: &str,
         created: Revision,
@@ -93,7 +93,7 @@ impl ReplicaSet {
         })
     }
 
-    /// The same with what its nodes have told the leader.
+    /// A copy of the replica set, updated with what its nodes have reported to the leader.
     pub(crate) fn with(&self, reports: &HashMap<NodeId, InstanceReport>) -> Self {
         let mut set = self.clone();
         set.replicas.retain(|it| reports.get(&it.id).is_none_or(|report| report.is_announced));
@@ -109,13 +109,13 @@ impl ReplicaSet {
         set
     }
 
-    /// The name that it claims besides its path.
+    /// The replica set's name besides its path: its `sentinel_name`, or else the cluster's name.
     pub(crate) fn short_name(&self) -> &str {
         let cluster = self.path.rsplit('/').next().unwrap_or_default();
         self.sentinel_name.as_deref().unwrap_or(cluster)
     }
 
-    /// Where writes go; none while a stranger has the master's address.
+    /// The master's address, or `None` while a different server answers there.
     pub(crate) fn master_addr(&self) -> Option<&NodeAddr> {
         (self.master.state != InstanceState::Stranger).then_some(&self.master.addr)
     }

@@ -14,7 +14,7 @@ pub(crate) enum RespVersion {
     Three = 3,
 }
 
-/// What waits to be sent to one client. It holds no memory while it is empty.
+/// The buffered output for one client. It holds no memory while it is empty.
 #[derive(Default)]
 pub(crate) struct Reply {
     pub(crate) version: RespVersion,
@@ -38,7 +38,7 @@ impl Reply {
         self.line('+', text)
     }
 
-    /// `text` begins with a code, such as `ERR`.
+    /// Writes an error reply. `text` must begin with an error code, such as `ERR`.
     pub(crate) fn error(&mut self, text: &str) -> &mut Self {
         self.line('-', text.replace(['\r', '\n'], " "))
     }
@@ -92,13 +92,13 @@ impl Reply {
         }
     }
 
-    /// Copies what is RESP already.
+    /// Appends bytes that are already encoded as RESP.
     pub(crate) fn encoded(&mut self, bytes: &[u8]) -> &mut Self {
         self.tail.extend_from_slice(bytes);
         self
     }
 
-    /// As [`Self::encoded`], without a copy.
+    /// Appends shared bytes that are already encoded as RESP. Unlike [`Self::encoded`], it does not copy them.
     pub(crate) fn shared(&mut self, bytes: Bytes) {
         self.finish_tail();
         self.chunks.push(bytes);
@@ -114,7 +114,7 @@ impl Reply {
         self.chunks.iter().map(Bytes::len).sum::<usize>() + self.tail.len()
     }
 
-    /// Takes out all that was written.
+    /// Removes and returns all buffered output.
     pub(crate) fn take(&mut self) -> Vec<Bytes> {
         self.finish_tail();
         take(&mut self.chunks)

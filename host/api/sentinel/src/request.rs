@@ -1,37 +1,38 @@
-//! Reads commands: arrays of bulk strings, which are the same in RESP2 and RESP3, and lines that people type.
+//! Parses commands: arrays of bulk strings, which are the same in RESP2 and RESP3, and inline commands.
 //!
 //! A length is checked before its bytes arrive, and nothing nests. So a client cannot make the parser allocate.
 
-/// The longest command, with its framing.
+/// The maximum size of a command in bytes, including its framing.
 pub const MAX_BYTES: usize = 4_096;
-/// The most words of a command, with its name.
+/// The maximum number of words in a command, including its name.
 pub const MAX_WORDS: usize = 128;
 
 /// One command.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Request<'a> {
-    /// Its name and arguments; none for an empty line.
+    /// The command's name and arguments. Empty for an empty line.
     pub words: Vec<&'a [u8]>,
-    /// How many bytes of the input it takes.
+    /// The number of input bytes that the command occupies.
     pub length: usize,
 }
 
 /// Input after which the connection is closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ProtocolError {
-    /// More than [`MAX_BYTES`].
+    /// The command is longer than [`MAX_BYTES`].
     #[error("a command has at most {MAX_BYTES} bytes")]
     TooLong,
-    /// More than [`MAX_WORDS`].
+    /// The command has more than [`MAX_WORDS`] words.
     #[error("a command has at most {MAX_WORDS} words")]
     TooManyWords,
-    /// Another type, or a wrong length.
+    /// The command contains a RESP type other than a bulk string, or a wrong length.
     #[error("a command is an array of bulk strings, each with its length")]
     Malformed,
-    /// A quote that does not end with its word.
+    /// An inline command has a quote that is not closed at the end of its word.
     #[error("unbalanced quotes in request")]
     Quotes,
-    /// A web page can have a browser send this, with commands in the body.
+    /// The input is an HTTP request. It is refused because a web page could make a browser send one with commands in
+    /// its body.
     #[error("this port speaks Sentinel's protocol, not HTTP")]
     Http,
 }
@@ -39,7 +40,7 @@ pub enum ProtocolError {
 /// The first command of `input`; none if it is not complete yet.
 ///
 /// # Errors
-/// When no further bytes could make it a command.
+/// When no further bytes could make the input a valid command.
 pub fn parse(input: &[u8]) -> Result<Option<Request<'_>>, ProtocolError> {
     let input = &input[..input.len().min(MAX_BYTES)];
     let request = match input.first() {
@@ -77,7 +78,7 @@ fn array(input: &[u8]) -> Result<Option<Request<'_>>, ProtocolError> {
     Ok(Some(Request { words, length }))
 }
 
-/// Takes a line such as `$5`, and returns its number.
+/// Consumes a header line such as `$5`, and returns its number.
 fn header(rest: &mut &[u8], kind: u8) -> Result<Option<usize>, ProtocolError> {
     let Some(line) = first_line(rest) else {
         return Ok(None);
@@ -117,7 +118,7 @@ fn inline(input: &[u8]) -> Result<Option<Request<'_>>, ProtocolError> {
     }
 }
 
-/// A word without its quotes, and what follows it.
+/// Splits off the first word of an inline command, without its quotes, and returns it with the rest of the line.
 fn first_word(line: &[u8]) -> Result<(&[u8], &[u8]), ProtocolError> {
     let [quote @ (b'"' | b'\''), quoted @ ..] = line else {
         let end = line.iter().position(u8::is_ascii_whitespace);
@@ -138,7 +139,7 @@ mod tests {
     use crate::reply::Reply;
 
     #[test]
-    fn each_fault_is_named() {
+    fn each_kind_of_invalid_input_gets_its_protocol_error() {
         for (input, error) in [
             ("*129\r\n", ProtocolError::TooManyWords),
             (&format!("{}\n", "a ".repeat(129)), ProtocolError::TooManyWords),
@@ -175,7 +176,7 @@ mod tests {
         }
 
         #[test]
-        fn later_bytes_change_no_verdict(input in "([*$][0-2]\r\n|\r\n|[a '\"*$-]){0,12}") {
+        fn further_input_never_changes_a_parse_result(input in "([*$][0-2]\r\n|\r\n|[a '\"*$-]){0,12}") {
             let input = input.as_bytes();
             for cut in 0..input.len() {
                 let early = parse(&input[..cut]);

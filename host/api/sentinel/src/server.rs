@@ -21,11 +21,11 @@ use crate::metrics::{Disconnect, SentinelMetrics};
 use crate::options::SentinelOptions;
 use crate::session::Session;
 
-/// After a failover, all clients connect at once.
+/// The listen backlog. It is large because all clients reconnect at once after a failover.
 const ACCEPT_QUEUE: u32 = 4_096;
 /// Bounds the kernel's memory for a client that does not read.
 const SEND_BUFFER_BYTES: u32 = 64 << 10;
-/// Subscribers are silent, so only TCP finds those whose machine is gone.
+/// TCP keepalive settings. Subscribers send nothing, so only keepalives detect that their machine is gone.
 const KEEPALIVE: TcpKeepalive = TcpKeepalive::new().with_time(Duration::from_secs(120));
 /// The pause after an error of `accept`, such as a lack of descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(250);
@@ -33,7 +33,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(250);
 /// Binds the port, on the current runtime. Connections inherit its socket options.
 ///
 /// # Errors
-/// The system's.
+/// The operating system's error, if the port cannot be bound.
 pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = match address {
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
@@ -47,15 +47,15 @@ pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     socket.listen(ACCEPT_QUEUE)
 }
 
-/// Who is let in.
+/// The authentication and TLS settings of the Sentinel port.
 pub struct PortSecurity {
-    /// Whether clients may speak in clear and, if `access` lets everybody in, without a token.
+    /// Whether all clients may connect without TLS and, if `access` admits everybody, without a token.
     pub is_open: bool,
-    /// Who may speak in clear although the port is not open.
+    /// The clients that may connect without TLS although the port is not open.
     pub clear_text: Option<ClearText>,
     /// The tokens and roles.
     pub access: Arc<Access>,
-    /// What clients over TLS are shown.
+    /// The TLS certificates that the port presents.
     pub certificates: Arc<Certificates>,
     /// How many connections of one address may wait for their login, unless the port is open.
     pub handshakes: usize,
@@ -75,7 +75,7 @@ pub struct SentinelServer {
 }
 
 impl SentinelServer {
-    /// A server that knows nothing until its [`Follower`](crate::Follower) runs.
+    /// Creates the server. It knows no replica sets until its [`Follower`](crate::Follower) runs.
     ///
     /// # Errors
     /// If the registry has its metrics already.
@@ -135,7 +135,7 @@ impl SentinelServer {
     fn refuse(&self, stream: TcpStream, remote: IpAddr, reason: &str) {
         self.refusals.refused(remote, reason);
         self.metrics.disconnected(Disconnect::Limit);
-        // Clients know these words, and try the next sentinel. The socket does not block.
+        // Send Redis's exact wording, which makes clients try the next sentinel. The write does not block.
         if let Ok(mut stream) = stream.into_std() {
             let _ = stream.write(b"-ERR max number of clients reached\r\n");
         }

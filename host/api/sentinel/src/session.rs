@@ -1,7 +1,8 @@
-//! The state of one client, and the commands that change it. `sentinel`, `info` and `commands` have those that only read.
+//! The state of one Sentinel client, and the commands that change it. The read-only commands are in `sentinel`, `info`
+//! and `commands`.
 //!
-//! An error is the text that the client gets. Where Sentinel has the same error, it has Sentinel's words: libraries
-//! compare them.
+//! Errors in this module are the strings that the client receives. Where Redis Sentinel has the same error, its exact
+//! wording is used, because libraries compare it.
 
 mod commands;
 mod info;
@@ -23,7 +24,7 @@ use crate::subscriptions::{Matching, Subscriptions};
 /// The release of Redis whose Sentinel the replies follow. Libraries choose commands by it.
 const REDIS_VERSION: &str = "7.0.0";
 const MAX_CLIENT_NAME_BYTES: usize = 256;
-/// Longer than the name of any command, and shorter than any token.
+/// The longest word that an error reply may quote: longer than any command name, and shorter than any token.
 const MAX_KEYWORD_BYTES: usize = 24;
 const NO_AUTH: &str = "NOAUTH Authentication required.";
 
@@ -32,13 +33,13 @@ pub(crate) struct Session {
     pub(crate) remote: IpAddr,
     pub(crate) reply: Reply,
     pub(crate) subscriptions: Subscriptions,
-    /// False in clear on a port that is not open.
+    /// Whether API tokens are accepted as passwords. False on a clear-text connection to a port that is not open.
     pub(crate) takes_tokens: bool,
     id: u64,
     name: Option<Box<[u8]>>,
-    /// None until the client has logged in.
+    /// The client's identity. `None` until it has logged in.
     who: Option<Identity>,
-    /// Counts against the limit of its address until then.
+    /// Counts the connection against its address's limit of pending logins, until the client has logged in.
     permit: Option<ConnectionPermit>,
 }
 
@@ -80,7 +81,7 @@ impl Session {
         self.who.is_some()
     }
 
-    /// Whether its token has ended, or its role has changed, since its login.
+    /// Whether the client's token has expired or was revoked, or its role has changed, since it logged in.
     pub(crate) fn is_revoked(&self) -> bool {
         let access = &self.server.security.access;
         self.who.as_ref().is_some_and(|who| !access.still_admits(who))
@@ -92,7 +93,7 @@ impl Session {
         }
     }
 
-    /// Writes the reply to a command. Breaks if the client wants to leave.
+    /// Executes a command and buffers its reply. Returns `Break` after `QUIT`.
     pub(crate) async fn execute(&mut self, words: &[&[u8]]) -> ControlFlow<()> {
         let [command, arguments @ ..] = words else {
             return ControlFlow::Continue(());
@@ -122,7 +123,8 @@ impl Session {
         ControlFlow::Continue(())
     }
 
-    /// In RESP2, a subscriber could not tell a reply from an event.
+    /// Whether the client is a RESP2 subscriber, which may use only pub/sub commands because it cannot tell a reply
+    /// from an event.
     fn only_listens(&self) -> bool {
         self.reply.version == RespVersion::Two && !self.subscriptions.is_empty()
     }
@@ -169,7 +171,7 @@ impl Session {
         };
     }
 
-    /// The token says who the client is, so a user's name is ignored.
+    /// Handles `AUTH`. A user name is ignored, because the token alone identifies the client.
     async fn auth(&mut self, arguments: &[&[u8]]) -> Result<(), String> {
         match arguments {
             [] => return Err(wrong_arity("auth")),
@@ -252,7 +254,8 @@ impl Session {
     }
 }
 
-/// A word in lower case, safe to quote in an error: a token in the wrong place is not repeated.
+/// Lower-cases a word and makes it safe to quote in an error. A long word becomes `...`, so that a misplaced token is
+/// not echoed.
 fn keyword(word: &[u8]) -> String {
     match word.len() <= MAX_KEYWORD_BYTES {
         true => word.escape_ascii().to_string().to_ascii_lowercase(),

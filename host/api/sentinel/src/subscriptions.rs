@@ -1,4 +1,4 @@
-//! The channels and patterns of one client.
+//! The pub/sub subscriptions of one client: its channels and patterns.
 
 use prometheus::IntGauge;
 use std::sync::Arc;
@@ -10,7 +10,8 @@ use crate::glob;
 use crate::metrics::{Disconnect, GaugeGuard};
 use crate::reply::Reply;
 
-/// Sentinel has about 45 channels, and a monitor may name each.
+/// The maximum number of subscriptions per connection. Sentinel has about 45 channels, and a monitor may subscribe to
+/// each.
 const MAX_SUBSCRIPTIONS: usize = 64;
 const MAX_NAME_BYTES: usize = 64;
 
@@ -24,7 +25,8 @@ pub(crate) enum Matching {
 struct Subscription {
     matching: Matching,
     name: Box<[u8]>,
-    /// Which of [`Channel::ALL`] it selects, so that no pattern is evaluated for an event.
+    /// Which of [`Channel::ALL`] this subscription matches. Precomputed, so that delivering an event evaluates no
+    /// pattern.
     channels: [bool; Channel::ALL.len()],
 }
 
@@ -37,7 +39,8 @@ impl Subscription {
 #[derive(Default)]
 pub(crate) struct Subscriptions {
     all: Vec<Subscription>,
-    /// Only while there is a subscription: events wake no other connection.
+    /// The receiver of events. It exists only while there is a subscription, so that events do not wake other
+    /// connections.
     feed: Option<(Receiver<Broadcast>, GaugeGuard)>,
 }
 
@@ -50,7 +53,7 @@ impl Subscriptions {
         self.all.iter().any(|it| it.is(matching, name))
     }
 
-    /// Adds all of them, or none.
+    /// Subscribes to all of `names`, or to none if that would exceed a limit.
     pub(crate) fn add(
         &mut self,
         matching: Matching,
@@ -82,12 +85,12 @@ impl Subscriptions {
         Ok(())
     }
 
-    /// Receives the directory's events from now on.
+    /// Starts receiving the directory's events, if that has not happened yet.
     pub(crate) fn listen(&mut self, directory: &MasterDirectory, subscribers: &IntGauge) {
         self.feed.get_or_insert_with(|| (directory.subscribe(), GaugeGuard::new(subscribers)));
     }
 
-    /// Without names, removes all of this kind.
+    /// Unsubscribes from `names`, or from all channels or all patterns if `names` is empty.
     pub(crate) fn remove(&mut self, matching: Matching, names: &[&[u8]], reply: &mut Reply) {
         let kind = match matching {
             Matching::Exact => "unsubscribe",
@@ -114,7 +117,7 @@ impl Subscriptions {
         reply.push(3).string(kind).optional(name).integer(self.all.len() as u64);
     }
 
-    /// Waits for events. Dropping the future loses none.
+    /// Waits for the next events. Cancel-safe: dropping the future loses no event.
     pub(crate) async fn next(&mut self) -> Result<Arc<[SentinelEvent]>, Disconnect> {
         let Some((feed, _)) = &mut self.feed else {
             return std::future::pending().await;

@@ -1,4 +1,5 @@
-//! Without the quorum, a member names the masters of which the nodes themselves show that they were not replaced.
+//! Keeps answering without a quorum, for each replica set whose nodes themselves confirm that its master has not been
+//! replaced.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,14 +12,15 @@ use tokio::time::{Instant, sleep_until};
 use crate::replica_set::ReplicaSet;
 use crate::server::SentinelServer;
 
-/// How often the nodes are asked.
+/// How often the nodes are checked while the quorum is missing.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// How long their answers count, from the first question on. Nodes that hang take a second of that.
+/// How long the nodes' answers stay valid, counted from the start of a check. Nodes that hang use up a second of that.
 const VALID: Duration = Duration::from_secs(3);
-/// How many replica sets are asked at a time.
+/// How many replica sets are checked concurrently.
 const AT_ONCE: usize = 256;
 
-/// Runs until it is dropped. It begins before the quorum's last confirmation expires, so clients notice no gap.
+/// Checks the nodes whenever the quorum's confirmation is overdue, until it is dropped. Checks begin before the
+/// confirmation expires, so that clients notice no gap.
 pub(crate) async fn watch(
     server: &SentinelServer,
     shards: &Shards,
@@ -43,7 +45,7 @@ pub(crate) async fn watch(
     }
 }
 
-/// The path of a replica set whose master is undisputed.
+/// Returns the replica set's path if its nodes confirm that its master has not been replaced.
 async fn check(shards: &Shards, set: Arc<ReplicaSet>) -> Option<String> {
     let cluster_ref = set.path.parse().ok()?;
     shards.inventory.is_undisputed(&cluster_ref, set.master_addr()?).await.then(|| set.path.clone())

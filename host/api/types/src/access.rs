@@ -14,17 +14,18 @@ const ACCESS: &str = "/api/v1/access";
 /// Who the client is, and what it may do.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Me {
-    /// Its name in the audit.
+    /// The client's name, as the audit log shows it.
     pub name: String,
     /// How the client has proved who it is.
     pub kind: IdentityKind,
-    /// The name of its role.
+    /// The name of the client's role.
     pub role: String,
-    /// What that role is for.
+    /// The description of the client's role.
     pub description: String,
-    /// What that role allows.
+    /// The rules of the client's role.
     pub rules: Vec<Rule>,
-    /// What a built-in role also allows, in scopes that clients of release 0.1.0 cannot read in `rules`.
+    /// Further rules of a built-in role, in scopes added after release 0.1.0. They are listed apart because clients of
+    /// that release could not parse them in `rules`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub added_rules: Vec<Rule>,
 }
@@ -32,24 +33,24 @@ pub struct Me {
 /// All tokens.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Tokens {
-    /// By name, without their secrets.
+    /// The tokens, sorted by name and without their secrets.
     pub tokens: Vec<TokenView>,
 }
 
 /// All roles.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Roles {
-    /// By name.
+    /// The roles, sorted by name.
     pub roles: Vec<RoleView>,
 }
 
-/// A new token. This is the only answer that ever has the secret.
+/// A new token. This is the only response that ever contains the token's secret.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct CreatedToken {
-    /// What lists show of it.
+    /// The token's details, as in the list of tokens.
     #[serde(flatten)]
     pub view: TokenView,
-    /// The secret; none if a client certificate is let in instead.
+    /// The token's secret. Absent if the client authenticates with a certificate instead.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub token: Option<Zeroizing<String>>,
@@ -60,19 +61,20 @@ pub fn me() -> Call<Me> {
     Call::new(Method::GET, format!("{ACCESS}/me"))
 }
 
-/// Where people sign in.
+/// The OpenID Connect provider at which people sign in.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct IdentityProvider {
-    /// The client adds `redirect_uri`, `state`, `code_challenge_method=S256`, and its challenge as both `code_challenge` and `nonce`.
+    /// The provider's authorization URL. The client adds `redirect_uri`, `state`, `code_challenge_method=S256`, and its
+    /// challenge as both `code_challenge` and `nonce`.
     pub authorization_url: url::Url,
 }
 
-/// Asks where people sign in.
+/// Reads the OpenID Connect provider at which people sign in.
 pub fn identity_provider() -> Call<IdentityProvider> {
     Call::new(Method::GET, format!("{ACCESS}/sign-in"))
 }
 
-/// Begins a session.
+/// Signs in with a proof from the identity provider, and returns a session token.
 pub fn sign_in(proof: &SignIn) -> Call<CreatedToken> {
     Call::new(Method::POST, format!("{ACCESS}/sign-in")).with(proof)
 }
@@ -87,7 +89,7 @@ pub fn tokens() -> Call<Tokens> {
     Call::new(Method::GET, format!("{ACCESS}/tokens"))
 }
 
-/// Makes a token.
+/// Creates a token.
 pub fn create_token(token: &NewToken) -> Call<CreatedToken> {
     Call::new(Method::POST, format!("{ACCESS}/tokens")).with(token)
 }

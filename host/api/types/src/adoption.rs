@@ -1,4 +1,4 @@
-//! Taking over what a provider has: its zones, their record sets, and services in place of those.
+//! Calls that adopt a provider's existing zones and record sets, and convert record sets into services.
 
 use http::Method;
 pub use portolan_adoption::{
@@ -33,7 +33,7 @@ pub fn existing(zone: &ZoneName, filter: &ExistingFilter) -> Call<ExistingSets> 
     Call::new(Method::GET, with_query(&(zone_path(zone) + "/existing"), filter))
 }
 
-/// Makes record sets desired as the provider has them.
+/// Adopts record sets: stores them as desired records, exactly as the provider has them.
 pub fn adopt(zone: &ZoneName, spec: &AdoptionSpec, dry_run: bool) -> Call<AdoptionReport> {
     post(zone, "/adopt", dry_run).with(spec)
 }

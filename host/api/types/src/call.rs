@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::Via;
 
-/// The header with [`Call::subject`], percent-encoded.
+/// The request header that carries [`Call::subject`], percent-encoded.
 pub const SUBJECT_HEADER: &str = "portolan-subject";
 
 /// A request whose answer is an `A`.
@@ -20,21 +20,22 @@ pub struct Call<A> {
     pub path: String,
     /// The JSON body, if there is one.
     pub body: Option<Value>,
-    /// What must hold for a change to be made.
+    /// The precondition of a change, sent as `If-Match` or `If-None-Match`.
     pub precondition: Option<Precondition>,
-    /// The key or the zone that it is about, where its path does not say so. A refusal suggests a right for that one.
+    /// The key or zone that the request is about, if its path does not name it. A refusal then suggests the right for
+    /// exactly that key or zone.
     pub subject: Option<String>,
-    /// What the history of a zone calls the change.
+    /// How the change is labelled in a zone's history, such as an import or an apply.
     pub via: Option<Via>,
     answer: PhantomData<fn() -> A>,
 }
 
-/// What must hold for a change to be made.
+/// A condition under which a change is made, sent as `If-Match` or `If-None-Match`.
 #[derive(Debug, Clone)]
 pub enum Precondition {
-    /// There is no document yet.
+    /// The document must not exist yet.
     Absent,
-    /// The document still has this `ETag`.
+    /// The document must still have this `ETag`.
     Unchanged(String),
 }
 
@@ -52,7 +53,7 @@ impl<A> Call<A> {
         }
     }
 
-    /// The same request without the type of its answer, so that the code that sends it is compiled once.
+    /// Erases the type of the answer, so that the code that sends requests is compiled only once.
     pub fn untyped(self) -> Call<()> {
         Call {
             method: self.method,
@@ -65,25 +66,25 @@ impl<A> Call<A> {
         }
     }
 
-    /// The same request, as a part of an import or of `apply`.
+    /// Labels the request as part of an import or an apply, for a zone's history.
     pub fn via(self, via: Via) -> Self {
         let via = Some(via);
         Self { via, ..self }
     }
 
-    /// The same request with a body.
+    /// Sets the request's JSON body.
     pub fn with(self, body: &impl Serialize) -> Self {
         let body = Some(json!(body));
         Self { body, ..self }
     }
 
-    /// The same request with a [`Self::subject`].
+    /// Sets [`Self::subject`], the key or zone that the request is about.
     pub fn about(self, subject: &str) -> Self {
         let subject = Some(subject.to_owned());
         Self { subject, ..self }
     }
 
-    /// The same request, to be refused with 412 unless the precondition holds.
+    /// Sets a precondition. The request fails with 412 unless it holds.
     pub fn only_if(self, precondition: Option<Precondition>) -> Self {
         Self { precondition, ..self }
     }

@@ -17,7 +17,7 @@ pub fn list(zone: &ZoneName, filter: &ChangeFilter) -> Call<ChangeList> {
     Call::new(Method::GET, with_query(&path, filter))
 }
 
-/// Reads an entry, and a page of its changes.
+/// Reads one entry of a zone's history, with a page of its changes.
 pub fn diff(zone: &ZoneName, id: u64, window: DiffWindow) -> Call<ChangeDiff> {
     let path = format!("{}/changes/{id}", zone_path(zone));
     Call::new(Method::GET, with_query(&path, &window))
@@ -29,7 +29,7 @@ pub fn preview(zone: &ZoneName, query: &RevertQuery) -> Call<RevertPreview> {
     Call::new(Method::GET, with_query(&path, query))
 }
 
-/// Makes the changes of a preview.
+/// Reverts a zone, making the changes that a preview has shown.
 pub fn revert(zone: &ZoneName, spec: &RevertSpec) -> Call<RevertOutcome> {
     Call::new(Method::POST, zone_path(zone) + "/revert").with(spec)
 }

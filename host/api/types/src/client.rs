@@ -2,10 +2,11 @@
 //!
 //! A [`Client`] sends a [`Call`](crate::Call) to any member, and gives a [`Reply`].
 //!
-//! * `members`: which of several members gets a request, and when the next one gets it again. `link` reaches one.
-//! * `stream`: events, from a member that still has a leader.
-//! * `server`: a member's address, and whether secrets may travel to it.
-//! * `login`, `authority`: the token that the client shows, and whose certificates it trusts.
+//! * `members`: chooses the member that gets a request, and retries at the next one. `link`: the connection to one
+//!   member.
+//! * `stream`: server-sent events, from a member that still has a leader.
+//! * `server`: a member's address, and whether secrets may be sent to it.
+//! * `login`, `authority`: the client's token, and the certificate authority that it trusts.
 
 mod authority;
 mod calls;

@@ -9,20 +9,20 @@ pub use self::wire::{
 };
 use crate::Call;
 
-/// Where its paths begin.
+/// The base path of the desired-state routes.
 pub const PATH: &str = "/api/v1/desired-state";
 
-/// Reads all of it that the client may read.
+/// Exports the part of the desired state that the client may read.
 pub fn export() -> Call<StateExport> {
     Call::new(Method::GET, PATH)
 }
 
-/// Compares a state with the group's, and checks it. Changes nothing.
+/// Validates a desired state and compares it with the group's. Changes nothing.
 pub fn diff(request: &StateRequest) -> Call<StateDiff> {
     Call::new(Method::POST, format!("{PATH}/diff")).with(request)
 }
 
-/// Makes the changes of the diff.
+/// Applies a desired state, and returns the diff that was applied.
 pub fn apply(request: &StateRequest) -> Call<StateDiff> {
     Call::new(Method::POST, format!("{PATH}/apply")).with(request)
 }

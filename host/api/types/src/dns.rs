@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::Call;
 use crate::resource::{Force, NoOptions, Resource as _, list, resource, segment, with_query};
 
-/// Where the paths of DNS steering begin.
+/// The base path of the DNS steering routes.
 pub const ROOT: &str = "/api/v1/dns";
 
 /// The path of the events as a stream of server-sent events.
@@ -87,7 +87,7 @@ list! {
 }
 
 list! {
-    /// The lines that have observers or records, each with all sites.
+    /// The ISP lines that have observers or records, each with the health of every site.
     LineMatrix as "LineMatrix" { lines: [LineHealthView] }
 }
 
@@ -95,9 +95,9 @@ list! {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Checks")]
 pub struct CheckList {
-    /// Each as every voter and every observer sees it now.
+    /// The health checks, each with its current result at every voter and every observer.
     pub checks: Vec<CheckView>,
-    /// How many match, if the request has a `limit`.
+    /// The number of matching checks. Present only if the request has a `limit`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub total: Option<usize>,
 }
@@ -115,9 +115,9 @@ pub struct KeepRecords {
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct RecordsOptions {
-    /// `?allow_empty=true` accepts an empty list, which deletes all records that the old list had in the zone.
+    /// `?allow_empty=true` accepts an empty list, which deletes all of the zone's previously desired records.
     pub allow_empty: bool,
-    /// `?dry_run=true` checks the request and answers it, but changes nothing.
+    /// `?dry_run=true` validates the request and returns its result, but changes nothing.
     pub dry_run: bool,
 }
 
@@ -151,11 +151,11 @@ pub struct OneLine {
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ServiceFilter {
-    /// Those of this zone.
+    /// Verifies only the services of this zone.
     pub zone: Option<String>,
-    /// Those with this name, domain name or zone.
+    /// Verifies only the services with this name, domain name or zone.
     pub name: Option<String>,
-    /// Only at this provider.
+    /// Verifies only at this provider.
     pub provider: Option<String>,
 }
 
@@ -185,7 +185,7 @@ pub fn check_provider(name: &BindingName) -> Call<AccountZones> {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct TestOptions {
-    /// One of the provider's zones; by default its first.
+    /// The zone in which to run the test. It must be one of the provider's zones; the default is the first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zone: Option<ZoneName>,
 }
@@ -194,17 +194,17 @@ fn test_path(name: &BindingName) -> String {
     ProviderResource::path(name.as_str()) + "/test"
 }
 
-/// Begins the conformance suite through a provider, unless it is under way.
+/// Starts the conformance test of a provider, unless it is already running.
 pub fn start_provider_test(name: &BindingName, options: &TestOptions) -> Call<ProviderTest> {
     Call::new(Method::POST, with_query(&test_path(name), options))
 }
 
-/// The last test of a provider.
+/// Reads the result of a provider's latest conformance test.
 pub fn provider_test(name: &BindingName) -> Call<ProviderTest> {
     Call::new(Method::GET, test_path(name))
 }
 
-/// Has that test delete its records, and end.
+/// Stops a provider's conformance test, which then deletes its test records.
 pub fn stop_provider_test(name: &BindingName) -> Call<ProviderTest> {
     Call::new(Method::DELETE, test_path(name))
 }
@@ -225,7 +225,7 @@ pub fn force_site(code: &SiteCode, to: ForcedTo) -> Call<SiteView> {
     Call::new(Method::POST, with_query(&path, &ForceOptions { to }))
 }
 
-/// Lets the lines of a service return to the sites that they wait for.
+/// Fails back now: moves a service's waiting lines back to their preferred sites.
 pub fn fail_back(service: &str, only: &OneLine) -> Call<ReleasedLines> {
     let path = ServiceResource::path(service) + "/fail-back";
     Call::new(Method::POST, with_query(&path, only))
@@ -281,7 +281,7 @@ pub fn status(at: &OneProvider) -> Call<ZoneStatuses> {
     Call::new(Method::GET, with_query(&format!("{ROOT}/status"), at))
 }
 
-/// Plans one zone, or all, for which the daemon reads them from their providers. Changes nothing.
+/// Computes the plan for one zone or for all, by reading the zones at their providers. Changes nothing.
 pub fn plan(which: &OneZone) -> Call<ZonePlans> {
     Call::new(Method::GET, with_query(&format!("{ROOT}/plan"), which))
 }
@@ -296,7 +296,7 @@ pub fn verify(filter: &ServiceFilter) -> Call<Verifications> {
     Call::new(Method::GET, with_query(&format!("{ROOT}/verify"), filter))
 }
 
-/// Reads what each member sees of the health checks that have a text in their target or their purposes.
+/// Reads each member's view of the health checks whose target or purposes contain `find`.
 pub fn checks(find: &str) -> Call<CheckList> {
     Call::new(
         Method::GET,
@@ -304,7 +304,7 @@ pub fn checks(find: &str) -> Call<CheckList> {
     )
 }
 
-/// Reads how each site is for the clients of each line, now and during the last day.
+/// Reads the health of each site as seen from each ISP line, now and over the last day.
 pub fn health() -> Call<LineMatrix> {
     Call::new(Method::GET, format!("{ROOT}/health"))
 }
@@ -319,8 +319,8 @@ pub fn events() -> Call<DnsEventList> {
     Call::new(Method::GET, format!("{ROOT}/events"))
 }
 
-/// Whether a record set is in its desired state at the provider: the plan neither changes it, nor waits for its last
-/// change to show.
+/// Whether a record set is in its desired state at the provider: the plan neither changes it nor waits for its last
+/// change to become visible.
 pub fn is_settled(action: &ActionView) -> bool {
     action.action == ActionKind::None && action.reason != Action::waiting()
 }
@@ -334,7 +334,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_zones_are_asked_about_or_one() {
+    fn a_plan_request_names_one_zone_or_none() {
         let zone = Some("example.com".to_owned());
         let one = plan(&OneZone { zone, provider: None });
         assert_eq!(one.path, "/api/v1/dns/plan?zone=example.com");
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_in_any_language_has_a_path() {
+    fn a_non_ascii_name_is_percent_encoded_in_its_path() {
         let path = ServiceResource::path("测?");
         assert_eq!(path, "/api/v1/dns/services/%E6%B5%8B%3F");
     }

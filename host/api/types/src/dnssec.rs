@@ -30,27 +30,27 @@ pub fn list() -> Call<SignedZones> {
     Call::new(Method::GET, format!("{ROOT}/dnssec"))
 }
 
-/// Reads the keys of a zone, and what its parent should have.
+/// Reads the DNSSEC keys of a zone, and the DS records that its parent zone should have.
 pub fn get(zone: &ZoneName) -> Call<SigningView> {
     Call::new(Method::GET, path(zone))
 }
 
-/// Signs a zone from now on.
+/// Enables DNSSEC signing for a zone.
 pub fn enable(zone: &ZoneName, spec: &SigningSpec) -> Call<SigningView> {
     Call::new(Method::PUT, path(zone)).with(spec)
 }
 
-/// Begins to replace the key of a zone.
+/// Starts a rollover of a zone's DNSSEC key.
 pub fn roll(zone: &ZoneName) -> Call<SigningView> {
     Call::new(Method::POST, path(zone) + "/roll")
 }
 
-/// Vouches for a parent zone that cannot be asked.
+/// Confirms by hand that the parent zone's DS record is up to date, for a parent that Portolan cannot query.
 pub fn confirm(zone: &ZoneName) -> Call<SigningView> {
     Call::new(Method::POST, path(zone) + "/confirm")
 }
 
-/// Begins to end the signing of a zone.
+/// Starts turning off DNSSEC signing for a zone.
 pub fn disable(zone: &ZoneName) -> Call<SigningView> {
     Call::new(Method::DELETE, path(zone))
 }

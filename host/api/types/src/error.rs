@@ -2,20 +2,20 @@
 
 use serde::Deserialize;
 
-/// `{"error":{…}}`
+/// The body of an error response: `{"error":{…}}`.
 #[derive(Debug, Deserialize)]
 pub struct ErrorReply {
-    /// What has failed.
+    /// The details of the error.
     pub error: ErrorDetail,
 }
 
-/// What has failed.
+/// The code, message and position of an API error.
 #[derive(Debug, Deserialize)]
 pub struct ErrorDetail {
-    /// A stable word for programs.
+    /// A stable, machine-readable error code.
     pub code: Option<String>,
-    /// What was wrong, on what, and what to do.
+    /// What was wrong, what it concerns, and what to do.
     pub message: String,
-    /// Where in the request it was wrong.
+    /// The position of the error in the request.
     pub at: Option<String>,
 }

@@ -18,29 +18,29 @@ const MEMBERS: &str = "/api/v1/members";
 /// The members of the group.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Members {
-    /// None while no leader is known.
+    /// The leader's id, or null while no leader is known.
     pub leader: Option<MemberId>,
     /// The group's feature level.
     pub features: u32,
-    /// By id.
+    /// The members, sorted by id.
     pub members: Vec<MemberStatus>,
 }
 
 /// A member after a change.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ChangedMember {
-    /// Its id.
+    /// The member's id.
     pub id: MemberId,
-    /// Where the group reaches it.
+    /// The address at which the group reaches the member.
     pub address: String,
-    /// What it does in the group.
+    /// The member's role in the Raft group.
     pub role: MemberRole,
 }
 
 /// The leader after a transfer.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Leader {
-    /// Its id.
+    /// The id of the new leader.
     pub leader: MemberId,
 }
 
@@ -48,24 +48,24 @@ pub struct Leader {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewMember {
-    /// The id that it was started with.
+    /// The id that the standby was started with.
     pub id: MemberId,
-    /// `host:port` at which the group reaches it.
+    /// The `host:port` at which the group reaches the standby.
     pub address: String,
-    /// What it shows in `tls/standby.code`, if it is reached over TLS.
+    /// The code in the standby's file `tls/standby.code`. Required if the standby is reached over TLS.
     #[serde(default)]
     pub code: Option<String>,
 }
 
-/// Where the group reaches a member from now on.
+/// A member's new address.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewAddress {
-    /// `host:port`
+    /// The new address, as `host:port`.
     pub address: String,
 }
 
-/// Whom to invite, and for how long.
+/// The options of an invitation for a new member.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Invite {
@@ -79,16 +79,16 @@ pub struct Invite {
 /// An invitation for one new member.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Invited {
-    /// What `portolan serve --join` takes. It is a secret.
+    /// The value to pass to `portolan serve --join`. It is a secret.
     pub invitation: String,
 }
 
-/// What a request may say about a rotation.
+/// The options of a rotation of the cluster key.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schemars(rename = "Rotation")]
 pub struct NewRotation {
-    /// The members that it does not wait for.
+    /// The members that the rotation does not wait for.
     pub without: BTreeSet<MemberId>,
 }
 
@@ -140,7 +140,7 @@ pub fn transfer(to: Option<MemberId>) -> Call<Leader> {
     Call::new(Method::POST, format!("{MEMBERS}{to}/transfer"))
 }
 
-/// Makes an invitation.
+/// Creates an invitation for a new member.
 pub fn invite(invite: &Invite) -> Call<Invited> {
     Call::new(Method::POST, format!("{MEMBERS}/invitations")).with(invite)
 }
@@ -170,7 +170,7 @@ pub fn settings() -> Call<GroupSettings> {
     Call::new(Method::GET, "/api/v1/settings")
 }
 
-/// Replaces them. `settings` is a [`GroupSettings`], or JSON that is meant to be one.
+/// Replaces the settings of the group. `settings` is a [`GroupSettings`], or JSON of that shape.
 pub fn set_settings(settings: &impl Serialize) -> Call<GroupSettings> {
     Call::new(Method::PUT, "/api/v1/settings").with(settings)
 }

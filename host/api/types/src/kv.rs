@@ -15,38 +15,38 @@ use crate::resource::segment;
 const KV: &str = "/api/v1/kv";
 const LEASES: &str = "/api/v1/leases";
 
-/// A key. It has no value in a list of keys only, and after its deletion.
+/// A key with its value. The value is absent in a `keys_only` list, and in the event for a deletion.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Item {
-    /// Its name.
+    /// The key.
     pub key: Key,
     /// The value, if it is UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// Any other value.
+    /// The value in base64, if it is not UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value_base64: Option<String>,
-    /// The revision of its last change.
+    /// The revision of the key's last change.
     pub revision: Revision,
-    /// The lease with which it ends. Watches do not show it.
+    /// The lease that the key is attached to. Watch events do not include it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lease: Option<LeaseId>,
 }
 
 impl Item {
-    /// A key of the store, with its value or without.
+    /// Converts a stored key, with or without its value.
     pub fn new(item: portolan_kv::Item, has_value: bool) -> Self {
         let value = has_value.then_some(&item.value[..]);
         Self { lease: item.lease, ..Self::of(item.key, value, item.revision) }
     }
 
-    /// The key after a change.
+    /// The item for a watch event: the key as it is after the change.
     pub fn changed(change: &Change) -> Self {
         let value = change.value.as_deref();
         Self::of(change.key.clone(), value, change.position.revision)
     }
 
-    /// A key without a lease.
+    /// Builds an item without a lease. A value that is not UTF-8 is encoded in base64.
     pub fn of(key: Key, value: Option<&[u8]>, revision: Revision) -> Self {
         let text = value.and_then(|value| str::from_utf8(value).ok());
         let binary = value.filter(|_| text.is_none());
@@ -67,74 +67,74 @@ pub struct Page {
     pub revision: Revision,
     /// The keys.
     pub items: Vec<Item>,
-    /// With a `delimiter`: the beginnings that the other keys share, each up to the first delimiter after the prefix.
+    /// With a `delimiter`, the common prefixes of the grouped keys, each up to the first delimiter after `prefix`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub folders: Vec<String>,
     /// The `start` of the next page; null on the last one.
     pub next: Option<Key>,
 }
 
-/// If all comparisons hold, the steps of `then` happen, otherwise those of `else`: all at one revision.
+/// An atomic transaction. If all comparisons hold, the steps of `then` run; otherwise those of `else` do.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Txn {
-    /// What must hold.
+    /// The conditions that decide which branch runs.
     #[schemars(length(max = MAX_STEPS))]
     pub compare: Vec<TxnComparison>,
-    /// What happens if it does.
+    /// The steps that run if all comparisons hold.
     #[schemars(length(max = MAX_STEPS))]
     pub then: Vec<TxnStep>,
-    /// What happens otherwise.
+    /// The steps that run if any comparison fails.
     #[serde(rename = "else")]
     #[schemars(length(max = MAX_STEPS))]
     pub otherwise: Vec<TxnStep>,
 }
 
-/// A key, and exactly one of the other fields.
+/// A condition on one key. Set exactly one of `revision`, `exists`, `value` and `value_base64`.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TxnComparison {
-    /// Its name.
+    /// The key to compare.
     pub key: Key,
-    /// The revision of its last put; 0 if it does not exist.
+    /// The expected revision of the key's last put; 0 means that the key must not exist.
     pub revision: Option<Revision>,
-    /// Whether it exists.
+    /// Whether the key is expected to exist.
     pub exists: Option<bool>,
-    /// Its value, if that is UTF-8.
+    /// The expected value, as UTF-8 text.
     pub value: Option<String>,
-    /// Any value.
+    /// The expected value, in base64.
     pub value_base64: Option<String>,
 }
 
-/// A key may not be used again after its change.
+/// One step of a transaction. After a step has changed a key, no later step may use that key.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase", deny_unknown_fields)]
 pub enum TxnStep {
     /// Reads a key.
     Get {
-        /// Its name.
+        /// The key to read.
         key: Key,
     },
-    /// With either `value` or `value_base64`.
+    /// Writes a key, with either `value` or `value_base64`.
     Put {
-        /// Its name.
+        /// The key to write.
         key: Key,
         /// The value, if it is UTF-8.
         value: Option<String>,
-        /// Any value.
+        /// The value in base64, for arbitrary bytes.
         value_base64: Option<String>,
-        /// The lease with which the key ends.
+        /// Attaches the key to a lease. The key is deleted when the lease ends.
         lease: Option<LeaseId>,
     },
     /// Deletes a key, if it exists.
     Delete {
-        /// Its name.
+        /// The key to delete.
         key: Key,
     },
 }
 
 impl TxnStep {
-    /// Puts any bytes.
+    /// Builds a `Put` step for arbitrary bytes, using base64 if they are not UTF-8.
     pub fn put(key: Key, value: &[u8], lease: Option<LeaseId>) -> Self {
         let item = Item::of(key, Some(value), Revision::ZERO);
         Self::Put { key: item.key, value: item.value, value_base64: item.value_base64, lease }
@@ -146,7 +146,7 @@ impl TxnStep {
 pub struct TxnOutcome {
     /// Whether all comparisons held.
     pub succeeded: bool,
-    /// The revision of the changes; without any, the revision that was read.
+    /// The revision of the transaction's changes, or the revision that it read if it changed nothing.
     pub revision: Revision,
     /// What each `get` has found, in order; null for a key that does not exist.
     pub items: Vec<Option<Item>>,
@@ -156,12 +156,13 @@ pub struct TxnOutcome {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewLease {
-    /// How long it lasts without a keep-alive, in seconds.
+    /// How long the lease lasts without a keep-alive, in seconds.
     #[schemars(range(min = 1, max = Lease::MAX_TTL_S))]
     pub ttl_s: u32,
 }
 
-/// Reads the first page of the keys below a prefix, or the one that the `revision` and `next` of a page name.
+/// Reads a page of the keys with a prefix: the first page, or the one after the page whose `revision` and `next` are in
+/// `last`.
 pub fn list(prefix: &str, keys_only: bool, last: Option<(Revision, &str)>) -> Call<Page> {
     let rest = last.map(|(revision, next)| format!("&revision={revision}&start={}", segment(next)));
     let (prefix, rest) = (segment(prefix), rest.unwrap_or_default());
@@ -193,14 +194,14 @@ pub fn revoke(id: LeaseId) -> Call<()> {
 pub fn value_path(key: &str) -> Option<String> {
     match key {
         "." | ".." => None,
-        // As they are, these name other routes.
+        // Percent-encode the first letter of `txn` and `watch`: unencoded, they would match other routes.
         "txn" => Some(format!("{KV}/%74xn")),
         "watch" => Some(format!("{KV}/%77atch")),
         _ => Some(format!("{KV}/{}", segment(key))),
     }
 }
 
-/// The path of the changes below a prefix, as a stream of events: those after a revision, or from now on.
+/// The path of the event stream for keys with a prefix. It starts after the revision `from`, or else now.
 pub fn watch_path(prefix: &str, from: Option<Revision>) -> String {
     let from = from.map(|from| format!("&from={from}")).unwrap_or_default();
     format!("{KV}/watch?prefix={}{from}", segment(prefix))

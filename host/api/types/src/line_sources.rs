@@ -11,11 +11,11 @@ use serde::{Deserialize, Serialize};
 use crate::Call;
 use crate::resource::{NoOptions, Resource as _, resource, with_query};
 
-/// The path that explains the line of a client.
+/// The path of the lookup that maps a client's address to an ISP line.
 pub const LOOKUP: &str = "/api/v1/dns/line-lookup";
 
 resource! {
-    /// The line sources, in the order in which they count.
+    /// The line sources, in order of precedence.
     LineSourceResource: "line source" at "/api/v1/dns/line-sources" by "name",
     list: LineSourceList as "LineSources" { sources: [LineSourceView] },
     put: LineSourceSpec, NoOptions,
@@ -36,22 +36,22 @@ pub fn import(name: &str, options: &LineImport) -> Call<LineSourceView> {
     Call::new(Method::PUT, with_query(&path, options))
 }
 
-/// Has the leader download a source now. The answer does not wait for that.
+/// Asks the leader to download a line source now. The response does not wait for the download.
 pub fn download(name: &str) -> Call<LineSourceView> {
     Call::new(Method::POST, LineSourceResource::path(name) + "/download")
 }
 
-/// Puts a held download in force.
+/// Activates a line source's download that was held for review.
 pub fn accept(name: &str) -> Call<LineSourceView> {
     Call::new(Method::POST, LineSourceResource::path(name) + "/accept")
 }
 
-/// Drops a held download.
+/// Discards a line source's download that was held for review.
 pub fn discard(name: &str) -> Call<LineSourceView> {
     Call::new(Method::POST, LineSourceResource::path(name) + "/discard")
 }
 
-/// Explains the line of a client.
+/// Looks up which ISP line a client address is on, and which sources say so.
 pub fn lookup(address: IpAddr) -> Call<LineLookup> {
     Call::new(Method::GET, with_query(LOOKUP, &ClientAddress { address }))
 }

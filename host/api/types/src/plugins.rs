@@ -17,7 +17,7 @@ const PLUGINS: &str = "/api/v1/plugins";
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Plugins")]
 pub struct PluginList {
-    /// By name. A version that waits has an entry of its own.
+    /// The plugins, sorted by name. A version that waits to be accepted has its own entry.
     pub plugins: Vec<PluginView>,
 }
 
@@ -25,13 +25,13 @@ pub struct PluginList {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Plugin")]
 pub struct PluginView {
-    /// Its state.
+    /// The plugin's state on the answering member.
     #[serde(flatten)]
     pub status: PluginStatus,
     /// Who accepted this version, if the group trusts it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accepted: Option<Acceptance>,
-    /// What would change, if the version is held.
+    /// What accepting this version would change, if it waits to be accepted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held: Option<VersionDiff>,
     /// Who uses the plugin, such as `the provider ali`; absent if the member cannot tell.
@@ -45,9 +45,9 @@ pub struct PluginView {
 /// Who accepted a version.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Acceptance {
-    /// The name of the client that accepted it.
+    /// The name of the client that accepted the version.
     pub by: String,
-    /// When, in milliseconds since 1970.
+    /// When the version was accepted, in milliseconds since 1970.
     pub at_ms: u64,
     /// The version that a rollback returns to.
     pub previous: Option<Digest>,
@@ -63,7 +63,7 @@ pub fn install(name: &str, force: bool) -> Call<Accepted> {
     Call::new(Method::PUT, path(name) + forced(force))
 }
 
-/// Accepts the waiting version whose digest begins like this.
+/// Accepts the waiting version whose digest starts with `digest`.
 pub fn accept(name: &str, digest: &str, force: bool) -> Call<Accepted> {
     let mut path = path(name) + "/accept" + forced(force);
     if !digest.is_empty() {
@@ -73,7 +73,7 @@ pub fn accept(name: &str, digest: &str, force: bool) -> Call<Accepted> {
     Call::new(Method::POST, path)
 }
 
-/// Goes back to the version before.
+/// Rolls a plugin back to its previous version.
 pub fn roll_back(name: &str, force: bool) -> Call<Accepted> {
     Call::new(Method::POST, path(name) + "/rollback" + forced(force))
 }
@@ -83,7 +83,7 @@ pub fn remove(name: &str) -> Call<()> {
     Call::new(Method::DELETE, path(name))
 }
 
-/// Reads the lines of its log after the `next` of an earlier answer.
+/// Reads a plugin's log, continuing from the `next` of an earlier response.
 pub fn log(name: &str, after: &str) -> Call<Log> {
     Call::new(Method::GET, format!("{}/log?after={after}", path(name)))
 }

@@ -18,21 +18,21 @@ use crate::resource::{segment, with_query};
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct SetQuery {
-    /// Its line; `default` if it is left out.
+    /// The record set's ISP line; `default` if omitted.
     pub line: Option<String>,
-    /// What tells it from other sets with the same name, type and line.
+    /// The set identifier, for providers that allow several record sets with the same name, type and line.
     pub set_id: Option<String>,
 }
 
-/// The query of a request that pauses or resumes.
+/// The query of a request that pauses or resumes a record set.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct SwitchQuery {
     /// The line of the set; `default` if it is left out.
     pub line: Option<String>,
-    /// What tells the set from others with the same name, type and line.
+    /// The set identifier, for providers that allow several record sets with the same name, type and line.
     pub set_id: Option<String>,
-    /// Only this value; all of them if it is left out.
+    /// Pauses or resumes only this value of the set. If omitted, all values are affected.
     pub value: Option<String>,
 }
 
@@ -40,14 +40,14 @@ pub struct SwitchQuery {
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct EditsQuery {
-    /// `?dry_run=true` checks the request and answers it, but changes nothing.
+    /// `?dry_run=true` validates the request and returns its result, but changes nothing.
     pub dry_run: bool,
 }
 
 /// Reads one page of a zone's record sets.
 pub fn list(zone: &ZoneName, filter: &SetFilter) -> Call<RecordSetPage> {
     let mut query = json!(filter);
-    // As a text, because a flag that is false is left out.
+    // Send `paused` as a string, because `with_query` would omit the boolean `false`.
     query["paused"] = json!(filter.paused.map(|paused| paused.to_string()));
     let path = zone_path(zone) + "/record-sets";
     Call::new(Method::GET, with_query(&path, &query))

@@ -17,52 +17,52 @@ use crate::Call;
 
 /// A kind of named document.
 pub trait Resource: 'static {
-    /// The word for one of them in messages and in the API's description: `site`.
+    /// The word for one such resource in messages and in the API's description, such as `site`.
     const NOUN: &str;
-    /// The path of their list.
+    /// The path of the collection of these resources.
     const PATH: &str;
-    /// What the API's description calls the name in the path of one.
+    /// The name of the path parameter that identifies one resource, in the API's description.
     const KEY: &str;
 
-    /// What a request gives.
+    /// The body of a request that creates or replaces the resource.
     type Spec: JsonSchema;
-    /// What an answer shows.
+    /// The resource as responses show it.
     type View: Payload;
-    /// The answer with all of them.
+    /// The response that lists all resources of this kind.
     type List: Payload + From<Vec<Self::View>>;
-    /// The query of a request that creates or changes one.
+    /// The query of a request that creates or changes the resource.
     type PutOptions: Payload + Copy + Default;
-    /// The query of a request that deletes one.
+    /// The query of a request that deletes the resource.
     type DeleteOptions: Payload + Copy + Default;
 
-    /// The path of the one with this name.
+    /// The path of the resource with this name.
     fn path(name: &str) -> String {
         format!("{}/{}", Self::PATH, segment(name))
     }
 
-    /// Reads all of them.
+    /// Lists all resources of this kind.
     fn list() -> Call<Self::List> {
         Call::new(Method::GET, Self::PATH)
     }
 
-    /// Reads one, with its `ETag`.
+    /// Reads a resource, with its `ETag`.
     fn get(name: &str) -> Call<Self::View> {
         Call::new(Method::GET, Self::path(name))
     }
 
-    /// Creates or replaces one. The document is a [`Self::Spec`] or a changed [`Self::View`]. It is JSON, so that
-    /// the fields of a later release go back as they came.
+    /// Creates or replaces a resource. `document` is a [`Self::Spec`] or an edited [`Self::View`]. It is untyped JSON,
+    /// so that fields from a later release are sent back unchanged.
     fn put(name: &str, document: &Value, options: Self::PutOptions) -> Call<Self::View> {
         Call::new(Method::PUT, with_query(&Self::path(name), &options)).with(document)
     }
 
-    /// Deletes one.
+    /// Deletes a resource.
     fn delete(name: &str, options: Self::DeleteOptions) -> Call<()> {
         Call::new(Method::DELETE, with_query(&Self::path(name), &options))
     }
 }
 
-/// What one side of the API writes and the other reads.
+/// A type that is sent between the API's server and its clients.
 pub trait Payload: Serialize + DeserializeOwned + JsonSchema + Send + Sync + 'static {}
 
 impl<T: Serialize + DeserializeOwned + JsonSchema + Send + Sync + 'static> Payload for T {}
@@ -139,7 +139,7 @@ pub struct NoOptions {}
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Force {
-    /// `?force=true` does what is otherwise refused because something depends on it.
+    /// `?force=true` makes a change that is otherwise refused because something depends on the resource.
     pub force: bool,
 }
 
@@ -151,13 +151,13 @@ pub fn description() -> Call<Value> {
 /// All characters but the unreserved ones of RFC 3986.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
-/// A name as one segment of a path, or as a value of a query: names may be in any language.
+/// Percent-encodes a name, which may be in any language, for use as one path segment or one query value.
 pub fn segment(name: &str) -> String {
     utf8_percent_encode(name, RESERVED).to_string()
 }
 
-/// A path with the fields of `options` as its query. Those that are none or false are left out, so that a release
-/// that does not know an option refuses only the requests that use it.
+/// Appends the fields of `options` to a path as its query. Fields that are `None` or false are omitted, so that an
+/// older server refuses only the requests that use a new option.
 pub(crate) fn with_query(path: &str, options: &impl Serialize) -> String {
     let options = json!(options);
     let fields = options.as_object().into_iter().flatten();

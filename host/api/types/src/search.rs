@@ -10,19 +10,19 @@ use crate::resource::with_query;
 
 /// The path of the search.
 pub const PATH: &str = "/api/v1/search";
-/// The most characters of a text: those of the longest domain name.
+/// The maximum length of a search text in characters, which is that of the longest domain name.
 pub const LONGEST_TEXT: usize = 253;
-/// The most hits of each kind.
+/// The maximum number of hits of each kind.
 pub const MOST_HITS: usize = 100;
 
 /// The query of a search.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SearchQuery {
-    /// A part of a name, an address or a record's value, in any case.
+    /// The text to find in names, addresses and record values, ignoring case.
     #[schemars(length(min = 1, max = LONGEST_TEXT))]
     pub find: String,
-    /// The most hits of each kind; 10 if it is left out.
+    /// The maximum number of hits of each kind; 10 by default.
     #[schemars(range(min = 1, max = MOST_HITS))]
     pub limit: Option<usize>,
 }

@@ -1,4 +1,5 @@
-//! Whole sites: what would happen without one, the plans that move one, and their hooks and windows.
+//! Sites as a whole: forecasts of a site's loss, the plans that evacuate and return a site, and their hooks and
+//! maintenance windows.
 
 use http::Method;
 pub use portolan_site_model::{
@@ -19,7 +20,7 @@ pub const CHECK: &str = "/api/v1/site-check";
 pub const PLANS: &str = "/api/v1/site-plans";
 
 resource! {
-    /// The operator's own steps.
+    /// Hooks: custom steps that an operator adds to site plans.
     HookResource: "hook" at "/api/v1/site-hooks" by "name",
     list: HookList as "SiteHooks" { hooks: [Hook] },
     put: NamedByPath<Hook>, NoOptions,
@@ -43,7 +44,7 @@ resource! {
 }
 
 resource! {
-    /// What plugins move with a site, without the secrets.
+    /// Site resources, such as databases, that plugins move between sites. Secrets are not shown.
     SiteResources: "resource" at "/api/v1/site-resources" by "name",
     list: ResourceList as "SiteResources" { resources: [ResourceView] },
     put: NamedByPath<SiteResource>, NoOptions,
@@ -51,7 +52,7 @@ resource! {
 }
 
 list! {
-    /// The sites, each with all that stands there.
+    /// The sites, each with everything that is located there.
     WholeSiteList as "WholeSites" { sites: [SiteView] }
 }
 
@@ -65,11 +66,12 @@ list! {
     SitePlanList as "SitePlans" { plans: [Plan] }
 }
 
-/// The query of a check.
+/// The query of a site forecast.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct CheckOptions {
-    /// With `?providers=false`, the credentials of providers are not tried now: the outcome of their last calls counts.
+    /// With `?providers=false`, the providers' credentials are not tested; the result of their last calls is used
+    /// instead.
     pub providers: Option<bool>,
 }
 
@@ -77,7 +79,7 @@ pub struct CheckOptions {
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ExpectedStep {
-    /// Refuses the action unless the plan stands at the step with this index, counted from 0.
+    /// Refuses the action unless the plan's current step has this index, counted from 0.
     pub step: Option<usize>,
 }
 
@@ -122,7 +124,7 @@ pub fn act(id: u64, action: PlanAction, step: Option<usize>) -> Call<PlanView> {
     Call::new(Method::POST, with_query(&path, &ExpectedStep { step }))
 }
 
-/// Orders a move of a resource. The answer does not wait for it.
+/// Requests that a site resource moves to another site. The response does not wait for the move.
 pub fn move_resource(name: &str, request: &MoveRequest) -> Call<ResourceView> {
     Call::new(Method::POST, format!("{}/{}/move", SiteResources::PATH, segment(name))).with(request)
 }

@@ -1,4 +1,4 @@
-//! What has happened, to whom, and for how long: the timeline, incidents and availability.
+//! The timeline of events, incidents, and the availability of services, sites, lines and shards.
 
 use http::Method;
 pub use portolan_timeline::{
@@ -15,68 +15,69 @@ pub const TIMELINE: &str = "/api/v1/timeline";
 pub const INCIDENTS: &str = "/api/v1/incidents";
 pub const AVAILABILITY: &str = "/api/v1/availability";
 
-/// The most items of a page.
+/// The maximum number of items on a page.
 pub const MOST: usize = 1_000;
-/// The most bytes of a name or another text in a query.
+/// The maximum length in bytes of a name or another text in a query.
 pub const LONGEST_TEXT: usize = 300;
 
-/// Which entries of the timeline are wanted.
+/// The filter for timeline entries.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct TimelineQuery {
-    /// Only those from this time on, such as `2h ago`, `yesterday 18:00` or `2026-03-01T14:30:05Z`.
+    /// Lists only entries from this time on, such as `2h ago`, `yesterday 18:00` or `2026-03-01T14:30:05Z`.
     pub since: Option<String>,
-    /// Only those before this time.
+    /// Lists only entries before this time.
     pub until: Option<String>,
-    /// The time zone of a time that names none. The default is UTC.
+    /// The time zone for `since` and `until`, if they name none. The default is UTC.
     pub time_zone: Option<String>,
-    /// Only those that are about this name or mention it: a site, a service, a zone, a cluster, a node or a client.
+    /// Lists only entries that are about this name or mention it: a site, a service, a zone, a cluster, a node or a
+    /// client.
     pub subject: Option<String>,
-    /// Only those of these kinds, separated by commas: `incident`, `site`, `line`, `record`, `database`, `member`, `plan`,
-    /// `plugin`, `webhook`, `change`.
+    /// Lists only entries of these comma-separated kinds: `incident`, `site`, `line`, `record`, `database`, `member`,
+    /// `plan`, `plugin`, `webhook`, `change`.
     pub kind: Option<String>,
-    /// The `earlier` of a page, for the page before it.
+    /// Pass the `earlier` value of a page to get the page before it.
     pub before: Option<String>,
-    /// At most this many, from 1 to 1,000. The default is 100.
+    /// The maximum number of entries, from 1 to 1,000. The default is 100.
     #[schemars(range(min = 1, max = MOST))]
     pub limit: Option<usize>,
-    /// Whether to send each entry as it is recorded.
+    /// Whether to stream entries as server-sent events as they are recorded.
     pub watch: Option<bool>,
 }
 
-/// Which incidents are wanted.
+/// The filter for incidents.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct IncidentQuery {
-    /// Whether to leave out those that have ended.
+    /// Whether to list only incidents that have not ended.
     pub open: Option<bool>,
-    /// Only those that concern the service with this name.
+    /// Lists only incidents that concern the service with this name.
     pub service: Option<String>,
-    /// Only those with a lower number.
+    /// Lists only incidents with a number lower than this.
     pub before: Option<u64>,
-    /// At most this many, from 1 to 1,000. The default is 100.
+    /// The maximum number of incidents, from 1 to 1,000. The default is 100.
     #[schemars(range(min = 1, max = MOST))]
     pub limit: Option<usize>,
 }
 
-/// Whose availability is wanted.
+/// The filter for the services, sites, lines and shards whose availability is listed.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AvailabilityQuery {
-    /// Only those of this kind.
+    /// Lists only subjects of this kind.
     pub kind: Option<SubjectKind>,
-    /// Only those with this name.
+    /// Lists only subjects with this name.
     pub name: Option<String>,
-    /// Only those whose names contain this, in any case.
+    /// Lists only subjects whose names contain this text, ignoring case.
     pub find: Option<String>,
-    /// How many to skip.
+    /// The number of subjects to skip.
     pub offset: Option<usize>,
-    /// At most this many, from 1 to 1,000. The default is 100.
+    /// The maximum number of subjects, from 1 to 1,000. The default is 100.
     #[schemars(range(min = 1, max = MOST))]
     pub limit: Option<usize>,
 }
 
-/// Reads the last entries that the client may read.
+/// Reads the latest timeline entries that the client may read.
 pub fn entries(query: &TimelineQuery) -> Call<TimelinePage> {
     Call::new(Method::GET, with_query(TIMELINE, query))
 }

@@ -15,7 +15,7 @@ resource! {
     delete: NoOptions,
 }
 
-/// Sends a test message to a webhook. A refusal has the answer of the webhook's service.
+/// Sends a test message to a webhook. On failure, the error includes the receiving service's response.
 pub fn test(name: &str) -> Call<()> {
     Call::new(Method::POST, WebhookResource::path(name) + "/test")
 }

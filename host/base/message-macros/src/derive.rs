@@ -1,4 +1,4 @@
-//! `#[derive(ToMessage)]`
+//! The expansion of `#[derive(ToMessage)]`.
 
 use proc_macro2::{Group, TokenStream, TokenTree};
 use quote::{format_ident, quote};
@@ -46,7 +46,7 @@ fn arm(path: &TokenStream, attributes: &[Attribute], fields: &Fields) -> Result<
     let mut first = tokens.clone().into_iter().take(1);
     let format = match syn::parse2::<LitStr>(first.by_ref().collect()) {
         Ok(format) => format,
-        // `transparent`
+        // `#[error(transparent)]` has no format string: format the only field.
         Err(_) => LitStr::new(&format!("{{{}}}", names[0]), names[0].span()),
     };
     let parts = parts(&format.value());

@@ -1,9 +1,9 @@
 //! The parts of a format string.
 
 pub(crate) enum Part {
-    /// With its braces doubled, as in the format.
+    /// Literal text, with its braces still doubled as in the format string.
     Text(String),
-    /// `spec` is empty, or begins with the colon.
+    /// A placeholder such as `{name:?}`. `spec` is its format specification with the colon, or empty.
     Hole { name: String, spec: String },
 }
 

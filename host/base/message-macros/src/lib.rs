@@ -9,16 +9,18 @@ mod message;
 use proc_macro::TokenStream;
 use syn::parse_macro_input;
 
-/// `message!("site-down", "the site {code} is down: {reason}")`: an id, and the arguments of `format!`, each with a name.
-/// A format without words, such as `"{at}: {reason}"`, has no id.
+/// Builds a translatable message from an id and `format!` arguments, which must be named:
+/// `message!("site-down", "the site {code} is down: {reason}")`. A format without words, such as `"{at}: {reason}"`,
+/// needs no id.
 #[proc_macro]
 pub fn message(input: TokenStream) -> TokenStream {
     let call = parse_macro_input!(input as message::Call);
     call.expand().unwrap_or_else(syn::Error::into_compile_error).into()
 }
 
-/// Makes messages of the `#[error]` attributes of thiserror. `#[message("id")]` beside one gives the id, followed by names
-/// for the fields of a tuple. A sentence without an id becomes a message that has only its text.
+/// Derives translatable messages from thiserror's `#[error]` attributes. `#[message("id")]` beside such an attribute
+/// gives the id, followed by names for the fields of a tuple. A sentence without an id becomes a message that has only
+/// its text.
 #[proc_macro_derive(ToMessage, attributes(message))]
 pub fn to_message(input: TokenStream) -> TokenStream {
     let input = parse_macro_input!(input as syn::DeriveInput);

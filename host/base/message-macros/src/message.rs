@@ -1,4 +1,4 @@
-//! `message!`
+//! The parsing and expansion of `message!`.
 
 use proc_macro2::{Span, TokenStream};
 use quote::quote;
@@ -45,7 +45,7 @@ impl Call {
                 arguments.push((captured.clone(), quote!(#captured)));
             }
         }
-        // Each argument is evaluated once, for the text and for the data.
+        // Bind each argument to a variable, so that it is evaluated once although both the text and the data use it.
         let bound =
             |name: &str| Ident::new(&format!("the_{}", name.to_lowercase()), Span::mixed_site());
         let spec_of = |name: &str| holes.iter().find(|it| it.0 == name).map(|it| it.1);
@@ -86,7 +86,7 @@ impl Call {
             }
         };
         if arguments.is_empty() {
-            // Some are said of each record set in a plan.
+            // Build a message without arguments only once: some are used for every record set in a plan.
             return Ok(quote!({
                 static MADE: ::std::sync::OnceLock<::portolan_types::Message> = ::std::sync::OnceLock::new();
                 MADE.get_or_init(|| #made).clone()

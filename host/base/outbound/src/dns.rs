@@ -12,13 +12,13 @@ use tokio::time::timeout;
 
 use crate::Egress;
 
-/// The longest datagram that is read. It passes every network without fragmentation (DNS flag day 2020).
+/// The maximum size of a DNS datagram. This size avoids fragmentation on practically all networks (DNS flag day 2020).
 pub const DATAGRAM_BYTES: u16 = 1232;
-/// A datagram may get lost once.
+/// How often a UDP query is sent, so that one lost datagram is tolerated.
 const ATTEMPTS: u32 = 2;
 
-/// Sends a query over UDP, and again over TCP if the response is truncated. Each may take `patience`. The caller
-/// decides whether the server may be dialled.
+/// Sends a query over UDP, and again over TCP if the response is truncated. Each transport may take up to `patience`.
+/// The caller must check that the server may be contacted.
 ///
 /// # Errors
 /// Why there is no response, in a few words.
@@ -30,7 +30,7 @@ pub async fn exchange(
     exchange_from(&Egress::default(), server, query, patience).await
 }
 
-/// [`exchange`] through one interface, or from one address.
+/// Like [`exchange`], but through the interface or from the source address of `egress`.
 ///
 /// # Errors
 /// Why there is no response, in a few words.

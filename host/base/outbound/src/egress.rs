@@ -1,4 +1,4 @@
-//! Where connections leave this machine.
+//! Binds outgoing connections to a network interface or a source address.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -8,18 +8,18 @@ use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 
 /// The interface and the source address of connections. By default, the routing table chooses both.
 ///
-/// A socket that is bound to an interface sends through no other, whatever the routes say. Only Linux can do that
-/// here; elsewhere an interface is an error.
+/// A socket that is bound to an interface sends only through that interface, whatever the routes say. This is supported
+/// only on Linux; elsewhere, setting an interface is an error.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Egress {
     /// The name of the interface.
     pub interface: Option<String>,
-    /// The source address. It must be of the family of the servers.
+    /// The source address. It must have the same address family as the servers.
     pub source: Option<IpAddr>,
 }
 
 impl Egress {
-    /// Makes an HTTP client leave here.
+    /// Binds an HTTP client to this interface and source address.
     ///
     /// # Errors
     /// If this system cannot bind sockets to an interface.
@@ -34,7 +34,7 @@ impl Egress {
         }
     }
 
-    /// A connected socket, which receives datagrams only from that server.
+    /// A UDP socket that is connected to `server`, and so receives datagrams only from it.
     pub(crate) async fn udp(&self, server: SocketAddr) -> io::Result<UdpSocket> {
         let any: IpAddr = match server {
             SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),

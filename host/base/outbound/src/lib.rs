@@ -1,8 +1,9 @@
-//! Requests that the daemon itself sends, not a plugin: to sources of addresses, to webhooks and to name servers.
+//! Requests that the daemon itself sends, rather than a plugin: to services that detect addresses, to webhooks and to
+//! name servers.
 //!
-//! Their URLs come from requests to the API. So the clients connect only to public addresses unless they are
-//! told otherwise, and then only to networks that the member allows. They follow no
-//! redirects, use no proxy and keep no connections.
+//! The URLs of outbound requests come from API clients. Against SSRF, the HTTP clients connect only to public addresses
+//! unless private ones are enabled, and then only to networks that the member allows. They follow no redirects, use no
+//! proxy and keep no idle connections.
 
 #![forbid(unsafe_code)]
 

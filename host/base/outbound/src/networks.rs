@@ -9,11 +9,12 @@ use portolan_types::address::{embedded_ipv4, is_global};
 use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 
-/// The option `private_networks` of a part of the daemon. By default it allows all.
+/// The private networks that a part of the daemon may connect to: its option `private_networks`. By default all are
+/// allowed.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct PrivateNetworks {
-    /// All if there is no list.
+    /// The networks from this member's configuration. `None` allows all private networks.
     own: Option<Vec<IpNet>>,
     #[serde(skip)]
     group: GroupNetworks,
@@ -24,24 +25,24 @@ pub struct PrivateNetworks {
 pub struct GroupNetworks(Arc<RwLock<Vec<IpNet>>>);
 
 impl GroupNetworks {
-    /// They count from the next connection on.
+    /// Replaces the group's allowed networks. The change applies to new connections.
     pub fn set(&self, networks: Vec<IpNet>) {
         *self.0.write() = networks;
     }
 }
 
 impl PrivateNetworks {
-    /// Only these networks.
+    /// Allows only these private networks.
     pub fn only(networks: Vec<IpNet>) -> Self {
         Self { own: Some(networks), ..Self::default() }
     }
 
-    /// Without a list, it allows none from now on.
+    /// Changes the default from allowing all private networks to allowing none. A configured list is kept.
     pub fn close(&mut self) {
         self.own.get_or_insert_default();
     }
 
-    /// It allows those of the group, too.
+    /// Also allows the networks that administrators have allowed for the whole group.
     pub fn add(&mut self, group: &GroupNetworks) {
         self.group = group.clone();
     }
@@ -50,7 +51,7 @@ impl PrivateNetworks {
         self.own.is_none()
     }
 
-    /// Whether this member may connect to an address that a request names. It always may to a global one.
+    /// Whether this member may connect to an address that a request names. Global addresses are always allowed.
     pub fn allows(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();
         let is_in = |networks: &[IpNet]| networks.iter().any(|it| it.contains(&address));
@@ -72,13 +73,13 @@ impl Eq for PrivateNetworks {}
 /// Only a member's own configuration can allow it.
 pub fn is_of_the_machine(address: IpAddr) -> bool {
     match address {
-        // The last two are those of Alibaba Cloud and of Oracle.
+        // Link-local addresses, and the metadata services of Alibaba Cloud and Oracle Cloud.
         IpAddr::V4(ip) => {
             matches!(ip.octets(), [169, 254, ..] | [100, 100, 100, 200] | [192, 0, 0, 192])
         }
         IpAddr::V6(ip) => match embedded_ipv4(ip) {
             Some(inner) => is_of_the_machine(inner.into()),
-            // The last two are those of AWS and of Google.
+            // Link-local addresses, and the IPv6 metadata services of AWS and Google Cloud.
             None => matches!(
                 ip.segments(),
                 [0xfe80..=0xfebf, ..] | [0xfd00, 0xec2, ..] | [0xfd20, 0xce, ..]
@@ -87,7 +88,8 @@ pub fn is_of_the_machine(address: IpAddr) -> bool {
     }
 }
 
-/// Why a member does not connect to an address, and how to allow it. `option` is the one in its configuration.
+/// The error for an address in a private network that is not allowed, with the remedy. `option` names the setting in
+/// the member's configuration.
 pub fn not_allowed(address: &IpAddr, option: &str) -> Message {
     let address = address.to_canonical();
     let network = IpNet::new_assert(address, if address.is_ipv4() { 24 } else { 64 }).trunc();
@@ -104,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_group_adds_networks_but_never_the_services_of_the_machine() {
+    fn the_group_can_allow_private_networks_but_not_metadata_addresses() {
         let (mut networks, group) = (PrivateNetworks::default(), GroupNetworks::default());
         networks.close();
         networks.add(&group);

@@ -17,31 +17,31 @@ use url::{Host, Url};
 use crate::{PrivateNetworks, not_allowed};
 
 const USER_AGENT: &str = concat!("portolan/", env!("CARGO_PKG_VERSION"));
-/// How long a warning may wait for the addresses of a host.
+/// The timeout of the DNS lookup that is made only to warn about a host that may not be dialled.
 const QUICK_LOOKUP: Duration = Duration::from_secs(1);
 
 /// Which addresses a client may dial.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reach {
-    /// Only addresses of this family; all if there is none.
+    /// Restricts connections to this address family. `None` allows both.
     pub family: Option<Family>,
-    /// Also addresses that are not global.
+    /// Whether private addresses may be dialled too.
     pub private: bool,
-    /// The networks of those, as this member allows them.
+    /// The private networks that this member allows.
     pub networks: PrivateNetworks,
 }
 
-/// A host that a client may not dial.
+/// Why a client may not dial a host.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum OutOfReach {
-    /// It has a private address.
+    /// The host has a private address, and private addresses are not enabled.
     #[error("{0} is not a global address; set `allow_private` to permit it")]
     #[message("dial-not-global-address", ip_addr)]
     Private(IpAddr),
-    /// It has a private address that this member's configuration does not allow.
+    /// The host has a private address in a network that this member does not allow.
     #[error("{text}", text = not_allowed(.0, "private_networks"))]
     NotAllowed(IpAddr),
-    /// It has no address of the family that is wanted.
+    /// The host has no address of the required family.
     #[error("{host} has no {family} address")]
     #[message("dial-has-no-address")]
     Family { host: String, family: Family },
@@ -53,18 +53,18 @@ pub enum SetupError {
     /// An option is wrong.
     #[error("{option}: {reason}")]
     Option {
-        /// Which: `extra_ca_file`, `commands.router`.
+        /// The name of the invalid option, such as `extra_ca_file` or `commands.router`.
         option: String,
         reason: Message,
     },
-    /// The system provides no client.
+    /// The HTTP client cannot be built on this system.
     #[error("no HTTP client: {0}")]
     #[message("dial-no-http-client", reason)]
     Client(Message),
 }
 
 impl SetupError {
-    /// The option that is wrong, if it is an option.
+    /// The name of the invalid option, if the error is about an option.
     pub fn at(&self) -> Option<&str> {
         match self {
             Self::Option { option, .. } => Some(option),
@@ -72,18 +72,18 @@ impl SetupError {
         }
     }
 
-    /// A wrong option.
+    /// Creates the error for an invalid option.
     pub fn option(option: impl Into<String>, reason: impl Into<Message>) -> Self {
         Self::Option { option: option.into(), reason: reason.into() }
     }
 }
 
 impl Reach {
-    /// The addresses of `host` that may be dialled. If one of them is private, all are refused: which one
-    /// is dialled must not depend on chance.
+    /// Filters the addresses of `host` to those that may be dialled. If one of them is a forbidden private address, the
+    /// whole host is refused, so that the outcome does not depend on which address is tried.
     ///
     /// # Errors
-    /// [`OutOfReach`], if none may be dialled.
+    /// [`OutOfReach`], if the host may not be dialled.
     pub fn admit(&self, host: &str, found: Vec<IpAddr>) -> Result<Vec<IpAddr>, OutOfReach> {
         let wanted = |address: &IpAddr| self.family.is_none_or(|it| it == Family::of(*address));
         let admitted: Vec<IpAddr> = found.into_iter().filter(wanted).collect();
@@ -101,10 +101,10 @@ impl Reach {
         }
     }
 
-    /// Checks a URL whose host is an address: no resolver sees such a host.
+    /// Checks a URL whose host is an IP address. Such a URL bypasses the resolver, which checks all other hosts.
     ///
     /// # Errors
-    /// [`OutOfReach`], if it may not be dialled.
+    /// [`OutOfReach`], if the URL's address may not be dialled.
     pub fn admit_url(&self, url: &Url) -> Result<(), OutOfReach> {
         let literal = match url.host() {
             Some(Host::Ipv4(address)) => IpAddr::V4(address),
@@ -114,7 +114,7 @@ impl Reach {
         self.admit(&literal.to_string(), vec![literal]).map(drop)
     }
 
-    /// Why this member would refuse to dial the host of a URL, as far as it can tell at once.
+    /// Why this member would refuse to dial the host of a URL, as far as a quick DNS lookup can tell.
     pub async fn obstacle(&self, url: &Url) -> Option<Message> {
         if let Err(refusal) = self.admit_url(url) {
             return Some(refusal.to_message());
@@ -140,7 +140,7 @@ impl Resolve for Reach {
     }
 }
 
-/// What all clients share: the certificates that they trust.
+/// A factory for outbound HTTP clients, which share its trusted certificates.
 pub struct Outbound {
     tls: ClientConfig,
 }
@@ -166,7 +166,7 @@ impl Outbound {
         client.map_err(|error| SetupError::Client(Message::verbatim(error)))
     }
 
-    /// The same, for a caller that has more to set.
+    /// The builder for a client that dials only what `reach` permits, for a caller that needs further settings.
     pub fn builder(&self, reach: Reach, timeout: Duration) -> reqwest::ClientBuilder {
         reqwest::Client::builder()
             .tls_backend_preconfigured(self.tls.clone())
@@ -175,7 +175,7 @@ impl Outbound {
             .retry(reqwest::retry::never())
             .referer(false)
             .no_proxy()
-            // A kept connection would still use the uplink from before a change.
+            // Keep no idle connections: after an uplink changes, a pooled connection would still use the old one.
             .pool_max_idle_per_host(0)
             .user_agent(USER_AGENT)
             .timeout(timeout)

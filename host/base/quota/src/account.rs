@@ -1,4 +1,4 @@
-//! The quotas of a binding, and the account of one call.
+//! The API quotas of a provider account, and the charging of one provider call's requests against them.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
@@ -11,10 +11,11 @@ use tokio::time::{Instant, sleep};
 use crate::limit::Limit;
 use crate::{KindRate, Rate};
 
-/// What a request is for, from the least urgent to the most. All but failovers are routine.
+/// The priority of a request to a provider, from the least urgent to the most. Every priority but `Failover` counts as
+/// routine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Priority {
-    /// A read of a zone in which nothing is known to have changed.
+    /// A periodic read of a zone in which nothing is known to have changed.
     Regular,
     /// A read that somebody waits for, such as that of a plan.
     Plan,
@@ -24,31 +25,33 @@ pub enum Priority {
     Failover,
 }
 
-/// The quotas of one binding, and how much of each is spent. It learns them with the first request.
+/// The API quotas of one provider account, and how much of each is used. The quotas become known with the first
+/// request.
 #[derive(Default)]
 pub struct Quotas {
     limits: Mutex<Vec<Limit>>,
-    /// Nobody knows beforehand of which kinds a call's requests will be, so these pace only regular reads by the call.
+    /// The quotas that apply only to certain kinds of requests. A call's kinds are not known in advance, so of whole
+    /// calls these quotas pace only regular reads.
     kinds: Mutex<Vec<(KindRate, Limit)>>,
     requests: AtomicU32,
 }
 
-/// A quota that is used up for longer than the request may wait.
+/// The error for a quota that stays used up for longer than the request may wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuotaExhausted {
-    /// The quota.
+    /// The quota that is used up.
     pub rate: Rate,
-    /// How long it stays used up.
+    /// How long until the quota allows another request.
     pub wait: Duration,
 }
 
 impl Quotas {
-    /// Whether a quota is known.
+    /// Whether any quota is known for this account.
     pub fn is_limited(&self) -> bool {
         !self.limits.lock().is_empty()
     }
 
-    /// How long until regular reads are within their own share again.
+    /// How long until periodic zone reads are within their share of the quotas again.
     pub fn wait_for_regular(&self) -> Duration {
         let now = Instant::now();
         let of_kinds = self.kinds.lock().iter().map(|(_, it)| it.wait_for_regular(now)).max();
@@ -60,22 +63,22 @@ impl Quotas {
         self.longest(|limit, now| limit.wait_for_routine(now, requests))
     }
 
-    /// How long until the last of so many requests of a failover may be sent.
+    /// How long until a failover could send the last of this many requests.
     pub fn wait_for_failover(&self, requests: u32) -> Duration {
         self.longest(|limit, now| limit.wait_for_failover(now, requests))
     }
 
-    /// The most requests that a routine call should send; none if it does not matter.
+    /// The maximum number of requests that a routine call should send, or `None` if no quota limits that.
     pub fn routine_burst(&self) -> Option<u32> {
         self.limits.lock().iter().filter_map(Limit::routine_burst).min()
     }
 
-    /// The number of requests that were sent since this was last asked.
+    /// Returns the number of requests sent since the last call, and resets the count.
     pub fn take_count(&self) -> u32 {
         self.requests.swap(0, Relaxed)
     }
 
-    /// Counts requests that another member has sent for plans.
+    /// Charges the quotas for requests that another member has sent to compute plans.
     pub fn count_elsewhere(&self, requests: u32) {
         let now = Instant::now();
         let (mut limits, mut kinds) = (self.limits.lock(), self.kinds.lock());
@@ -86,8 +89,8 @@ impl Quotas {
         }
     }
 
-    /// The account for a call. `prepaid` requests count against its share at once, so that the next call does not
-    /// begin on the same room. Those that it does not send are given back.
+    /// Opens the account for one provider call. `prepaid` requests are charged at once, so that the next call cannot
+    /// claim the same headroom. Prepaid requests that are not sent are refunded.
     pub fn account(self: &Arc<Self>, priority: Priority, prepaid: u32) -> Arc<QuotaAccount> {
         let (mut limits, now) = (self.limits.lock(), Instant::now());
         for limit in limits.iter_mut() {
@@ -107,7 +110,7 @@ impl Quotas {
     }
 }
 
-/// Whose quotas the requests of a call count against, and with which priority.
+/// Charges the requests of one provider call against the provider's quotas, with the call's priority.
 pub struct QuotaAccount {
     quotas: Arc<Quotas>,
     priority: Priority,
@@ -115,11 +118,11 @@ pub struct QuotaAccount {
 }
 
 impl QuotaAccount {
-    /// Waits until all `rates` allow one more request, and counts it. Returns how long that took. A request that
-    /// waits holds no place, so a failover that comes later still goes first.
+    /// Waits until all `rates` allow one more request, counts it, and returns the time waited. A waiting request
+    /// reserves nothing, so a failover that comes later still goes first.
     ///
     /// # Errors
-    /// If it would take longer than `patience`. Nothing is counted then.
+    /// If the wait would exceed `patience`. The request is not counted then.
     pub async fn take(
         &self,
         rates: &[Rate],
@@ -128,7 +131,7 @@ impl QuotaAccount {
         self.take_of(rates, &[], patience).await
     }
 
-    /// The same for a request of these kinds.
+    /// Like `take`, for a request that also counts against the quotas of these kinds.
     pub async fn take_of(
         &self,
         rates: &[Rate],

@@ -1,9 +1,9 @@
-//! Keeps a binding's requests within the vendor's published quotas, and keeps a reserve for failovers. The host does
-//! this, so that no plugin has to and none can exceed them.
+//! Keeps a provider account's requests within the vendor's published quotas, with a reserve for failovers. The host
+//! enforces this, so that no plugin has to and none can exceed the quotas.
 //!
-//! Two things happen here. Each request waits until the quota has room for it ([`QuotaAccount::take`]). And whoever
-//! makes routine calls asks first whether their share is spent ([`Quotas::wait_for_routine`]). Routine work is paced
-//! by the call, because a call that waits between its requests runs into its deadline.
+//! Quotas are enforced at two levels. Each request waits until the quota has room for it ([`QuotaAccount::take`]).
+//! Before a routine call begins, its caller also waits for the routine share ([`Quotas::wait_for_routine`]), because a
+//! call that waits between its requests would miss its deadline.
 
 #![forbid(unsafe_code)]
 

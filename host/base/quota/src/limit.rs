@@ -1,4 +1,4 @@
-//! One quota: what the vendor counts, and the shares of routine work.
+//! Tracks one quota: its usage as the vendor counts it, and the shares of it that routine work may use.
 //!
 //! | Who | In the long run | At once |
 //! |---|---|---|
@@ -6,8 +6,8 @@
 //! | all routine work, regular reads included | 60 % | 10 % |
 //! | failovers | all | all |
 //!
-//! The shares are spent evenly, so that a new leader, which does not know what the last one has spent, adds no more
-//! than the second column.
+//! Routine work spends its share of a quota evenly. A new leader does not know what the previous one has spent, and
+//! even spending limits its overshoot to the "At once" column.
 
 use std::{collections::VecDeque, iter::repeat_n, time::Duration};
 
@@ -16,37 +16,39 @@ use tokio::time::Instant;
 use super::Priority;
 use crate::Rate;
 
-/// Percent of the rate, and of the capacity.
+/// The shares of regular reads and of all routine work, each as percent of the quota's rate and percent of its burst
+/// capacity.
 const REGULAR: (u32, u32) = (40, 5);
 const ROUTINE: (u32, u32) = (60, 10);
-/// Percent of the capacity that no routine request takes.
+/// The percentage of a quota's capacity that is reserved for failovers. No routine request may use it.
 const RESERVE: u32 = 20;
-/// Percent of the capacity that is left when a routine call begins, besides its own requests. It is more than the
-/// reserve, so that a call seldom has to stop halfway.
+/// The percentage of a quota's capacity that must be free, in addition to a routine call's own requests, before the
+/// call begins. It exceeds the reserve, so that a call seldom has to pause halfway.
 const HEADROOM: u32 = 30;
-/// The most that a call waits for, however large it is. Regular reads never hold that much.
+/// The highest percentage of free capacity that a routine call waits for, however large the call is. Regular reads
+/// alone never use enough to block it.
 const MOST_HEADROOM: u32 = 50;
 
 pub(crate) struct Limit {
     pub(crate) rate: Rate,
-    /// The most requests at once.
+    /// The maximum number of requests that can be sent at once.
     capacity: u32,
     spent: QuotaUsage,
     routine: Bucket,
     regular: Bucket,
 }
 
-/// What the vendor counts.
+/// A model of how the vendor counts requests against a quota.
 enum QuotaUsage {
-    /// The times of the requests in the last window. Each returns when it is as old as the window is long.
+    /// A sliding window, as the times of the requests in it. A request stops counting once it is older than the window.
     Window(VecDeque<Instant>),
-    /// Requests return one by one, at an even pace.
+    /// A token bucket, which refills one request at a time at a steady rate.
     Bucket(Bucket),
 }
 
 /// A token bucket that can be overdrawn, kept as the time at which it is full again.
 struct Bucket {
-    /// The time in which one token returns.
+    /// The time that it takes to refill one token.
     spacing: Duration,
     full_at: Instant,
 }
@@ -100,12 +102,13 @@ impl Limit {
         }
     }
 
-    /// The routine requests that may go at once, if the vendor remembers them for more than a moment.
+    /// How many routine requests may be sent in one burst. `None` if the quota's window is only a second, so that
+    /// bursts do not matter.
     pub(crate) fn routine_burst(&self) -> Option<u32> {
         (self.rate.seconds.get() > 1).then(|| self.part(ROUTINE.1))
     }
 
-    /// Counts requests as the vendor does.
+    /// Records sent requests in the model of the vendor's count.
     pub(crate) fn depart(&mut self, now: Instant, requests: u32) {
         match &mut self.spent {
             QuotaUsage::Bucket(bucket) => bucket.take(now, requests),
@@ -137,7 +140,7 @@ impl Limit {
         }
     }
 
-    /// How long until the vendor would take one request and `kept` more.
+    /// How long until the quota has room for one request while leaving `kept` more unused.
     fn wait_beside(&self, now: Instant, kept: u32) -> Duration {
         let may_be_spent = self.capacity.saturating_sub(kept + 1);
         match &self.spent {
@@ -168,7 +171,7 @@ impl Bucket {
         self.full_at = self.full_at.checked_sub(earlier).unwrap_or(self.full_at);
     }
 
-    /// How long until no more than `tokens` are missing.
+    /// How long until the bucket is at most `tokens` short of full.
     fn wait(&self, now: Instant, tokens: u32) -> Duration {
         let missing = self.full_at.saturating_duration_since(now);
         missing.saturating_sub(self.spacing.saturating_mul(tokens))

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// At most `requests` in any window of `seconds`, or on average if there is a `burst`.
+/// A quota of at most `requests` in any window of `seconds`. With `burst`, that is the average rate of a token bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Rate {
@@ -13,7 +13,7 @@ pub struct Rate {
     pub requests: NonZeroU32,
     /// The length of the window.
     pub seconds: NonZeroU32,
-    /// For a service with a token bucket: how many requests it holds. They return one by one.
+    /// The size of the token bucket, for a vendor that uses one. It refills one request at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub burst: Option<NonZeroU32>,
 }
@@ -22,10 +22,10 @@ pub struct Rate {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KindRate {
-    /// The method of such requests; any if it is left out.
+    /// The HTTP method of the requests that this quota applies to. If omitted, any method matches.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
-    /// A part of their URLs, with the query.
+    /// A substring that the request's URL, including its query, must contain.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub url_has: String,
     /// The quota.
@@ -38,7 +38,8 @@ impl KindRate {
     }
 }
 
-/// The operator's own limit per second if there is one, otherwise the rates in the manifest.
+/// The quotas in effect: the operator's own limit per second if one is set, otherwise those that the plugin's manifest
+/// declares.
 pub fn rates(declared: &[Rate], own: Option<NonZeroU32>) -> Vec<Rate> {
     match own {
         Some(requests) => vec![Rate { requests, seconds: NonZeroU32::MIN, burst: None }],

@@ -17,7 +17,8 @@ fn rate(requests: u32, seconds: u32) -> Rate {
     }
 }
 
-/// When each of these requests is sent, in milliseconds after the first.
+/// Asks for one request at each of the times in `asked_ms`, and returns when each was allowed, in milliseconds since
+/// the start.
 async fn departures(rates: &[Rate], asked_ms: &[u64]) -> Vec<u128> {
     let account = Arc::<Quotas>::default().account(Priority::Failover, 0);
     let (start, mut sent) = (Instant::now(), Vec::new());
@@ -37,7 +38,7 @@ async fn no_window_has_more_than_the_quota_wherever_it_begins() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_quota_with_a_burst_returns_one_request_at_a_time() {
+async fn a_quota_with_a_burst_refills_one_request_at_a_time() {
     let bucket = Rate { burst: NonZeroU32::new(3), ..rate(60, 60) };
     let sent = departures(&[bucket], &[0, 0, 0, 0, 0, 9_000, 9_000, 9_000, 9_000]).await;
     assert_eq!(sent, [0, 0, 0, 1_000, 2_000, 9_000, 9_000, 9_000, 10_000]);
@@ -50,14 +51,14 @@ async fn the_strictest_of_several_quotas_counts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_operators_own_number_takes_the_place_of_what_is_declared() {
+async fn the_operators_limit_replaces_the_declared_quotas() {
     let own = rates(&[rate(1, 3_600)], NonZeroU32::new(2));
     assert_eq!(departures(&own, &[0; 3]).await, [0, 0, 1_000]);
     assert_eq!(departures(&[], &[0; 100]).await, [0; 100]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn routine_requests_leave_a_reserve_and_what_would_wait_too_long_takes_nothing() {
+async fn routine_requests_leave_a_reserve_and_a_refused_request_is_not_counted() {
     let (quotas, rates) = (Arc::<Quotas>::default(), [rate(10, 60)]);
     let used_up = Err(QuotaExhausted { rate: rates[0], wait: 60 * SECOND });
     for (priority, room) in [(Priority::Change, 8), (Priority::Failover, 2)] {
@@ -70,8 +71,8 @@ async fn routine_requests_leave_a_reserve_and_what_would_wait_too_long_takes_not
 }
 
 #[tokio::test(start_paused = true)]
-async fn prepaid_requests_count_once_and_unused_ones_return() {
-    // The share of routine work is one request a second, and 10 at once.
+async fn prepaid_requests_count_once_and_unused_ones_are_refunded() {
+    // With this quota, routine work may send one request a second, and 10 at once.
     let (quotas, rates) = (Arc::<Quotas>::default(), [rate(100, 60)]);
     let first = quotas.account(Priority::Failover, 0);
     first.take(&rates, SECOND).await.unwrap();
@@ -85,7 +86,7 @@ async fn prepaid_requests_count_once_and_unused_ones_return() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failover_waits_as_long_as_was_foretold() {
+async fn a_failover_waits_exactly_as_long_as_predicted() {
     for (burst, requests) in [(0, 3), (0, 4), (0, 11), (4, 2), (4, 11)] {
         let rates = [Rate { burst: NonZeroU32::new(burst), ..rate(5, 10) }];
         let quotas = Arc::<Quotas>::default();
@@ -103,7 +104,7 @@ async fn a_failover_waits_as_long_as_was_foretold() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn plans_leave_lists_for_a_failover_and_hold_no_other_request_back() {
+async fn a_quota_for_one_kind_keeps_a_reserve_and_does_not_delay_other_kinds() {
     let (quotas, rates) = (Arc::<Quotas>::default(), [rate(1_000, 300)]);
     let lists = KindRate { method: None, url_has: "/list".into(), rate: rate(60, 60) };
     for (priority, room) in [(Priority::Plan, 48), (Priority::Failover, 12)] {

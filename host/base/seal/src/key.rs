@@ -1,11 +1,11 @@
-//! The cluster key. It seals secrets in the store, and signs what members tell each other outside of the
-//! group's own connections.
+//! The cluster key. It seals (encrypts and authenticates) secrets in the store, and signs messages that members
+//! exchange outside of the group's own connections.
 //!
-//! Every member holds it, in `cluster.key` (mode 0600). It is drawn when the group is founded and handed to
-//! members that join. A copy of a member's store without this file reveals no secret.
+//! Every member holds the cluster key in the file `cluster.key` (mode 0600). The key is generated when the group is
+//! founded, and handed to members that join. A copy of a member's store without this file reveals no secret.
 //!
-//! While the key is rotated, members hold several. The first one seals and signs. All of them open and verify
-//! what they have sealed and signed. `portolan-keyring` decides which keys the members hold.
+//! During a rotation, members hold several keys. The first one seals and signs, and any of them can open and verify.
+//! `portolan-keyring` decides which keys the members hold.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,21 +21,21 @@ use crate::key_id::KeyId;
 
 const KEY_BYTES: usize = 32;
 const NONCE_BYTES: usize = 24;
-/// The format's version: the first byte of a sealed value. The id of its key follows.
+/// The version of the sealed format, which is the first byte of a sealed value. The id of its key follows.
 const VERSION: u8 = 2;
-/// The format from before keys were rotated, in which a sealed value does not name its key.
+/// The version of the older sealed format, in which a value does not name its key.
 const NAMELESS: u8 = 1;
 /// The label of the key that is derived for signatures, so that no key serves two algorithms.
 const SIGNING: &[u8] = b"portolan signatures, version 1";
-/// The label for the ids of keys.
+/// The HMAC label from which a key's id is derived.
 const NAMING: &[u8] = b"portolan key ids, version 1";
 
-/// The group's key, or its keys during a rotation. Clones share them, so all see a rotation at once. The
-/// `Debug` output does not show them.
+/// The group's key, or its keys during a rotation. Clones share the keys, so all see a rotation at once. The `Debug`
+/// output does not show them.
 #[derive(Clone)]
 pub struct ClusterKey(Arc<RwLock<KeyRing>>);
 
-/// A sealed value that does not open: another key, another context, or changed bytes.
+/// The error for a sealed value that cannot be decrypted, because of a wrong key, a wrong context or modified bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "a sealed secret does not open with this member's cluster.key: it was sealed with another key, or \
@@ -44,7 +44,7 @@ pub struct ClusterKey(Arc<RwLock<KeyRing>>);
 pub struct SealError;
 
 impl ClusterKey {
-    /// A new key.
+    /// Generates a random key.
     pub fn random() -> Self {
         let first = SealingKey::new(Zeroizing::new(rand::random()));
         let others = Vec::new();
@@ -55,7 +55,7 @@ impl ClusterKey {
         Self(Arc::new(RwLock::new(ring)))
     }
 
-    /// Keys that are already known, of 32 bytes each. None if the length is wrong.
+    /// Reads concatenated keys of 32 bytes each. Returns `None` if the length is wrong.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let keys = bytes.chunks(KEY_BYTES).map(|key| {
             let key: [u8; KEY_BYTES] = key.try_into().ok()?;
@@ -64,14 +64,14 @@ impl ClusterKey {
         KeyRing::new(keys.collect::<Option<Vec<SealingKey>>>()?).map(Self::of)
     }
 
-    /// All keys, one after the other.
+    /// The bytes of all keys, concatenated.
     pub fn to_bytes(&self) -> Zeroizing<Vec<u8>> {
         let ring = self.0.read();
         let keys: Vec<&[u8]> = ring.iter().map(|key| key.bytes.as_slice()).collect();
         Zeroizing::new(keys.concat())
     }
 
-    /// Reads the form of `cluster.key`: 64 hexadecimal digits for each key, one key on a line.
+    /// Parses the format of the file `cluster.key`: one key per line, as 64 hexadecimal digits.
     pub fn from_text(text: &str) -> Option<Self> {
         let keys = text.trim().lines().map(|line| {
             let mut key = Zeroizing::new([0; KEY_BYTES]);
@@ -81,11 +81,11 @@ impl ClusterKey {
         KeyRing::new(keys.collect::<Option<Vec<SealingKey>>>()?).map(Self::of)
     }
 
-    /// The form that [`ClusterKey::from_text`] reads.
+    /// Writes the keys in the format that [`ClusterKey::from_text`] reads.
     pub fn to_text(&self) -> Zeroizing<String> {
         let ring = self.0.read();
         let line = 2 * KEY_BYTES + 1;
-        // One that grew would leave parts of itself in memory.
+        // Allocate the full size at once: a string that grows would leave copies of the keys in freed memory.
         let mut text = Zeroizing::new(String::with_capacity(line * ring.iter().count()));
         for key in ring.iter() {
             let digits = Zeroizing::new(hex::encode(key.bytes.as_slice()));
@@ -100,7 +100,7 @@ impl ClusterKey {
         self.0.read().iter().map(|key| key.id).collect()
     }
 
-    /// These keys, and after them those of `more` that are not among them.
+    /// A key ring with these keys, followed by the keys of `more` that it lacks.
     #[must_use]
     pub fn and(&self, more: &ClusterKey) -> ClusterKey {
         let mut ring = self.0.read().clone();
@@ -125,8 +125,8 @@ impl ClusterKey {
         *self.0.write() = ring;
     }
 
-    /// Encrypts and authenticates `plain` (XChaCha20-Poly1305). It opens only with the same `context`,
-    /// so a sealed value cannot be moved to another place.
+    /// Encrypts and authenticates `plain` (XChaCha20-Poly1305). The result opens only with the same `context`, so a
+    /// sealed value cannot be reused in another place.
     pub fn seal(&self, context: &str, plain: &[u8]) -> Vec<u8> {
         let key = self.0.read().first.clone();
         let nonce: [u8; NONCE_BYTES] = rand::random();
@@ -138,7 +138,7 @@ impl ClusterKey {
         [&[VERSION], id, nonce.as_slice(), sealed.as_slice()].concat()
     }
 
-    /// Opens what [`ClusterKey::seal`] made, with any of the keys.
+    /// Decrypts a value that [`ClusterKey::seal`] has sealed with any of the keys.
     ///
     /// # Errors
     /// [`SealError`] when the key or the context differs, or the bytes were changed.
@@ -155,7 +155,7 @@ impl ClusterKey {
         opened.ok_or(SealError)
     }
 
-    /// Whether a value was sealed with the key that seals now.
+    /// Whether a value was sealed with the current first key, and so needs no resealing.
     pub fn has_sealed(&self, sealed: &[u8]) -> bool {
         match sealed.split_first() {
             Some((&VERSION, rest)) => rest.starts_with(self.0.read().first.id.as_bytes()),
@@ -220,7 +220,7 @@ impl SealingKey {
         Self { bytes, id: KeyId::from_bytes(id) }
     }
 
-    /// Opens what follows the version and the key's id in a sealed value.
+    /// Decrypts the nonce and ciphertext that follow the version and the key id in a sealed value.
     fn open(&self, context: &str, sealed: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         let (nonce, msg) = sealed.split_first_chunk::<NONCE_BYTES>()?;
         let payload = Payload { msg, aad: context.as_bytes() };
@@ -230,7 +230,7 @@ impl SealingKey {
 
     fn signature(&self, context: &str, bytes: &[u8]) -> Hmac<Sha256> {
         let derived = keyed(&self.bytes).chain_update(SIGNING).finalize();
-        // The length marks the end of the context.
+        // Prefix the context with its length, so that its boundary with the signed bytes is unambiguous.
         keyed(&derived.into_bytes().into())
             .chain_update((context.len() as u64).to_be_bytes())
             .chain_update(context)
@@ -244,8 +244,8 @@ impl SealingKey {
 }
 
 fn keyed(key: &[u8; KEY_BYTES]) -> Hmac<Sha256> {
-    // HMAC uses a key of its block's length as it is, and fills a shorter one up with zeros (RFC 2104 §2).
-    // `new` expects the caller to do that.
+    // Pad the key with zeros to HMAC's block size, as RFC 2104 §2 specifies. `new` takes only a key of exactly that
+    // size.
     let mut block = Zeroizing::new([0; 64]);
     block[..KEY_BYTES].copy_from_slice(key);
     <Hmac<Sha256> as hmac::digest::KeyInit>::new((&*block).into())
@@ -256,7 +256,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sealed_secret_opens_with_its_key_in_its_place_and_nowhere_else() {
+    fn a_sealed_secret_opens_only_with_its_key_and_context() {
         let key = ClusterKey::random();
         let sealed = key.seal("provider/home/api-key", b"secret");
         assert_eq!(&*key.open("provider/home/api-key", &sealed).unwrap(), b"secret");
@@ -277,8 +277,8 @@ mod tests {
     }
 
     #[test]
-    fn what_was_sealed_before_keys_had_ids_opens() {
-        // Made with the first format: the version, 24 bytes of nonce, the text and its tag.
+    fn a_value_in_the_old_format_without_a_key_id_still_opens() {
+        // Build a value in the old format: the version, a nonce of 24 bytes, the ciphertext and its tag.
         let key = ClusterKey::from_bytes(&[7; 32]).unwrap();
         let sealed = key.seal("here", b"secret");
         let nameless = [&[NAMELESS], &sealed[1 + KeyId::BYTES..]].concat();
@@ -323,7 +323,7 @@ mod tests {
     fn the_first_key_seals_and_signs_and_all_of_them_open_and_verify() {
         let (old, new) = (ClusterKey::random(), ClusterKey::random());
         let (sealed, signature) = (old.seal("here", b"secret"), old.sign("here", b"value"));
-        // The new key is known before it is used.
+        // In the first stage of a rotation, the new key is held but does not seal yet.
         let both = old.and(&new);
         assert_eq!(both.ids(), [old.ids(), new.ids()].concat());
         assert!(both.has_sealed(&sealed));

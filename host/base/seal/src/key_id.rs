@@ -1,4 +1,4 @@
-//! The names of cluster keys.
+//! The ids of cluster keys.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub struct KeyId([u8; KeyId::BYTES]);
 
 impl KeyId {
-    /// Its length in bytes.
+    /// The length of a key id in bytes.
     pub const BYTES: usize = 8;
 
     /// The id with these bytes.
@@ -20,7 +20,7 @@ impl KeyId {
         Self(bytes)
     }
 
-    /// Its bytes.
+    /// The raw bytes of the id.
     pub fn as_bytes(&self) -> &[u8; KeyId::BYTES] {
         &self.0
     }

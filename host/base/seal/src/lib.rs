@@ -1,6 +1,7 @@
 //! The cluster key, with which secrets are sealed in the store.
 //!
-//! `portolan-consensus` keeps it in the data directory and hands it to new members. Other crates get it from there.
+//! `portolan-consensus` keeps the cluster key in the data directory and hands it to new members. Other crates get the
+//! key from that crate.
 
 #![forbid(unsafe_code)]
 

@@ -25,14 +25,15 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// Founds an authority with a new key. Its common name must tell it from others of the same group.
+    /// Creates a certificate authority with a new key. `common_name` must distinguish it from the group's other
+    /// authorities.
     ///
     /// # Errors
     /// When the system has no randomness.
     pub fn found(common_name: &str) -> Result<Self, TlsError> {
         let key = KeyPair::generate()?;
         let mut params = params(common_name, &[], group_clock::now() + AUTHORITY_LIFETIME)?;
-        // It is not issued again, so it must be valid although the founder's clock was ahead.
+        // Backdate the certificate: it is never reissued, so it must be valid even if the founder's clock was ahead.
         params.not_before = rcgen::date_time_ymd(2020, 1, 1);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -43,21 +44,21 @@ impl Authority {
     /// An authority from its certificate and its key (PKCS #8), both in DER.
     ///
     /// # Errors
-    /// When one of them is damaged.
+    /// When the certificate or the key is damaged.
     pub fn load(certificate: CertificateDer<'static>, key: &[u8]) -> Result<Self, TlsError> {
-        // What it issues must name it exactly as its certificate does.
+        // Issued certificates must name their issuer exactly as the authority's own certificate does.
         let common_name = CertificateInfo::of(&certificate)?.common_name.unwrap_or_default();
         let mut params = CertificateParams::default();
         params.distinguished_name = named(&common_name);
         Ok(Self { certificate, issuer: Issuer::new(params, KeyPair::try_from(key)?) })
     }
 
-    /// Its certificate, which others must trust.
+    /// The authority's certificate, which others must trust.
     pub fn certificate(&self) -> &CertificateDer<'static> {
         &self.certificate
     }
 
-    /// Its private key (PKCS #8) in DER.
+    /// The authority's private key (PKCS #8) in DER.
     pub fn key(&self) -> Zeroizing<Vec<u8>> {
         Zeroizing::new(self.issuer.key().serialize_der())
     }
@@ -70,7 +71,7 @@ impl Authority {
         self.issue_until(common_name, names, group_clock::now() + MEMBER_LIFETIME)
     }
 
-    /// Issues a certificate like [`Authority::issue`], with another end of its validity.
+    /// Issues a certificate like [`Authority::issue`], but valid until `until`.
     ///
     /// # Errors
     /// When a name is not ASCII.
@@ -97,10 +98,10 @@ pub(crate) fn params(
 ) -> Result<CertificateParams, TlsError> {
     let mut params = CertificateParams::new(names)?;
     params.distinguished_name = named(common_name);
-    // The members' clocks may differ.
+    // Backdate the certificate by a day, because the members' clocks may differ.
     params.not_before = (group_clock::now() - DAY).into();
     params.not_after = until.into();
-    // Positive, and without leading zeros.
+    // Fix the top bits of the random serial number, so that it is positive and has no leading zeros.
     let mut serial: [u8; 16] = rand::random();
     serial[0] = (serial[0] & 0x3f) | 0x40;
     params.serial_number = Some(SerialNumber::from_slice(&serial));

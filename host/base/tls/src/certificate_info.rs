@@ -1,4 +1,4 @@
-//! What a certificate says of its holder.
+//! Reads the names and the validity period of a certificate.
 
 use std::net::IpAddr;
 
@@ -7,16 +7,16 @@ use x509_parser::prelude::{ASN1Time, FromDer as _, X509Certificate};
 
 use crate::TlsError;
 
-/// What a certificate says of its holder.
+/// The names and the validity period in a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateInfo {
     /// The subject's common name.
     pub common_name: Option<String>,
-    /// The DNS names and IP addresses that it is valid for, in their order.
+    /// The DNS names and IP addresses that the certificate is valid for, in its order.
     pub names: Vec<String>,
-    /// The beginning of its validity, in milliseconds since 1970.
+    /// When the certificate becomes valid, in milliseconds since 1970.
     pub begins_ms: u64,
-    /// The end of its validity, in milliseconds since 1970.
+    /// When the certificate expires, in milliseconds since 1970.
     pub expires_ms: u64,
 }
 
@@ -24,7 +24,7 @@ impl CertificateInfo {
     /// Reads a certificate in DER. This verifies nothing.
     ///
     /// # Errors
-    /// When it is no certificate.
+    /// When the bytes are not a certificate.
     pub fn of(certificate: &[u8]) -> Result<Self, TlsError> {
         let (_, parsed) = X509Certificate::from_der(certificate).map_err(TlsError::certificate)?;
         let common_name = parsed

@@ -1,4 +1,4 @@
-//! The configuration for clients of the API.
+//! The TLS server configuration for clients of the API.
 
 use std::sync::Arc;
 
@@ -9,8 +9,8 @@ use rustls::server::{NoServerSessionStorage, ResolvesServerCert, WebPkiClientVer
 use crate::members::trust;
 use crate::{TlsError, provider};
 
-/// Speaks HTTP/2 and HTTP/1.1 with the certificate that `resolver` chooses. With `client_ca`, clients may
-/// present a certificate that one of these authorities has issued.
+/// A TLS server configuration for HTTP/2 and HTTP/1.1, with the certificate that `resolver` chooses. With `client_ca`,
+/// clients may present a certificate that one of these authorities has issued.
 ///
 /// # Errors
 /// When an authority's certificate is damaged.
@@ -35,7 +35,8 @@ pub fn for_clients(
     let mut config = builder.with_cert_resolver(resolver);
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     if !client_ca.is_empty() {
-        // A resumed session presents no certificate, so one that has expired since would be accepted.
+        // Disable session resumption: a resumed session presents no certificate, so a client whose certificate has
+        // expired would be accepted.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
     }

@@ -13,17 +13,18 @@ use crate::{
 
 /// The certificates that are in force at one moment.
 ///
-/// The operator's certificate takes the place of the group's between members. Then only the operator's
-/// authorities count: the key of the group's is in every data directory.
+/// If the operator provides a member certificate, it replaces the group's between members. Only the operator's
+/// authorities are then trusted, because the key of the group's authority is in every data directory.
 #[derive(Default)]
 pub struct Credentials {
-    /// The group's certificates. Until it has certified the member: a self-signed one, and no authorities.
+    /// The group's certificates. Until the group has certified this member, there is only a self-signed certificate and
+    /// no authority.
     pub group: CertificateSet,
     /// The operator's certificates for members.
     pub operator: CertificateSet,
     /// The group's certificate, as the listener presents it.
     pub certified: Option<Arc<CertifiedKey>>,
-    /// How the member speaks with others; none until it belongs to a group.
+    /// The TLS configurations for connections between members. `None` until this member belongs to a group.
     pub members: Option<Arc<MemberTls>>,
 }
 
@@ -50,7 +51,7 @@ impl Credentials {
         })
     }
 
-    /// The certificate that other members see; none until this one belongs to a group.
+    /// The certificate that this member presents to other members. `None` until it belongs to a group.
     pub fn presented(&self) -> Option<CertificateInfo> {
         self.members.as_ref()?;
         let presented = self.operator.identity.as_ref();
@@ -58,10 +59,11 @@ impl Credentials {
         CertificateInfo::of(presented.certificate()).ok()
     }
 
-    /// Checks the operator's certificate as other members will, once the group has named this member.
+    /// Verifies the operator's member certificate as other members will. Does nothing until the group has assigned this
+    /// member its name.
     ///
     /// # Errors
-    /// [`TlsError::Unfit`], with the names that it needs.
+    /// [`TlsError::Unfit`], with the DNS names that the certificate needs.
     pub fn check(&self) -> Result<(), TlsError> {
         let issued = self.group.identity.as_ref();
         let member = issued.and_then(|issued| MemberName::of(issued.certificate()));
@@ -121,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn the_groups_authority_counts_as_long_as_its_certificate_is_presented() {
+    fn the_groups_authority_is_trusted_only_while_its_certificate_is_used() {
         let [group, operator] = ["group", "operator"].map(|it| Authority::found(it).unwrap());
         let own = issue(&operator, &[MEMBER, GROUP]);
         for (files, accepted) in [
@@ -139,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_that_others_would_refuse_is_told_what_it_needs() {
+    fn an_unfit_member_certificate_is_refused_with_the_names_it_needs() {
         let [group, operator] = ["group", "operator"].map(|it| Authority::found(it).unwrap());
         let an_hour_ago = portolan_types::group_clock::now() - Duration::from_secs(3_600);
         let names = [MEMBER, GROUP].map(str::to_owned);

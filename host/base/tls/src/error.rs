@@ -8,7 +8,7 @@ pub enum TlsError {
     /// The certificate or the key is damaged.
     #[error("cannot read the {what}: {reason}")]
     Unreadable {
-        /// `certificate` or `private key`.
+        /// What could not be read: `certificate` or `private key`.
         what: &'static str,
         reason: String,
     },
@@ -18,15 +18,15 @@ pub enum TlsError {
     /// rustls refuses the configuration.
     #[error("cannot set up TLS: {0}")]
     Setup(String),
-    /// Members with the same authorities would refuse the operator's certificate of this one.
+    /// Other members with the same authorities would refuse this member's certificate from the operator.
     #[error(
         "other members would refuse tls.member_certificate ({reason}). An authority in tls.member_ca must \
          issue it for servers and clients, with the DNS names {member} and {group}"
     )]
     Unfit {
-        /// The name of the member.
+        /// The member's DNS name, which the certificate must have.
         member: String,
-        /// The name of its group.
+        /// The group's DNS name, which the certificate must have.
         group: String,
         reason: String,
     },
@@ -35,7 +35,7 @@ pub enum TlsError {
     File {
         /// The option that names the file.
         option: &'static str,
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
         reason: String,
     },

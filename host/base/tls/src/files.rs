@@ -10,34 +10,35 @@ use zeroize::Zeroizing;
 
 use crate::{Identity, TlsError, read_certificates};
 
-/// Where the operator's certificates are. Without them, a member presents the group's.
+/// The paths of the operator's certificate files. Without them, a member presents the group's certificate.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TlsFiles {
-    /// The certificate that clients of the API see, followed by those above it.
+    /// The certificate that clients of the API see, followed by its intermediate certificates.
     pub certificate: Option<PathBuf>,
-    /// Its private key.
+    /// The private key of `certificate`.
     pub key: Option<PathBuf>,
-    /// The authorities of clients that present a certificate themselves.
+    /// The authorities that are trusted to issue client certificates.
     pub client_ca: Option<PathBuf>,
-    /// The certificate that other members see, followed by those above it.
+    /// The certificate that other members see, followed by its intermediate certificates.
     pub member_certificate: Option<PathBuf>,
-    /// Its private key.
+    /// The private key of `member_certificate`.
     pub member_key: Option<PathBuf>,
-    /// The authorities of other members.
+    /// The authorities that are trusted to issue the certificates of other members.
     pub member_ca: Option<PathBuf>,
 }
 
-/// The text of the files: equal texts need no new configuration.
+/// The contents of the operator's certificate files. They are compared to see whether the TLS configuration must be
+/// rebuilt.
 #[derive(PartialEq, Eq)]
 pub struct OperatorPem {
-    /// For clients of the API.
+    /// The files for connections from clients of the API.
     pub clients: PemSet,
-    /// For other members.
+    /// The files for connections between members.
     pub members: PemSet,
 }
 
-/// The text of the files for one kind of connection.
+/// The contents of the certificate, key and authority files for one kind of connection.
 #[derive(PartialEq, Eq)]
 pub struct PemSet {
     certificate: Option<PemFile>,
@@ -52,12 +53,12 @@ struct PemFile {
     text: Zeroizing<Vec<u8>>,
 }
 
-/// What one end of a connection presents, and whom it trusts.
+/// The certificate that one end of a connection presents, and the authorities that it trusts.
 #[derive(Debug, Clone, Default)]
 pub struct CertificateSet {
-    /// What it presents.
+    /// The certificate and key that this end presents.
     pub identity: Option<Arc<Identity>>,
-    /// The authorities that it trusts.
+    /// The certificates of the authorities that this end trusts.
     pub authorities: Vec<CertificateDer<'static>>,
 }
 
@@ -87,7 +88,7 @@ impl TlsFiles {
 }
 
 impl PemSet {
-    /// The certificates in the files.
+    /// Parses the certificates and the key in the files.
     ///
     /// # Errors
     /// The option and the file that is damaged, also when certificate and key do not belong together.
@@ -125,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_files_are_an_identity_or_an_error_that_names_one() {
+    fn the_files_parse_to_an_identity_or_an_error_that_names_the_file() {
         let directory = tempfile::tempdir().unwrap();
         let path = |name: &str| directory.path().join(name);
         let [one, other] = [(); 2].map(|()| Identity::self_signed("a", &[]).unwrap());

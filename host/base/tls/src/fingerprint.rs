@@ -1,4 +1,4 @@
-//! Fingerprints: a certificate in one line.
+//! SHA-256 fingerprints of certificates.
 
 use std::fmt;
 use std::str::FromStr;
@@ -46,7 +46,7 @@ impl FromStr for Fingerprint {
     }
 }
 
-/// Text for people and files, bytes otherwise.
+/// Serializes as text in human-readable formats, and as bytes otherwise.
 impl Serialize for Fingerprint {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {

@@ -14,23 +14,23 @@ use zeroize::{Zeroize as _, Zeroizing};
 use crate::authority::params;
 use crate::{Fingerprint, TlsError, pem_text, provider, read_certificates};
 
-/// How long a certificate is valid that no group has issued. It is replaced when a group adds its member.
+/// The lifetime of a self-signed certificate. It is replaced when a group adds its member.
 const SELF_SIGNED_LIFETIME: Duration = Duration::from_secs(10 * 365 * 86_400);
 
 /// A certificate with its private key. `Debug` does not show the key.
 pub struct Identity {
-    /// Its own certificate, then those above it; never empty.
+    /// The certificate chain, starting with the identity's own certificate. Never empty.
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
 }
 
 impl Identity {
-    /// `chain` must not be empty.
+    /// Creates an identity from a certificate chain, which must not be empty, and its key.
     pub(crate) fn new(chain: Vec<CertificateDer<'static>>, key: &KeyPair) -> Self {
         Self { chain, key: PrivatePkcs8KeyDer::from(key.serialize_der()).into() }
     }
 
-    /// An identity that nobody vouches for: others know it by its fingerprint alone.
+    /// Generates a self-signed identity. Others can trust it only by its fingerprint.
     ///
     /// # Errors
     /// When a name is not ASCII.
@@ -44,7 +44,7 @@ impl Identity {
     /// Reads a chain and its key from PEM.
     ///
     /// # Errors
-    /// When one of them is damaged, or they do not belong together.
+    /// When the chain or the key is damaged, or they do not belong together.
     pub fn from_pem(chain: &[u8], key: &[u8]) -> Result<Self, TlsError> {
         let identity = Self {
             chain: read_certificates(chain)?,
@@ -67,22 +67,22 @@ impl Identity {
         Zeroizing::new(pem_text::write("PRIVATE KEY", self.key.secret_der()))
     }
 
-    /// Its own certificate.
+    /// The identity's own certificate, the first in its chain.
     pub fn certificate(&self) -> &CertificateDer<'static> {
         &self.chain[0]
     }
 
-    /// The certificates above its own.
+    /// The rest of the chain: the certificates of the issuers.
     pub(crate) fn above(&self) -> &[CertificateDer<'static>] {
         &self.chain[1..]
     }
 
-    /// The certificate of the authority that issued it; none if it is self-signed.
+    /// The fingerprint of the issuing authority's certificate. `None` if the identity is self-signed.
     pub fn issuer(&self) -> Option<Fingerprint> {
         self.chain.get(1).map(|issuer| Fingerprint::of(issuer))
     }
 
-    /// In the form that rustls presents.
+    /// The identity as the `CertifiedKey` that rustls presents.
     ///
     /// # Errors
     /// When key and certificate do not belong together.

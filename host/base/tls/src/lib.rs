@@ -1,11 +1,10 @@
 //! Certificates of a group, and the rustls configurations that use them.
 //!
-//! An [`Authority`] belongs to one group and issues an [`Identity`] to each member. [`MemberTls`] is the
-//! protocol between members: both sides must present a certificate of a trusted authority. The API has a
-//! configuration of its own ([`for_clients`]). For both, the operator's certificates ([`TlsFiles`]) can take
-//! the place of the group's; [`Credentials`] has those in force.
-//! Who is not in the group yet trusts a single certificate by its [`Fingerprint`] ([`pinned`]).
-//! Other people's servers are verified as the operating system does it ([`public_verifier`]).
+//! An [`Authority`] belongs to one group and issues an [`Identity`] to each member. [`MemberTls`] is mutual TLS between
+//! members. The API has its own configuration ([`for_clients`]). For both, the operator's certificates ([`TlsFiles`])
+//! can replace the group's; [`Credentials`] holds those in effect. A daemon or client outside the group trusts a single
+//! certificate by its [`Fingerprint`] ([`pinned`]). Third-party servers are verified with the operating system's
+//! authorities ([`public_verifier`]).
 //!
 //! The crate opens no sockets, and reads no files but the operator's and the system's certificates.
 
@@ -47,7 +46,7 @@ pub use pinned::{pinned, pinned_at_any_time, pinned_with_name};
 pub use public::{RootsError, public_https, public_verifier};
 pub use time::{client_builder, now};
 
-/// The cryptography of all configurations.
+/// The cryptography provider of all TLS configurations.
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

@@ -13,15 +13,16 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
 use crate::{Identity, TlsError, provider};
 
-/// What members speak, as a connection asks for it (ALPN): frames, whatever protocol they agree on in them.
+/// The ALPN name of the connection between members. It identifies only the framing; the protocol version is negotiated
+/// inside the frames.
 pub const MEMBER_ALPN: &[u8] = b"portolan-peer/2";
 
-/// How a member speaks with others: both sides present a certificate of a trusted authority, or the
-/// handshake fails before a byte of the protocol is read.
+/// Mutual TLS between members: both sides present a certificate of a trusted authority, or the handshake fails before a
+/// byte of the protocol is read.
 pub struct MemberTls {
-    /// For connections from other members.
+    /// The configuration for connections from other members.
     pub server: Arc<ServerConfig>,
-    /// For connections to other members.
+    /// The configuration for connections to other members.
     pub client: Arc<ClientConfig>,
     verifier: Arc<dyn ClientCertVerifier>,
 }
@@ -49,7 +50,8 @@ impl MemberTls {
             .with_client_cert_verifier(Arc::clone(&verifier))
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&own))));
         server.alpn_protocols = vec![MEMBER_ALPN.to_vec()];
-        // A resumed session presents no certificate, so one that has expired since would be accepted.
+        // Disable session resumption: a resumed session presents no certificate, so a member whose certificate has
+        // expired would be accepted.
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
 
@@ -70,7 +72,7 @@ impl MemberTls {
         chain.is_some_and(|(own, above)| self.verify(own, above).is_ok())
     }
 
-    /// Verifies a caller's certificate with those above it.
+    /// Verifies a caller's certificate with its intermediate certificates.
     pub(crate) fn verify(
         &self,
         own: &CertificateDer<'_>,
@@ -87,7 +89,7 @@ impl fmt::Debug for MemberTls {
     }
 }
 
-/// The certificates that others must be certified by.
+/// Builds a root store that trusts these authorities.
 pub(crate) fn trust(authorities: &[CertificateDer<'_>]) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for authority in authorities {
@@ -118,7 +120,8 @@ mod tests {
         MemberTls::new(&identity, &trusted).unwrap()
     }
 
-    /// What the server learns of the client, or the reason of the side that ended the handshake.
+    /// Performs a handshake with member `id`. Returns the client's name as the server sees it, or the error of the side
+    /// that refused.
     fn dial(client: &MemberTls, id: u64, server: &MemberTls) -> Result<Option<MemberName>, String> {
         let name = MemberName::expected(Some(id), GROUP).unwrap();
         let (client, server) = (Arc::clone(&client.client), Arc::clone(&server.server));
@@ -133,15 +136,15 @@ mod tests {
         let [one, two] = [1, 2].map(|id| member(id, &authority, &[&authority]));
         let caller = dial(&one, 2, &two).unwrap().unwrap();
         assert_eq!((caller.id, caller.group.as_str()), (1, GROUP));
-        // Another member than the expected one answers.
+        // The client expects member 3, but member 2 answers.
         assert!(dial(&one, 3, &two).unwrap_err().contains("not valid for name"));
     }
 
     #[test]
-    fn strangers_get_no_connection() {
+    fn a_foreign_expired_or_missing_certificate_is_refused() {
         let (ours, theirs) = (Authority::found("a").unwrap(), Authority::found("a").unwrap());
         let server = member(1, &ours, &[&ours]);
-        // It trusts our authority, but presents a certificate of another one with the same name.
+        // This caller trusts our authority, but presents a certificate of another authority with the same name.
         let foreign = member(2, &theirs, &[&ours]);
         assert!(dial(&foreign, 1, &server).is_err());
 
@@ -163,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_worth_nothing_once_its_authority_is_dropped() {
+    fn a_certificate_is_refused_once_its_authority_is_dropped() {
         let (old, new) = (Authority::found("old").unwrap(), Authority::found("new").unwrap());
         let identity = old.issue("member", &names(2)).unwrap();
         let chain = [identity.certificate().clone(), old.certificate().clone()];

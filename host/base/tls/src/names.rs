@@ -1,4 +1,4 @@
-//! The names by which members know one another.
+//! The DNS names in the certificates of members.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,19 +7,20 @@ use rustls::pki_types::{CertificateDer, ServerName};
 
 use crate::{CertificateInfo, TlsError};
 
-/// The domain of all names between members. `.internal` is reserved for private use, so no DNS has them.
+/// The domain of all names in members' certificates. `.internal` is reserved for private use, so the public DNS cannot
+/// have these names.
 const DOMAIN: &str = "portolan.internal";
 
-/// The server name to ask for the group's own certificate with, whichever member answers. Without it, a
-/// member may present the operator's certificate.
+/// The TLS server name that makes any member present the group's own certificate. For other names, a member may present
+/// the operator's certificate.
 pub const ANY_MEMBER: &str = "any.portolan.internal";
 
-/// The name of every member of a group.
+/// The DNS name that all members of a group have in their certificates.
 pub fn group_name(group: &str) -> String {
     format!("{group}.{DOMAIN}")
 }
 
-/// Whether a client asks for a member, and not for a host name of the operator's.
+/// Whether a TLS server name is one of the internal names of members, rather than a host name of the operator's.
 pub fn is_between_members(server_name: &str) -> bool {
     server_name.strip_suffix(DOMAIN).is_some_and(|rest| rest.ends_with('.'))
 }
@@ -29,7 +30,7 @@ pub fn is_between_members(server_name: &str) -> bool {
 pub struct MemberName {
     /// The member's id.
     pub id: u64,
-    /// The id of its group, without dots.
+    /// The id of the member's group. It must not contain dots.
     pub group: String,
 }
 
@@ -40,7 +41,7 @@ impl MemberName {
         info.names.iter().find_map(|name| name.parse().ok())
     }
 
-    /// The name that the member of this id must present; any member of the group without an id.
+    /// The server name to expect from the member with this id, or from any member of the group if `id` is `None`.
     ///
     /// # Errors
     /// When the group's id cannot be part of a name.
@@ -96,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn names_between_members_are_told_from_host_names() {
+    fn internal_member_names_are_distinguished_from_host_names() {
         assert!(is_between_members(ANY_MEMBER));
         assert!(is_between_members(&group_name("00ff")));
         for other in ["portolan.internal", "notportolan.internal", "a.example"] {

@@ -6,15 +6,15 @@ use rustls::pki_types::pem::PemObject as _;
 
 use crate::TlsError;
 
-/// Certificates as text, one after another.
+/// Encodes certificates as PEM, one after another.
 pub fn write_certificates(certificates: &[CertificateDer<'_>]) -> String {
     certificates.iter().map(|certificate| write("CERTIFICATE", certificate)).collect()
 }
 
-/// Reads all certificates of a text.
+/// Parses all certificates in a PEM text.
 ///
 /// # Errors
-/// When there is none, or one is damaged.
+/// When the text has no certificate, or a damaged one.
 pub fn read_certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let certificates: Vec<_> = CertificateDer::pem_slice_iter(text)
         .collect::<Result<_, _>>()

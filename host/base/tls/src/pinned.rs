@@ -1,4 +1,4 @@
-//! Trust in a single certificate, for those who do not know the group yet.
+//! Certificate pinning, for clients and new members that do not know the group's authority yet.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,8 +14,8 @@ use rustls::{
 
 use crate::{CertificateInfo, Fingerprint, TlsError, provider};
 
-/// Trusts a server that presents the certificate with this fingerprint, or one that it has issued. The
-/// server's name does not matter: an authority of a group certifies its members alone.
+/// Trusts a server whose certificate has this fingerprint, or was issued by the certificate that has it. The server's
+/// name is not checked, because a group's authority certifies only its members.
 ///
 /// # Errors
 /// When rustls refuses the configuration.
@@ -40,7 +40,7 @@ pub fn pinned_at_any_time(fingerprint: Fingerprint) -> Result<ClientConfig, TlsE
     config(fingerprint, Checks::Name)
 }
 
-/// What is checked besides the issuer.
+/// Which properties of a server's certificate are checked besides its issuer.
 #[derive(Debug, PartialEq, Eq)]
 enum Checks {
     Dates,
@@ -147,14 +147,15 @@ mod tests {
     }
 
     #[test]
-    fn a_pinned_authority_vouches_for_its_members_alone() {
+    fn a_pinned_authority_trusts_only_certificates_that_it_issued() {
         let (ours, theirs) = (Authority::found("a").unwrap(), Authority::found("a").unwrap());
         let [member, stranger] = [&ours, &theirs].map(|it| it.issue("member", &[]).unwrap());
         let fingerprint = Fingerprint::of(ours.certificate());
         assert!(trusts(fingerprint, &member));
         assert!(!trusts(fingerprint, &stranger));
 
-        // A stranger can send our authority's certificate along, but nothing that it has signed.
+        // An attacker can append our authority's certificate to its chain, but has no certificate that the authority
+        // has signed.
         let mut chain = stranger.chain_pem();
         chain.push_str(&crate::write_certificates(&[ours.certificate().clone()]));
         let liar = Identity::from_pem(chain.as_bytes(), stranger.key_pem().as_bytes()).unwrap();
@@ -162,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_checked_where_it_is_asked_for() {
+    fn only_pinned_with_name_checks_the_server_name() {
         let authority = Authority::found("a").unwrap();
         let member = authority.issue("member", &["m1.example".to_owned()]);
         let resolver = SingleCertAndKey::from(member.unwrap().certified().unwrap());
@@ -178,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pinned_certificate_is_that_one_alone() {
+    fn a_pinned_self_signed_certificate_trusts_no_other() {
         let [one, other] = [(); 2].map(|()| Identity::self_signed("standby", &[]).unwrap());
         let fingerprint = Fingerprint::of(one.certificate());
         assert!(trusts(fingerprint, &one) && !trusts(fingerprint, &other));

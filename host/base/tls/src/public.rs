@@ -1,4 +1,4 @@
-//! Trust in other people's servers: the authorities of the operating system, and those that the operator adds.
+//! Verifies third-party servers, with the operating system's authorities and those that the operator adds.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
@@ -10,13 +10,13 @@ use rustls_platform_verifier::Verifier;
 
 use crate::{provider, read_certificates};
 
-/// Why no server can be verified.
+/// Why the trusted root certificates cannot be loaded.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum RootsError {
-    /// The operator's file cannot be used.
+    /// The operator's `extra_ca_file` cannot be used.
     #[error("{}: {reason}", path.display())]
     ExtraFile {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
         reason: String,
     },
@@ -29,7 +29,8 @@ pub enum RootsError {
 pub fn public_verifier(
     extra_ca_file: Option<&Path>,
 ) -> Result<Arc<dyn ServerCertVerifier>, RootsError> {
-    // Some hundred files, which are read once for all who add none.
+    // The system's roots are hundreds of files, so they are loaded once and shared by all callers without an extra
+    // file.
     static SYSTEM: LazyLock<Result<Arc<Verifier>, rustls::Error>> =
         LazyLock::new(|| Verifier::new(provider()).map(Arc::new));
     let Some(file) = extra_ca_file else {
@@ -43,7 +44,8 @@ pub fn public_verifier(
     Ok(Arc::new(verifier.map_err(|error| unusable(error.to_string()))?))
 }
 
-/// For HTTPS clients, with [`public_verifier`]. On a system without authorities it warns, and trusts nobody.
+/// The TLS configuration for HTTPS clients, using [`public_verifier`]. On a system without root certificates, it logs a
+/// warning and trusts no server.
 ///
 /// # Errors
 /// When `extra_ca_file` cannot be used.

@@ -1,11 +1,11 @@
-//! Handshakes in memory.
+//! Test helper for TLS handshakes in memory.
 
 use std::sync::Arc;
 
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection};
 
-/// Lets two sides shake hands. The error is that of the side that refused the other.
+/// Runs a TLS handshake in memory. The error is that of the side that refused the other.
 pub(crate) fn shake(
     client: Arc<ClientConfig>,
     name: ServerName<'static>,

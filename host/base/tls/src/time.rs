@@ -18,12 +18,12 @@ impl TimeProvider for GroupTime {
     }
 }
 
-/// The time at which a certificate must be valid.
+/// The group's current time, against which the validity of certificates is checked.
 pub fn now() -> UnixTime {
     UnixTime::since_unix_epoch(group_clock::since_epoch())
 }
 
-/// Begins the configuration of a client.
+/// A builder for a TLS client configuration that uses the group's time.
 pub fn client_builder() -> ConfigBuilder<ClientConfig, WantsVersions> {
     ClientConfig::builder_with_details(provider(), Arc::new(GroupTime))
 }

@@ -1,4 +1,4 @@
-//! The way of a trace through the store: from a write to the work that it causes on the leader.
+//! Carries a trace through the store, from a write to the work that the write triggers on the leader.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,12 +9,12 @@ use parking_lot::Mutex;
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 
-/// How many written keys are remembered. Workers take theirs within milliseconds.
+/// How many recently written keys keep their trace context. Workers pick theirs up within milliseconds.
 const MAX_KEYS: usize = 256;
 
 static WRITTEN: Mutex<VecDeque<(Arc<str>, Cause)>> = Mutex::new(VecDeque::new());
 
-/// A traced write.
+/// The trace context of a write, to which the resulting work can be attached.
 #[derive(Debug, Clone)]
 pub struct Cause(SpanContext);
 
@@ -33,7 +33,7 @@ impl Cause {
         }
     }
 
-    /// The last traced write of a key, once.
+    /// Removes and returns the trace context of the last traced write to a key.
     pub fn take(key: &str) -> Option<Self> {
         let mut written = WRITTEN.lock();
         let at = written.iter().position(|(known, _)| **known == *key)?;
@@ -42,7 +42,7 @@ impl Cause {
 
     /// Makes a new span a part of the write's trace.
     pub fn leads_to(self, span: &Span) {
-        // It fails only where nothing is exported.
+        // Setting the parent fails only if traces are not exported.
         let _ = span.set_parent(Context::new().with_remote_span_context(self.0));
     }
 }

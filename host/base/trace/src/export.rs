@@ -17,7 +17,7 @@ use url::Url;
 
 use crate::spans::TARGET;
 
-/// How long a daemon that stops waits for the collector.
+/// How long a stopping daemon waits for the collector to take the last spans.
 const LAST_EXPORT: Duration = Duration::from_secs(2);
 
 /// The section `[trace]` of the configuration.
@@ -26,7 +26,8 @@ const LAST_EXPORT: Duration = Duration::from_secs(2);
 pub struct TraceOptions {
     /// The collector, such as `http://127.0.0.1:4318`. Without one, nothing is traced.
     pub endpoint: Option<String>,
-    /// The share of traces that is kept. A client's `traceparent` decides for its own request.
+    /// The percentage of traces that is kept. For a request with a `traceparent` header, the client's sampling decision
+    /// applies instead.
     pub sample_percent: u8,
 }
 
@@ -61,10 +62,10 @@ impl TraceOptions {
 /// Why spans cannot be exported.
 #[derive(Debug, thiserror::Error, ToMessage)]
 pub enum ExportError {
-    /// The share is no share.
+    /// `sample_percent` is above 100.
     #[error("trace.sample_percent is {0}; it must be from 0 to 100")]
     Percent(u8),
-    /// The endpoint is no URL of HTTP.
+    /// `endpoint` is not an HTTP or HTTPS URL, or contains a password.
     #[error(
         "trace.endpoint must be a URL such as http://127.0.0.1:4318; credentials belong in \
          OTEL_EXPORTER_OTLP_HEADERS"
@@ -75,11 +76,12 @@ pub enum ExportError {
     Exporter(#[from] ExporterBuildError),
 }
 
-/// A running export. Dropping it sends what is left. Spans that the collector does not take in time are dropped.
+/// A running trace exporter. Dropping it flushes the remaining spans. Spans that the collector does not accept in time
+/// are lost.
 pub struct Export(SdkTracerProvider);
 
 impl Export {
-    /// Starts it if the options name a collector. `instance` tells this member from the others.
+    /// Starts the exporter if the options name a collector. `instance` identifies this member in the traces.
     pub fn start(options: &TraceOptions, instance: String) -> Result<Option<Self>, ExportError> {
         let Some(url) = options.url()? else {
             return Ok(None);
@@ -97,7 +99,7 @@ impl Export {
         Ok(Some(Self(provider.build())))
     }
 
-    /// The layer that feeds it.
+    /// The `tracing` layer that passes spans to this exporter.
     pub fn layer<S: Subscriber + for<'a> LookupSpan<'a>>(&self) -> impl Layer<S> + use<S> {
         tracing_opentelemetry::layer()
             .with_tracer(self.0.tracer("portolan"))

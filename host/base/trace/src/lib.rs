@@ -1,7 +1,7 @@
-//! Traces: one request on its way over members, replication and plugins, exported over OTLP.
+//! Distributed tracing: follows a request across members, replication and plugins, and exports the spans over OTLP.
 //!
-//! Spans are made with [`root!`] and [`child!`]. Only those are exported, and no log line: a trace has routes, zones
-//! and names of plugins, but never a key, a value or a secret. Without an [`Export`], a span costs one comparison.
+//! Only spans made with [`root!`] and [`child!`] are exported, and no log lines. A trace contains routes, zones and
+//! plugin names, but never a key, a value or a secret. Without an [`Export`], a span costs one comparison.
 
 #![forbid(unsafe_code)]
 

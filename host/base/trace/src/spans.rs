@@ -1,4 +1,4 @@
-//! Spans, and their way from one process to another (W3C Trace Context).
+//! Creates spans, and propagates them between processes (W3C Trace Context).
 
 use std::collections::HashMap;
 
@@ -8,7 +8,7 @@ use opentelemetry_sdk::propagation::TraceContextPropagator;
 use tracing::{Level, Span};
 use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 
-/// The target of the spans that are exported.
+/// The `tracing` target of the spans that are exported.
 pub const TARGET: &str = "portolan_span";
 
 const TRACEPARENT: &str = "traceparent";
@@ -21,7 +21,8 @@ macro_rules! root {
     };
 }
 
-/// A span within the running trace; none outside of one, so that background work begins no trace by accident.
+/// Creates a span within the current trace. Outside of a trace the span is disabled, so that background work starts no
+/// trace by accident.
 #[macro_export]
 macro_rules! child {
     ($($span:tt)+) => {
@@ -38,7 +39,7 @@ pub fn is_running() -> bool {
         && Span::current().metadata().is_some_and(|span| span.target() == TARGET)
 }
 
-/// The running span, as another process needs it to continue the trace.
+/// The current span as a W3C `traceparent`, with which another process can continue the trace.
 pub fn traceparent() -> Option<String> {
     if !is_running() {
         return None;
@@ -55,11 +56,12 @@ pub fn continue_from(span: &Span, traceparent: &[u8]) {
     }
     let text = String::from_utf8_lossy(traceparent).into_owned();
     let fields = HashMap::from([(TRACEPARENT.to_owned(), text)]);
-    // It fails only where nothing is exported.
+    // Setting the parent fails only if traces are not exported.
     let _ = span.set_parent(TraceContextPropagator::new().extract(&fields));
 }
 
-/// The span in which a member answers a request of another; none if that has no trace.
+/// Creates the span in which a member answers another member's request. The span is disabled if the request is not
+/// traced.
 pub fn answer(request: &'static str, traceparent: &[u8]) -> Span {
     if traceparent.is_empty() {
         return Span::none();

@@ -18,11 +18,11 @@ pub(super) const FILES: [&str; 8] = [
     include_str!("../zh/words.ftl"),
 ];
 
-/// Around prose that is not translated. They are characters for private use.
+/// Private-use characters that mark the start and end of untranslated text.
 pub const BEGINS_FOREIGN: char = '\u{e000}';
 pub const ENDS_FOREIGN: char = '\u{e001}';
 
-/// What stands between the parts of a sequence.
+/// The separators between the parts of a message, in English and in Chinese.
 const PUNCTUATION: [(&str, &str); 6] =
     [(": ", "："), ("; ", "；"), (". ", "。"), (", ", "，"), (" (", "（"), (")", "）")];
 
@@ -36,12 +36,14 @@ static BUNDLE: LazyLock<FluentBundle<FluentResource>> = LazyLock::new(|| {
     bundle
 });
 
-/// A message stays English as a whole if this release lacks one of its ids. Prose that stays English is marked.
+/// Translates a message into Chinese. The whole message stays English if this release lacks one of its ids.
+/// Untranslated text is marked as foreign.
 pub fn translate(message: &Message) -> String {
     let Some(text) = message.meaning().and_then(sentence) else {
         return verbatim(message);
     };
-    // An argument has spaces around it for the sake of Latin letters. Between Chinese ones they are wrong.
+    // Remove spaces between Chinese characters. The translations put spaces around arguments in case those are in Latin
+    // letters.
     let is_wide = |it: char| it >= '\u{3000}' && !matches!(it, BEGINS_FOREIGN | ENDS_FOREIGN);
     let is_needed = |&(at, it): &(usize, char)| {
         it != ' '
@@ -93,7 +95,8 @@ fn part(given: &Argument) -> Option<String> {
     }
 }
 
-/// Marks a text as foreign unless it is names, numbers and the like: no item of it has two words.
+/// Marks a text as untranslated if it is prose. A list of names or numbers, in which no item has two words, is left
+/// unmarked.
 fn verbatim(text: &str) -> String {
     let is_word = |token: &&str| {
         let letters = token.trim_matches(|it: char| it.is_ascii_punctuation());

@@ -1,4 +1,4 @@
-//! The languages in which the console and the webhooks say [messages](portolan_types::Message).
+//! The languages into which the console and the webhooks translate [messages](portolan_types::Message).
 
 #![forbid(unsafe_code)]
 
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::chinese::{BEGINS_FOREIGN, ENDS_FOREIGN, translate};
 
-/// A language that Portolan speaks.
+/// A language that messages can be shown in.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Language {
     /// English.
@@ -25,7 +25,7 @@ pub enum Language {
 }
 
 impl Language {
-    /// The best one for an `Accept-Language` (RFC 9110, 12.5.4).
+    /// Chooses the best supported language for an `Accept-Language` header (RFC 9110, 12.5.4).
     pub fn choose(accepted: &str) -> Self {
         let mut best = (Self::English, 0.0);
         for range in accepted.to_ascii_lowercase().replace(' ', "").split(',') {
@@ -43,7 +43,7 @@ impl Language {
         best.0
     }
 
-    /// Its tag in HTML.
+    /// The language's tag for the HTML `lang` attribute.
     pub fn tag(self) -> &'static str {
         match self {
             Self::English => "en",
@@ -55,7 +55,7 @@ impl Language {
         *self == Self::English
     }
 
-    /// A message as plain text.
+    /// Renders a message as plain text in this language.
     pub fn say(self, message: &Message) -> String {
         match self {
             Self::English => message.to_string(),

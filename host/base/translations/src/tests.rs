@@ -11,14 +11,15 @@ use super::*;
 type Names = BTreeSet<String>;
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures");
-/// A line for each message of a release: its id, and the arguments that its translation uses.
+/// The name of the fixture file that lists a release's messages: one line for each id, with the arguments that its
+/// translation uses.
 const MESSAGES: &str = "messages.txt";
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|it: char| !it.is_ascii_alphanumeric() && it != '_')
 }
 
-/// Adds the id of each message in the product's code, with all the words that its arguments can be called.
+/// Collects the id of each message in the source code, with every word in its definition as a possible argument name.
 fn collect(path: &Path, ids: &mut BTreeMap<String, Names>) {
     let stem = path.file_stem().unwrap().to_str().unwrap();
     if ["tests", "message-macros"].contains(&stem) {
@@ -34,7 +35,8 @@ fn collect(path: &Path, ids: &mut BTreeMap<String, Names>) {
             if !id.contains('{') {
                 let call = &after[..end_of_call(after)];
                 let error = before.rsplit_once("#[error(").filter(|_| start.starts_with('#'));
-                // The command line prints these texts, so a remedy is a command. Only programs get the refusals of `/v1`.
+                // The command line prints these messages, so a remedy must name a command and not an API route. The
+                // `/v1` errors are exempt, because only programs read them.
                 let has_route = [call, error.unwrap_or_default().1]
                     .iter()
                     .any(|it| it.contains("/api/v1") || it.contains("…/"));
@@ -80,7 +82,7 @@ fn translated() -> Vec<(String, Names)> {
 }
 
 #[test]
-fn each_message_has_its_chinese_and_each_chinese_its_message() {
+fn each_message_has_a_translation_and_each_translation_a_message() {
     let (mut unseen, mut wrong) = (in_sources(), Vec::new());
     for (id, used) in translated() {
         let Some(names) = unseen.remove(&id) else {
@@ -93,7 +95,8 @@ fn each_message_has_its_chinese_and_each_chinese_its_message() {
     assert!(wrong.is_empty(), "in host/base/translations/zh: {wrong:#?}");
 }
 
-/// Programs match on ids, and the store has messages that earlier releases have written.
+/// Released message ids must stay stable, because programs match on them and the store holds messages from earlier
+/// releases.
 #[test]
 fn a_released_message_keeps_its_id_and_its_arguments() {
     let (sources, translated) = (in_sources(), BTreeMap::from_iter(translated()));
@@ -130,7 +133,7 @@ fn this_release_has_fixtures_of_its_messages() {
     assert!(file.exists() || !is_released, "{release} has no {MESSAGES}: run `make fixtures`");
 }
 
-/// With what stays foreign between `<` and `>`.
+/// Translates a message, with untranslated parts between `<` and `>`.
 fn chinese(message: &Message) -> String {
     translate(message).replace(BEGINS_FOREIGN, "<").replace(ENDS_FOREIGN, ">")
 }
@@ -141,7 +144,7 @@ fn messages_within_messages_are_translated_and_other_texts_stay() {
         message!("record-throttled", "reworded: {message}", message = Message::verbatim(text))
     };
     let list = [Message::word("down"), throttled("Too many calls; not found: key")].joined("; ");
-    // A name may look like a word, or like a part of a sentence.
+    // A name must not be translated, even if it looks like known words or like part of a sentence.
     let name = "down, up";
     for (message, expected) in [
         (message!("{name}: {list}"), "down, up：故障；被限流：<Too many calls; not found: key>"),
@@ -154,7 +157,7 @@ fn messages_within_messages_are_translated_and_other_texts_stay() {
 }
 
 #[test]
-fn the_weights_decide_and_then_the_order() {
+fn accept_language_is_decided_by_weight_and_then_by_order() {
     for accepted in ["zh", "zh-CN,en", "de, en;q=0.5, ZH-TW; q=0.8"] {
         assert_eq!(Language::choose(accepted), Language::Chinese, "{accepted}");
     }

@@ -1,4 +1,4 @@
-//! Tells addresses of the internet from special ones, for plugins, webhooks, health checks and sites alike.
+//! Distinguishes global internet addresses from special-purpose ones, for plugins, webhooks, health checks and sites.
 
 mod family;
 
@@ -6,8 +6,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 pub use family::Family;
 
-/// Whether a connection to this address goes to a host of the internet. Addresses in IANA's special-purpose
-/// registries (RFC 6890 and its successors) are not global. One that stands for an IPv4 address is as global as that.
+/// Whether an address is globally routable. Addresses in IANA's special-purpose registries (RFC 6890 and its
+/// successors) are not. An IPv6 address that embeds an IPv4 address is judged by that IPv4 address.
 pub fn is_global(address: IpAddr) -> bool {
     match address {
         IpAddr::V4(ip) => is_global_v4(ip),

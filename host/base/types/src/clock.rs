@@ -9,7 +9,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 thread_local! {
-    /// Empty in a real daemon.
+    /// The virtual clock that a test has installed on this thread. Empty in a real daemon.
     static VIRTUAL: OnceCell<Arc<VirtualClock>> = const { OnceCell::new() };
 }
 
@@ -32,8 +32,8 @@ pub fn unix_ms(time: SystemTime) -> u64 {
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// How long ago a stored time was. If it lies in the future, the clock has been set back since, and the age counts as endless so
-/// that nothing waits for the old time to come again.
+/// How long ago a stored time was. A time more than a minute in the future means that the clock was set back; its age
+/// counts as infinite, so that nothing waits for the clock to catch up.
 pub fn age_ms(since_ms: u64, now_ms: u64) -> u64 {
     // Another member may have stored the time, with a clock that is a little ahead.
     const SKEW_MS: u64 = 60_000;
@@ -52,7 +52,7 @@ pub struct VirtualClock {
 }
 
 impl VirtualClock {
-    /// A clock that shows the present time.
+    /// Creates a virtual clock that starts at the current time.
     pub fn start() -> Arc<Self> {
         Arc::new(Self {
             now_ms: AtomicU64::new(now_ms()),
@@ -61,14 +61,14 @@ impl VirtualClock {
         })
     }
 
-    /// Makes it the clock of this thread, unless the thread has a virtual clock already.
+    /// Makes this the clock of the current thread, unless the thread already has a virtual clock.
     pub fn install(self: &Arc<Self>) {
         VIRTUAL.with(|clock| {
             clock.get_or_init(|| Arc::clone(self));
         });
     }
 
-    /// Waits until no [`ClockHold`] is left, and then adds a millisecond.
+    /// Waits until no [`ClockHold`] is left, and then advances the clock by a millisecond.
     pub fn tick(&self) {
         let _free = self.released.wait_while(self.holds(), |holds| *holds > 0);
         self.now_ms.fetch_add(1, Ordering::Relaxed);
@@ -79,13 +79,13 @@ impl VirtualClock {
     }
 }
 
-/// Travels with a request to another thread, and is dropped once that thread has answered. A [`VirtualClock`] stands
-/// still meanwhile, so a slow machine makes no request time out. On the real clock it does nothing.
+/// A guard that stops a [`VirtualClock`] while another thread handles a request, so that a slow machine causes no
+/// timeout. It is sent with the request and dropped after the answer. On the real clock it does nothing.
 #[derive(Debug)]
 pub struct ClockHold(Option<Arc<VirtualClock>>);
 
 impl ClockHold {
-    /// Holds the clock of this thread.
+    /// Stops the current thread's virtual clock, if it has one, until the guard is dropped.
     pub fn take() -> Self {
         let clock = VIRTUAL.with(|clock| clock.get().cloned());
         Self(clock.inspect(|clock| *clock.holds() += 1))
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_from_before_a_step_back_is_old_and_one_from_a_fast_clock_is_new() {
+    fn a_far_future_time_is_infinitely_old_and_a_slightly_future_one_is_new() {
         assert_eq!([400, 3_000, 3_600_000].map(|it| age_ms(it, 1_000)), [600, 0, u64::MAX]);
     }
 

@@ -1,11 +1,11 @@
-//! What a type must be for the store to keep it as a versioned document.
+//! The trait for types that the store keeps as versioned documents.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// A type of document. Its format's version is stored with the text. A change of the format takes the next
-/// version, and its `Deserialize` must still read all earlier ones. It is only written once the group has the
-/// feature level for it (`Member::has_feature`).
+/// A type that the store keeps as a document, together with the version of its format. A format change takes the next
+/// version, and `Deserialize` must still read all earlier ones. A new version may be written only once the group has
+/// its feature level (`Member::has_feature`).
 pub trait Document: Serialize + DeserializeOwned {
     /// The format's version.
     const VERSION: u32 = 1;

@@ -1,19 +1,19 @@
-/// What sort of failure an error of any domain is. The HTTP status follows from it.
+/// The category of an error in any domain. It determines the HTTP status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorKind {
     /// The request is wrong.
     Invalid,
     NotFound,
-    /// It conflicts with something that exists.
+    /// The request conflicts with something that exists.
     Conflict,
-    /// The named revision is not the current one.
+    /// The revision that the request expects is not the current one.
     Precondition,
-    /// It may work later.
+    /// A temporary failure: the request may succeed later.
     Unavailable,
-    /// Another system is at fault, and waiting does not help.
+    /// An external system is at fault, and retrying does not help.
     Provider,
     /// A bug, or damaged data.
     Internal,
-    /// The error of the store that it holds says more.
+    /// The error wraps an error of the store, which determines the status.
     Store,
 }

@@ -1,7 +1,8 @@
-//! The time by which a member signs, expires and records.
+//! The group's clock, which a member uses for signatures, expiry times and records.
 //!
-//! It runs with the machine's monotonic clock, so a step of the system clock does not move it. The member sets it after it has
-//! compared its clock with the others. In a process that has never set it, it is the system clock.
+//! The group's clock advances with the machine's monotonic clock, so a step of the system clock does not move it. A
+//! member adjusts it after comparing clocks with the other members. In a process that never starts it, it equals the
+//! system clock.
 
 #![expect(clippy::disallowed_methods, reason = "this is the clock")]
 
@@ -9,7 +10,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// An instant, and its time in microseconds since 1970.
+/// The clock's reference point: a monotonic instant, and the time at that instant in microseconds since 1970.
 static ORIGIN: OnceLock<(Instant, AtomicI64)> = OnceLock::new();
 static IS_SETTLED: AtomicBool = AtomicBool::new(true);
 
@@ -23,7 +24,8 @@ pub fn is_started() -> bool {
     ORIGIN.get().is_some()
 }
 
-/// The time for dealings with other programs. Unlike [`time_of_day`](crate::time_of_day), it is never virtual.
+/// The group's current time, for exchanges with other programs. Unlike [`time_of_day`](crate::time_of_day), it is never
+/// virtual.
 pub fn now() -> SystemTime {
     let Some((instant, at_us)) = ORIGIN.get() else { return SystemTime::now() };
     let now_us = at_us.load(Ordering::Relaxed).saturating_add(instant.elapsed().as_micros() as i64);
@@ -37,20 +39,20 @@ pub fn since_epoch() -> Duration {
 
 /// By how many milliseconds the system clock is ahead of [`now`].
 pub fn system_lead_ms() -> i64 {
-    // The thread may be suspended between two readings, so the median of three counts.
+    // Take the median of three samples, because the thread may be suspended between reading the two clocks.
     let mut leads = [(); 3].map(|()| (micros(SystemTime::now()) - micros(now())) / 1_000);
     leads.sort_unstable();
     leads[1]
 }
 
-/// Moves the time forward or back.
+/// Moves the group's clock forward or back.
 pub fn shift(by_ms: i64) {
     if let Some((_, at_us)) = ORIGIN.get() {
         at_us.fetch_add(by_ms.saturating_mul(1_000), Ordering::Relaxed);
     }
 }
 
-/// Whether the clocks have agreed for so long that data may be deleted because of its age.
+/// Whether the members' clocks have agreed for long enough that data may be deleted because of its age.
 pub fn is_settled() -> bool {
     IS_SETTLED.load(Ordering::Relaxed)
 }

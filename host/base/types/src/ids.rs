@@ -29,9 +29,9 @@ pub type MemberId = u64;
 pub struct Revision(pub u64);
 
 impl Revision {
-    /// Before all changes; as a guard: "the key does not exist".
+    /// The revision before all changes. As a guard, it means "the key does not exist".
     pub const ZERO: Revision = Revision(0);
-    /// After all changes so far: a watch from here gets only those to come.
+    /// A revision after all existing changes. A watch from here gets only future changes.
     pub const LATEST: Revision = Revision(u64::MAX);
 }
 

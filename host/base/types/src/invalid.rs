@@ -1,15 +1,15 @@
-//! The error of a type that checks its text.
+//! The error of types that validate their text when they are parsed.
 
 use std::fmt;
 
 use crate::messages::json::note_refusal;
 use crate::{Message, ToMessage};
 
-/// A text is no value of its type. The sentence says why, and what to write instead.
+/// The error for a text that is not a valid value of its type. The message says why, and what to write instead.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InvalidValue(pub Message);
 
-/// serde takes the text of this error from here.
+/// Also records the message for the thread, because serde keeps only this text and the message's id would be lost.
 impl fmt::Display for InvalidValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         note_refusal(&self.0);
@@ -37,7 +37,7 @@ impl From<InvalidValue> for Message {
     }
 }
 
-/// For the command line, which has only English.
+/// Converts the error to its English text, for the command line.
 impl From<InvalidValue> for String {
     fn from(error: InvalidValue) -> Self {
         error.0.as_str().to_owned()

@@ -1,11 +1,11 @@
 //! The few types that every domain uses, so that none has to import the Raft group for them.
 //!
-//! [`text`] and [`secret_file`] read files as people save them. [`address`] tells public addresses from special ones.
-//! [`messages`] has what the daemon says to people.
+//! [`text`] and [`secret_file`] read files in the encodings that people save them in. [`address`] tells public
+//! addresses from special ones. [`messages`] has the daemon's translatable messages.
 
 #![forbid(unsafe_code)]
 
-// For the code of the macros.
+// Lets the macros' generated `::portolan_types` paths resolve inside this crate.
 extern crate self as portolan_types;
 
 pub mod address;

@@ -1,8 +1,8 @@
-//! What the daemon says to people: a sentence in English, with an id and typed arguments.
+//! The daemon's user-facing messages: an English sentence with an id and typed arguments.
 //!
-//! [`message!`](crate::message!) makes one, and [`ToMessage`] makes one of an error. Other languages are rendered from the
-//! id and the arguments, so the English can be reworded alone. An id keeps its meaning and its arguments. `json` has the
-//! forms in which a message is stored and sent.
+//! [`message!`](crate::message!) creates a message, and [`ToMessage`] converts an error into one. Translations are
+//! rendered from the id and the arguments, so the English can be reworded independently. An id must keep its meaning
+//! and its arguments. The module `json` has the formats in which a message is stored and sent.
 
 pub mod json;
 mod libraries;
@@ -20,12 +20,15 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-/// The id of parts that follow one another, such as a list. Its argument `parts` has them, with their punctuation.
+/// The id of a message that concatenates parts, such as a list. Its argument `parts` holds the parts and their
+/// punctuation.
 pub const SEQUENCE: &str = "sequence";
-/// The id of one word that the API also has as a value, such as a state. Its argument `word` has it.
+/// The id of a message that is a single word which the API also uses as a value, such as a state. Its argument `word`
+/// holds the word.
 pub const WORD: &str = "word";
 
-/// A sentence, or a part of one. It is compared, ordered and printed as its English text. Clones share it.
+/// A translatable sentence, or a part of one. It is compared, ordered and printed as its English text. Cloning is
+/// cheap.
 #[derive(Clone, Default)]
 pub struct Message(Arc<Inner>);
 
@@ -35,7 +38,7 @@ struct Inner {
     meaning: Option<Arc<Meaning>>,
 }
 
-/// A message in no language.
+/// The language-independent content of a message: its id and its arguments.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Meaning {
     pub id: Cow<'static, str>,
@@ -43,7 +46,7 @@ pub struct Meaning {
     pub args: BTreeMap<Cow<'static, str>, Argument>,
 }
 
-/// What fills a place in a message.
+/// The value of a placeholder in a message.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Argument {
@@ -51,7 +54,7 @@ pub enum Argument {
     Text(String),
     Number(serde_json::Number),
     List(Vec<Argument>),
-    /// Another message.
+    /// A nested message.
     Message(Arc<Meaning>),
     /// Prose that has no id, because it comes from outside or from an earlier release.
     Verbatim {
@@ -59,7 +62,7 @@ pub enum Argument {
     },
 }
 
-/// A value that can be said: an error, or a state.
+/// A value that converts into a translatable message, such as an error or a state.
 pub trait ToMessage: Display {
     fn to_message(&self) -> Message;
 }
@@ -76,34 +79,35 @@ macro_rules! display_message {
     )*};
 }
 
-/// `join` for messages.
+/// Joins a slice of values into one translatable message.
 pub trait Joined {
     fn joined(&self, separator: &str) -> Message;
 
-    /// At most `most` of them, and the number of the others: `a, b, and 2 more`.
+    /// Joins at most `most` items, followed by the number of the others: `a, b, and 2 more`.
     fn first_few(&self, most: usize, separator: &str) -> Message;
 }
 
 impl Message {
-    /// A text without an id, which is shown as it is in each language.
+    /// A message without an id, whose text is shown untranslated in every language.
     pub fn verbatim(text: impl Display) -> Self {
         Self::of(text.to_string(), None)
     }
 
-    /// One word that the API also has as a value.
+    /// A message that is a single translatable word, such as the name of a state in the API.
     pub fn word(word: impl Display) -> Self {
         let word = word.to_string();
         Self::new(WORD, word.clone(), &mut [(WORD, Argument::Text(word))])
     }
 
-    /// For `message!`. It takes the arguments out of a slice, so that its callers compile no generic code.
+    /// The constructor behind `message!`. It takes the arguments out of a slice, so that its callers compile no generic
+    /// code.
     #[doc(hidden)]
     pub fn new(id: &'static str, text: String, args: &mut [(&'static str, Argument)]) -> Self {
         let args = args.iter_mut().map(|(name, it)| ((*name).into(), it.take()));
         Self::of(text, Some(Arc::new(Meaning { id: id.into(), args: args.collect() })))
     }
 
-    /// For `message!` without an id.
+    /// The constructor behind a `message!` without an id, which only concatenates its parts.
     #[doc(hidden)]
     pub fn sequence(text: String, parts: &mut [Argument]) -> Self {
         let parts = parts.iter_mut().map(Argument::take);
@@ -119,12 +123,12 @@ impl Message {
         Self(Arc::new(Inner { text: text.into(), meaning }))
     }
 
-    /// The English.
+    /// The message's English text.
     pub fn as_str(&self) -> &str {
         &self.0.text
     }
 
-    /// None for a text from outside or from an earlier release.
+    /// The message's id and arguments. `None` for a text from outside or from an earlier release.
     pub fn meaning(&self) -> Option<&Meaning> {
         self.0.meaning.as_deref()
     }
@@ -137,24 +141,24 @@ impl Message {
         }
     }
 
-    /// An argument that is a name, an address or other data.
+    /// The argument with this name, if it is plain data such as a name or an address.
     pub fn datum(&self, name: &str) -> Option<&str> {
         self.meaning()?.datum(name)
     }
 
-    /// The meaning with this id: its own, or that of a message within it.
+    /// Finds the meaning with this id, in this message or in one nested within it.
     pub fn find(&self, id: &str) -> Option<&Meaning> {
         self.meaning()?.find(id)
     }
 
-    /// Its id, if it has one.
+    /// The message's id, if it has one.
     pub fn id(&self) -> Option<&str> {
         self.meaning().map(|it| &*it.id)
     }
 }
 
 impl Meaning {
-    /// An argument that is a name, an address or other data.
+    /// The argument with this name, if it is plain data such as a name or an address.
     pub fn datum(&self, name: &str) -> Option<&str> {
         match self.args.get(name)? {
             Argument::Text(text) | Argument::Verbatim { text } => Some(text),
@@ -234,7 +238,8 @@ impl<T: ToMessage + ?Sized> ToMessage for Box<T> {
     }
 }
 
-/// There is none from a `String`, which would drop an id without a word: use [`ToMessage`] or [`Message::verbatim`].
+/// There is deliberately no `From<String>`, which would silently drop a message's id. Use [`ToMessage`] or
+/// [`Message::verbatim`].
 impl From<&'static str> for Message {
     fn from(text: &'static str) -> Self {
         Self::verbatim(text)

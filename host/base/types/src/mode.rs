@@ -23,12 +23,12 @@ pub enum Mode {
 }
 
 impl Mode {
-    /// The mode of something that is watched, or is not.
+    /// `Watch` if `is_watched`, otherwise `Manage`.
     pub fn of(is_watched: bool) -> Self {
         if is_watched { Self::Watch } else { Self::Manage }
     }
 
-    /// The text of an event or a trouble, with a mark if Portolan does not act on it.
+    /// In watch mode, appends "(Portolan only watches)" to the text of an event or a trouble.
     pub fn mark(self, text: Message) -> Message {
         match self {
             Self::Manage => text,
@@ -59,12 +59,12 @@ pub struct ModeChange {
     pub mode: Mode,
 }
 
-/// Why nothing can be watched while a member of an earlier release may become the leader.
+/// The error for choosing watch mode while a member of an earlier release could still become the leader.
 pub fn needs_upgrade() -> Message {
     message!("mode-needs-upgrade", "the mode `watch` needs all members to be upgraded")
 }
 
-/// A time in the comparison of what happened with what Portolan would have done, such as `1.4`.
+/// Formats a duration as seconds with one decimal, such as `1.4`, for the reports of watch mode.
 pub fn seconds(time: Duration) -> String {
     format!("{:.1}", time.as_secs_f64())
 }

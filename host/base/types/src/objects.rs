@@ -1,8 +1,8 @@
 //! Reads JSON objects strictly.
 //!
-//! A derived `Deserialize` also reads a struct from a list of its fields' values: `["x"]` for
-//! `{"namespace":"x"}`. Such a list is the sender's mistake, and the next field of the struct would change
-//! what it means. [`Objects`] reads a whole document without this, at any depth.
+//! A derived `Deserialize` also reads a struct from an array of its field values: `["x"]` for `{"namespace":"x"}`. Such
+//! an array is a mistake by the sender, and adding a field to the struct would change its meaning. [`Objects`] refuses
+//! such arrays at any depth of a document.
 //!
 //! serde reads untagged and internally tagged enums from a buffer of its own, which no deserializer sees.
 //! Their variants need `#[serde(deserialize_with = "portolan_types::object")]`.
@@ -20,7 +20,7 @@ use serde_json::Value;
 /// Wraps a deserializer so that structs are read only from objects.
 pub struct Objects<T>(pub T);
 
-/// Reads a `T` from an object, and from nothing else.
+/// Deserializes a `T` only from a JSON object, never from an array.
 pub fn object<'de, D: Deserializer<'de>, T: Deserialize<'de>>(json: D) -> Result<T, D::Error> {
     struct Object<T>(PhantomData<T>);
 
@@ -39,17 +39,18 @@ pub fn object<'de, D: Deserializer<'de>, T: Deserialize<'de>>(json: D) -> Result
     json.deserialize_map(Object(PhantomData))
 }
 
-/// Reads a `T` from JSON that is in memory, as [`Objects`]. The error has the path of the field.
+/// Deserializes a `T` from a JSON value with the strictness of [`Objects`]. The error includes the path of the field.
 ///
-/// Each other deserializer would have the compiler make the code of `T`, and of all types within it, once more.
+/// Prefer this to other deserializers: each additional one makes the compiler generate the code of `T`, and of all
+/// types within it, again.
 pub fn from_json<T: DeserializeOwned>(
     json: &Value,
 ) -> Result<T, serde_path_to_error::Error<serde_json::Error>> {
     serde_path_to_error::deserialize(Objects(json))
 }
 
-/// Passes on what is read; nested values are read as [`Objects`] again. `IS_OBJECT` says that a struct is expected. As a
-/// constant, it keeps the compiler from making the code that reads a struct from a list.
+/// A visitor wrapper that applies [`Objects`] to nested values. `IS_OBJECT` says that a struct is expected; as a
+/// constant, it keeps the compiler from generating the code that reads a struct from an array.
 struct Within<V, const IS_OBJECT: bool> {
     visitor: V,
 }
@@ -316,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_is_no_object_at_any_depth() {
+    fn an_array_is_refused_in_place_of_an_object_at_any_depth() {
         for right in [
             json!({"one": {"x": 1}, "many": [{"x": 1}], "named": {"a": {"x": 1}}}),
             json!({"shape": {"Dot": {"x": 1}}, "either": {"x": 1}, "one": null}),

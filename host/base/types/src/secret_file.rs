@@ -1,6 +1,6 @@
 //! Secrets in the fields of JSON files, as vendors hand them out: `key.json#private_key`.
 //!
-//! Errors name fields and lines, and never quote a value. The caller adds the name of the file.
+//! Errors about secret files name fields and lines, and never quote a value. The caller adds the name of the file.
 
 mod fields;
 mod reference;

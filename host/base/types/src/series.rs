@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 const STEP_MS: u64 = 30_000;
 const STEPS: u64 = 120;
 
-/// The highest value of half a minute.
+/// The highest value that was measured in an interval of 30 seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ChartSample")]
 pub struct Sample {
-    /// When that half minute began. Milliseconds since 1970.
+    /// When the interval began, in milliseconds since 1970.
     pub at_ms: u64,
-    /// The value.
+    /// The highest value in the interval.
     pub value: f32,
 }
 
@@ -22,12 +22,12 @@ pub struct Sample {
 #[derive(Debug, Clone, Default)]
 pub struct Series {
     last_step: u64,
-    /// The newest comes first. A step without a measurement is NaN.
+    /// The value of each 30-second step, newest first. A step without a measurement is NaN.
     values: VecDeque<f32>,
 }
 
 impl Series {
-    /// Adds a measurement. A clock that has gone back begins the series anew.
+    /// Adds a measurement. If the clock has gone back, the series starts over.
     pub fn add(&mut self, at_ms: u64, value: f32) {
         let step = at_ms / STEP_MS;
         match step.checked_sub(std::mem::replace(&mut self.last_step, step)) {

@@ -16,14 +16,14 @@ pub enum Severity {
     /// Something was planned or chosen, and nothing fails.
     #[default]
     Info,
-    /// Something fails, and clients are served.
+    /// Something has failed, but clients are still served.
     Warning,
     /// Clients are not served, data is lost, or Portolan cannot act.
     Critical,
 }
 
 impl Severity {
-    /// The severity of a trouble that no incident explains.
+    /// The severity of a trouble of this kind, if it is not part of an incident.
     pub fn of(kind: TroubleKind) -> Self {
         use TroubleKind::*;
         match kind {

@@ -1,4 +1,5 @@
-//! Text as people save it: with a byte order mark, in UTF-16, with CRLF or CR, with comments in a legacy encoding.
+//! Reads text files however people have saved them: with a byte order mark, in UTF-16, with CRLF or CR, or with
+//! comments in a legacy encoding.
 //!
 //! Every file that a person gives to Portolan is read here, so that its parser sees UTF-8 with line feeds. Errors
 //! name the line and the cause, and never quote the content. The caller adds the name of the file.

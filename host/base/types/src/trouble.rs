@@ -1,4 +1,4 @@
-//! Troubles: the one definition for `GET /api/v1/status`, the command line, the metrics and the webhooks.
+//! The definition of troubles, shared by `GET /api/v1/status`, the command line, the metrics and the webhooks.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,31 +6,32 @@ use serde::{Deserialize, Serialize};
 use crate::Message;
 use crate::messages::json::message_with_id;
 
-/// Something that needs an operator's attention. What an operator asked for is at most a notice, and work in
-/// progress is no trouble.
+/// A problem that needs an operator's attention. A state that an operator asked for is at most a notice, and work in
+/// progress is not a trouble.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Trouble {
-    /// What is wrong, as one word.
+    /// The kind of the problem.
     pub kind: TroubleKind,
-    /// What is in trouble: a member's id, a site's code, or `namespace/cluster` with the part of it. Kind and
-    /// subject together identify the trouble.
+    /// What the trouble is about: a member's id, a site's code, or `namespace/cluster` followed by the affected part.
+    /// Kind and subject together identify a trouble.
     pub subject: String,
     /// What is wrong, and what to do if that is not obvious.
     #[serde(flatten, with = "message_with_id")]
     #[schemars(with = "message_with_id::Fields")]
     pub message: Message,
-    /// When it began, or was first noticed. Milliseconds since 1970. Releases up to 0.2.0 leave it out for some kinds.
+    /// When the trouble began or was first noticed, in milliseconds since 1970. Releases up to 0.2.0 omit it for some
+    /// kinds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since_ms: Option<u64>,
 }
 
 impl Trouble {
-    /// A trouble of which it is not known when it began.
+    /// Creates a trouble whose start time is unknown.
     pub fn new(kind: TroubleKind, subject: impl ToString, message: Message) -> Self {
         Self { kind, subject: subject.to_string(), message, since_ms: None }
     }
 
-    /// The same trouble, which began at this time.
+    /// Sets the time at which the trouble began.
     #[must_use]
     pub fn since(self, since_ms: u64) -> Self {
         let since_ms = Some(since_ms);
@@ -40,11 +41,11 @@ impl Trouble {
 
 macro_rules! kinds {
     ($($(#[$comment:meta])* $kind:ident = $name:literal,)*) => {
-        /// The kinds of trouble, by their words in JSON and in metrics.
+        /// The kinds of trouble, as JSON and metrics name them.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
         pub enum TroubleKind {
             $($(#[$comment])* #[serde(rename = $name)] $kind,)*
-            /// A part could not be read.
+            /// A part of the system's status could not be read.
             #[serde(rename = "unknown")]
             Unknown,
             /// A kind that only a later release knows.
@@ -54,13 +55,13 @@ macro_rules! kinds {
         }
 
         impl TroubleKind {
-            /// All of them.
+            /// All kinds of trouble that this release knows.
             pub const ALL: &[Self] = &[$(Self::$kind,)* Self::Unknown];
 
-            /// The words for all of them.
+            /// The names of all kinds of trouble that this release knows.
             pub const NAMES: &[&str] = &[$($name,)* "unknown"];
 
-            /// The word for it.
+            /// The kind's name in JSON and in metrics.
             pub fn name(self) -> &'static str {
                 match self {
                     $(Self::$kind => $name,)*
@@ -79,7 +80,7 @@ kinds! {
     NoQuorum = "no-quorum",
     /// Members have committed different entries, so the group has stopped serving.
     Diverged = "diverged",
-    /// The leader does not hear a member.
+    /// A member does not answer the leader.
     MemberSilent = "member-silent",
     /// A member answers the leader, and has lacked committed entries for 30 s or more.
     MemberBehind = "member-behind",
@@ -87,11 +88,11 @@ kinds! {
     MemberNotReady = "member-not-ready",
     /// The member that was asked is no longer in the group.
     MemberRemoved = "member-removed",
-    /// Another process answers for a member, or another group takes a member for one of its own.
+    /// Another process answers as a member, or another group treats a member as one of its own.
     MemberMixUp = "member-mix-up",
-    /// The members are too far apart for the timing of their Raft profile, or do not have the same.
+    /// The latency between members is too high for their Raft timing profile, or their profiles differ.
     RaftProfile = "raft-profile",
-    /// The certificate that a member presents to the others ends soon, or they refuse it.
+    /// The certificate that a member presents to the others expires soon, or they refuse it.
     MemberCertificate = "member-certificate",
     /// The clock of a member differs from the others, or has just been stepped.
     ClockSkew = "clock-skew",
@@ -99,7 +100,7 @@ kinds! {
     Disk = "disk",
     /// The store has reached 80 % of its limit.
     StoreNearlyFull = "store-nearly-full",
-    /// The store has reached its limit, and refuses users' writes that need room.
+    /// The store has reached its size limit, and refuses users' writes that need more space.
     StoreFull = "store-full",
     /// A worker of the leader has failed for 30 s or more.
     WorkerFailing = "worker-failing",
@@ -107,19 +108,19 @@ kinds! {
     BackupFailed = "backup-failed",
     /// The last message to a webhook, or the last call of a heartbeat, has failed.
     WebhookFailing = "webhook-failing",
-    /// The current file of a plugin does not run.
+    /// The current version of a plugin fails to load or run.
     PluginFailed = "plugin-failed",
     /// Members do not have the same plugins.
     PluginsDiffer = "plugins-differ",
-    /// A new version of a plugin waits for an operator, and the one before it goes on.
+    /// A new version of a plugin waits for an operator to accept it. The previous version keeps running.
     PluginHeld = "plugin-held",
-    /// A majority, or the observers of a line, cannot reach a site.
+    /// A majority of members, or the observers of an ISP line, cannot reach a site.
     SiteDown = "site-down",
     /// The state of a site is not known yet.
     SiteUnknown = "site-unknown",
     /// A service does not answer at a site.
     ServiceDown = "service-down",
-    /// Nobody serves a service, or some of its lines.
+    /// No site serves a service, or some of its lines.
     ServiceUnserved = "service-unserved",
     /// The steering policy of a service fails, so the built-in rule decides.
     PolicyFailed = "policy-failed",
@@ -129,7 +130,7 @@ kinds! {
     ZoneAbandoned = "zone-abandoned",
     /// A member's lines file is missing, empty or wrong.
     LinesFile = "lines-file",
-    /// A line source cannot be downloaded, or its download is held.
+    /// A line source cannot be downloaded, or its download is held for an operator's review.
     LineData = "line-data",
     /// Validating resolvers reject answers of a signed zone.
     DnssecBroken = "dnssec-broken",
@@ -141,9 +142,9 @@ kinds! {
     RecordRefused = "record-refused",
     /// The provider rejects a change of a record set, or the change does not last.
     ChangeFailed = "change-failed",
-    /// A name server does not answer a name with the desired addresses, or no server has the zone.
+    /// A name server does not answer with the desired addresses for a name, or no name server has the zone.
     WrongAnswer = "wrong-answer",
-    /// It cannot be found out what the name servers of a zone answer.
+    /// The answers of a zone's name servers cannot be checked.
     NotVerified = "not-verified",
     /// A node of a cluster does not answer, or refuses to work.
     NodeDown = "node-down",
@@ -161,15 +162,15 @@ kinds! {
     VersionConflict = "version-conflict",
     /// A migration is under way and does not advance.
     MigrationStalled = "migration-stalled",
-    /// A migration was given up and waits for an operator.
+    /// A migration has failed for good and waits for an operator.
     MigrationFailed = "migration-failed",
-    /// A certificate of a cluster ends soon, or has ended: an authority's, the client's or a node's.
+    /// A certificate of a cluster expires soon or has expired: that of an authority, the client or a node.
     ClusterCertificate = "cluster-certificate",
     /// A node is drained, and waits for an operator to resume it.
     NodeDrained = "node-drained",
-    /// A cluster names a site that is none of the sites of DNS steering.
+    /// A cluster names a site that is not defined in DNS steering.
     SiteUndefined = "site-undefined",
-    /// Something would not recover if a site died now.
+    /// A service, cluster or resource would not recover if a site failed now.
     SiteAtRisk = "site-at-risk",
     /// A site is out of service, from the start of its evacuation to the end of its return.
     SiteEvacuated = "site-evacuated",
@@ -181,7 +182,7 @@ kinds! {
     SitePlanFailed = "site-plan-failed",
     /// An evacuation or a return waits for a person's approval.
     SiteApproval = "site-approval",
-    /// The last run of a window was missed or refused, or has failed.
+    /// The last run of a maintenance window was missed or refused, or has failed.
     SiteWindowFailed = "site-window-failed",
     /// A hook that runs after the loss of a site has failed.
     SiteHookFailed = "site-hook-failed",
@@ -192,7 +193,7 @@ kinds! {
 }
 
 impl TroubleKind {
-    /// Whether it only asks for a decision, and nothing is down.
+    /// Whether this kind is only a notice: it asks for a decision, and nothing is down.
     pub fn is_notice(self) -> bool {
         matches!(
             self,
@@ -214,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_kind_has_one_word_everywhere() {
+    fn a_kind_has_the_same_name_in_code_and_in_json() {
         for kind in TroubleKind::ALL {
             assert_eq!(serde_json::to_value(kind).unwrap(), kind.name());
             let read: TroubleKind = serde_json::from_value(kind.name().into()).unwrap();

@@ -6,17 +6,19 @@ use std::sync::{Mutex, PoisonError};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// The longest word, and how many a process remembers.
+/// The maximum length of an unknown enum value in bytes, and the maximum number of such values that a process
+/// remembers.
 const MAX_BYTES: usize = 64;
 const MAX_WORDS: usize = 1_024;
 
-/// Such a value, as it was sent. Each is stored once for the life of the process, so that enums stay `Copy`.
+/// An enum value that only a later release knows, as it was received. Each is interned for the life of the process, so
+/// that enums stay `Copy`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(transparent)]
 pub struct LaterWord(&'static str);
 
 impl LaterWord {
-    /// The word.
+    /// The enum value as it was received.
     pub fn as_str(self) -> &'static str {
         self.0
     }

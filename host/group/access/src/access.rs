@@ -21,7 +21,7 @@ use crate::options::{AccessOptions, OptionError};
 use crate::token::TokenHash;
 use crate::uses::PendingUses;
 
-/// Decides who is let in, and what they may do. Everything that must last is in the store.
+/// Authenticates clients and decides what they may do. All durable state is in the store.
 #[derive(Clone)]
 pub struct Access {
     pub(crate) member: Member,
@@ -29,9 +29,9 @@ pub struct Access {
     pub(crate) options: Arc<AccessOptions>,
     /// Whether clients without credentials are administrators.
     lets_all_in: bool,
-    /// The token in this member's configuration.
+    /// The hash of the administrator's token from this member's configuration, if there is one.
     pub(crate) file: Option<TokenHash>,
-    /// The data directory, where the first administrator's token may wait.
+    /// The data directory, which may hold the first administrator's token.
     pub(crate) data: PathBuf,
     pub(crate) cache: watch::Sender<Arc<AccessCache>>,
     pub(crate) uses: Arc<PendingUses>,
@@ -41,19 +41,19 @@ pub struct Access {
     pub(crate) relying_party: Arc<RelyingParty>,
 }
 
-/// What a request shows to prove who sends it.
+/// The credentials that a request presents.
 #[derive(Clone, Copy, Default)]
 pub struct Credentials<'a> {
-    /// The token in its header.
+    /// The token in the request's `Authorization` header.
     pub token: Option<&'a str>,
     /// The common name in the client's certificate, which the listener has verified.
     pub certificate: Option<&'a str>,
 }
 
 impl Access {
-    /// Access control on top of a member. [`Access::run`] starts its work; without it, no token is known.
+    /// Creates the access control for a member. It knows no tokens until [`Access::run`] runs.
     ///
-    /// `lets_all_in` says that clients without credentials are administrators. The daemon decides that, because its
+    /// With `lets_all_in`, clients without credentials are administrators. The daemon decides this, because its
     /// listener follows the same rule.
     ///
     /// # Errors
@@ -81,14 +81,14 @@ impl Access {
         }))
     }
 
-    /// The same, read and written through another handle.
+    /// A copy that reads and writes the store through `member`.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         Self { member: member.clone(), documents: self.documents.through(member), ..self.clone() }
     }
 
-    /// Follows the store, and writes the audit and the last uses of tokens. On the leader, it also removes what
-    /// is old.
+    /// Runs the background work: caches tokens and roles from the store, and writes the audit and the last-use times of
+    /// tokens. On the leader, it also removes expired data.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let work = async {
             tokio::join!(
@@ -101,7 +101,7 @@ impl Access {
         stop.run_until_cancelled(work).await;
     }
 
-    /// Whether clients can log in now: this member knows the group's tokens, or asks for none.
+    /// Whether clients can log in now: this member has loaded the group's tokens, or requires none.
     pub fn is_ready(&self) -> bool {
         self.lets_all_in || self.cache.borrow().is_current
     }
@@ -116,7 +116,7 @@ impl Access {
         self.lets_all_in || self.options.public_status
     }
 
-    /// Who sends a request. A token counts before a certificate.
+    /// Identifies the client of a request. A token takes precedence over a certificate.
     ///
     /// # Errors
     /// [`LoginError`], if the client is not let in.
@@ -150,8 +150,8 @@ impl Access {
         Ok(identity)
     }
 
-    /// Whether a client that was let in some time ago still would be, with the same role. Whoever serves it for long
-    /// asks now and then.
+    /// Whether a client that was admitted earlier would still be admitted, with the same role. Long-lived streams and
+    /// connections check this periodically.
     pub fn still_admits(&self, who: &Identity) -> bool {
         if !matches!(who.kind(), IdentityKind::Token | IdentityKind::Certificate) {
             return true;
@@ -163,30 +163,30 @@ impl Access {
         now.is_some_and(|now| now.role() == who.role())
     }
 
-    /// Counts a request of a client that was let in, by its name and its address.
+    /// Counts a request against the concurrency limits of an admitted client, by its name and its address.
     ///
     /// # Errors
-    /// [`TooManyRunning`], if it has as many running as it may.
+    /// [`TooManyRunning`], if the client has reached its limit of concurrent requests.
     pub fn enter(&self, who: &Identity, address: Option<IpAddr>) -> Result<Permit, TooManyRunning> {
-        // All clients without credentials have the same name.
+        // Count anonymous clients only by address, because they all have the same name.
         let name = Some(who.name()).filter(|_| who.kind() != IdentityKind::Anonymous);
         self.limits.enter(name, address, true)
     }
 
-    /// Counts a request to a public route, which is never refused for its number.
+    /// Counts a request to a public route. Such a request is never refused for exceeding the concurrency limit.
     pub fn enter_public(&self, address: Option<IpAddr>) -> Option<Permit> {
         self.limits.enter(None, address, false).ok()
     }
 
-    /// Waits before a wrong credential from this address is refused: longer each time.
+    /// Delays the refusal of a wrong credential from this address, for longer each time.
     ///
     /// # Errors
-    /// [`LoginThrottled`], if too many of them wait already.
+    /// [`LoginThrottled`], if too many refusals for this address are being delayed already.
     pub async fn slow_down(&self, address: IpAddr) -> Result<(), LoginThrottled> {
         self.logins.slow_down(address).await
     }
 
-    /// Whether a client that was not let in is to be reported: one for each address and minute is.
+    /// Whether a failed login from this address should be audited. True at most once a minute per address.
     pub fn is_news(&self, address: Option<IpAddr>) -> bool {
         address.is_none_or(|address| self.logins.is_news(address))
     }

@@ -1,4 +1,4 @@
-//! The audit, as it is stored and read: who changed what, from where, and how it ended.
+//! The stored form of the audit log, and reading it: who changed what, from where, and with what result.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -15,33 +15,34 @@ use crate::access::Access;
 use crate::error::AccessError;
 use crate::summary::AuditChange;
 
-/// Each entry is a key of its own below this one.
+/// The key prefix of the audit log. Each entry is a separate key.
 pub const PREFIX: &str = "audit/";
-/// How the ids of refused requests end. Like the next four kinds they have a share of their own in the audit: otherwise
-/// somebody who may change nothing could push out what others have changed.
+/// The id suffix of audit entries for refused requests. Each suffix has its own retention quota, so that a client that
+/// may change nothing cannot push real changes out of the audit.
 pub(crate) const REFUSED: &str = "-refused";
-/// The same for reads of many keys or records.
+/// The id suffix of audit entries for reads of many keys or records, which have their own retention quota.
 pub(crate) const EXPORT: &str = "-export";
-/// The same for downloads of backups and passwords.
+/// The id suffix of audit entries for downloads of backups and passwords, which have their own retention quota.
 pub(crate) const DOWNLOAD: &str = "-download";
-/// The same for the addresses that routers push.
+/// The id suffix of audit entries for addresses that routers push, which have their own retention quota.
 pub(crate) const PUSH: &str = "-push";
-/// The same for requests that have succeeded without changing anything.
+/// The id suffix of audit entries for requests that succeeded without changing anything, which have their own retention
+/// quota.
 pub(crate) const UNCHANGED: &str = "-unchanged";
 pub(crate) const SHARES: [&str; 5] = [REFUSED, EXPORT, DOWNLOAD, PUSH, UNCHANGED];
 
-/// One request that changed or downloaded something, or was refused. It never has a secret or the value of a key.
+/// One request that changed or downloaded something, or was refused. It never contains a secret or the value of a key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AuditEntry {
-    /// Orders entries by their time: `1795292134123-1-000042`.
+    /// The entry's id, such as `1795292134123-1-000042`. Ids sort by time.
     #[serde(default)]
     pub id: String,
-    /// Milliseconds since 1970, by the clock of the member that answered.
+    /// When the request was recorded, in milliseconds since 1970 by the clock of the member that answered.
     #[serde(default)]
     pub at_ms: u64,
     /// The client's name.
     pub who: String,
-    /// The name of its role.
+    /// The name of the client's role.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub role: String,
     /// The address that the request came from.
@@ -51,21 +52,22 @@ pub struct AuditEntry {
     pub method: String,
     /// The path, without its query.
     pub path: String,
-    /// The query, decoded. `***` stands for options that the API does not have.
+    /// The decoded query. `***` replaces parameters that the audit does not know.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub query: Option<String>,
-    /// What it has changed, up to 2 KiB of it. Of a request that failed: what it may have changed, or asked for.
+    /// The changes that the request made, up to 2 KiB. For a failed request, the changes that it asked for or may have
+    /// made.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<AuditChange>,
-    /// At least so many further changes found no room.
+    /// The minimum number of further changes that did not fit into `changes`.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub changes_left_out: u64,
-    /// What the path does not say, such as the name of a new token.
+    /// Details that the request's path does not show, such as the name of a new token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
     /// The HTTP status of the answer.
     pub status: u16,
-    /// The error's code, if it failed.
+    /// The error code, if the request failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
 }
@@ -77,13 +79,14 @@ fn is_zero(count: &u64) -> bool {
 }
 
 impl AuditEntry {
-    /// Whether it tells of an operator's change that was made.
+    /// Whether the entry records a successful change by an operator.
     pub fn is_change(&self) -> bool {
         let has_own_share = SHARES.iter().any(|it| self.id.ends_with(it));
         self.status < 400 && !has_own_share
     }
 
-    /// Whether the request was refused, and so has changed nothing. The contract `/v1` refuses with status 200.
+    /// Whether the request was refused, and so changed nothing. The `/v1` routes refuse with status 200 and an error
+    /// code.
     pub(crate) fn is_refusal(&self) -> bool {
         let has_failed = self.status >= 400 || self.code.is_some();
         has_failed && self.status < 500
@@ -95,12 +98,12 @@ impl AuditEntry {
 pub struct AuditPage {
     /// The entries.
     pub entries: Vec<AuditEntry>,
-    /// Whether there are later ones.
+    /// Whether there are later entries than these.
     pub more: bool,
 }
 
 impl Access {
-    /// The first entries after the one with the id `after`; without it, the last ones.
+    /// Reads up to `limit` audit entries: the first ones after the id `after`, or the latest ones if it is `None`.
     ///
     /// # Errors
     /// If the store does not answer.
@@ -120,8 +123,8 @@ impl Access {
         })
     }
 
-    /// The entries that were stored after the one with the id `last` (without it, all that are kept), and then
-    /// each new one, until this member stops.
+    /// Streams the audit entries that were stored after the id `last`, or all that are kept if it is `None`, and then
+    /// each new entry until this member stops.
     ///
     /// # Errors
     /// If the store does not answer.
@@ -133,13 +136,14 @@ impl Access {
         if let Some(key) = last.map(key_of) {
             let record = self.member.get(Space::System, &key, Consistency::Linearizable);
             let record = record.await?;
-            // An entry that is gone was among the oldest.
+            // If the entry `last` has been removed, it was older than all remaining entries, so start from the
+            // beginning.
             if let Some(record) = record {
                 last_seen = (record.created, Some(key));
             }
         }
         let mut follower = Follower {
-            // Replaced by the first read.
+            // A placeholder watch, which `read_again` replaces.
             changes: self.member.watch(Space::System, PREFIX, Revision::ZERO),
             member: self.member.clone(),
             last: last_seen,
@@ -167,8 +171,8 @@ pub(crate) fn read(key: &str, record: &Record) -> Option<AuditEntry> {
     }
 }
 
-/// The order in which entries were stored. Members write theirs with a delay, so an entry with an earlier id
-/// may come later.
+/// An audit entry's position in storage order. This differs from id order, because members write their entries with a
+/// delay.
 type Position = (Revision, Option<Key>);
 
 /// A reader that follows the audit.
@@ -193,14 +197,14 @@ impl Follower {
                     let position = (event.revision, Some(event.key));
                     self.ready.extend(entry.map(|entry| (position, entry)));
                 }
-                // Too many changes were missed: the entries themselves are still there.
+                // The watch has fallen too far behind. The entries are still in the store, so read them from there.
                 Err(WatchError::Compacted { .. }) => self.read_again().await.ok()?,
                 Err(WatchError::Closed) => return None,
             }
         }
     }
 
-    /// Reads what was stored after the last entry that was returned, and watches from there.
+    /// Reads the entries that were stored after the last one returned, and restarts the watch from there.
     async fn read_again(&mut self) -> Result<(), AccessError> {
         let scan = Scan::prefix(PREFIX);
         let page = self.member.scan(Space::System, scan, Consistency::Stale);

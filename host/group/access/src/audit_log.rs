@@ -1,4 +1,4 @@
-//! Writes the audit: to the log at once, and to the store a moment later, so that no request waits for it.
+//! Writes audit entries: to the log at once, and to the store asynchronously, so that no request waits for the write.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,31 +16,32 @@ use crate::role::SITE_ROLE;
 use crate::summary::{MASK, cut, without_secrets};
 use crate::token;
 
-/// Entries that wait to be written. Further ones are only in the log, and counted.
+/// The maximum number of audit entries that wait to be stored. Further entries are only logged and counted.
 const WAITING: usize = 4_096;
-/// Entries in one transaction.
+/// The maximum number of audit entries in one transaction.
 const AT_ONCE: usize = 200;
-/// How long entries gather.
+/// How long audit entries are collected before they are stored as a batch.
 const GATHER: Duration = Duration::from_millis(100);
 /// The pause before the next try after the store has failed.
 const RETRY: Duration = Duration::from_secs(1);
-/// How long a member that stops may take for the last entries.
+/// How long a stopping member may take to store its last audit entries.
 const FLUSHED_WITHIN: Duration = Duration::from_secs(3);
-/// The longest path that is kept, and the longest query. Bytes.
+/// The maximum length in bytes of the path, and of the query, in an audit entry.
 const MAX_PATH: usize = 512;
-/// How long an export is not recorded again, and how many are remembered for that.
+/// The time during which an identical export is not audited again, and the number of exports that are remembered for
+/// that.
 const REPEATED_AFTER: Duration = Duration::from_secs(60);
 const REMEMBERED: usize = 1_024;
-/// The feature level from which entries have a query and changes.
+/// The feature level from which audit entries have the fields `query` and `changes`.
 const DETAILS_LEVEL: u32 = 2;
 
-/// The entries on their way to the store.
+/// The queue of audit entries that have not been stored yet.
 pub(crate) struct AuditLog {
     sender: mpsc::Sender<AuditEntry>,
     pending: Mutex<PendingEntries>,
-    /// Entries that found no room.
+    /// The number of entries that were dropped because the queue was full.
     dropped: AtomicU64,
-    /// Tells entries of one millisecond apart.
+    /// A counter that distinguishes the ids of entries from the same millisecond.
     number: AtomicU64,
     /// When each export was last recorded.
     exports: parking_lot::Mutex<HashMap<String, Instant>>,
@@ -48,7 +49,7 @@ pub(crate) struct AuditLog {
 
 struct PendingEntries {
     receiver: mpsc::Receiver<AuditEntry>,
-    /// Taken from the receiver, and not yet in the store.
+    /// The entries that were taken from the receiver but are not in the store yet.
     batch: Vec<AuditEntry>,
 }
 
@@ -66,7 +67,7 @@ impl Default for AuditLog {
 }
 
 impl PendingEntries {
-    /// Takes over what has arrived.
+    /// Moves queued entries into the batch, up to its size limit.
     fn gather(&mut self) {
         while self.batch.len() < AT_ONCE {
             match self.receiver.try_recv() {
@@ -88,12 +89,12 @@ impl Access {
         self.queue(bounded(entry), share);
     }
 
-    /// Records a request that could have changed something, and has not.
+    /// Records a write request that succeeded without changing anything.
     pub fn record_unchanged(&self, entry: AuditEntry) {
         self.queue(bounded(entry), UNCHANGED);
     }
 
-    /// Records a read of many keys or records, unless the same client has made the same one within a minute.
+    /// Records a read of many keys or records, unless the same client made an identical request within the last minute.
     pub fn record_export(&self, entry: AuditEntry) {
         let entry = bounded(entry);
         let request = format!("{entry:?}");
@@ -110,7 +111,8 @@ impl Access {
         self.queue(entry, EXPORT);
     }
 
-    /// `share` is how its id ends, unless it was refused.
+    /// Logs an entry and queues it for the store. `share` is the id suffix that selects its retention quota; a refusal
+    /// gets `REFUSED` instead.
     fn queue(&self, entry: AuditEntry, share: &str) {
         let share = if entry.is_refusal() { REFUSED } else { share };
         let entry = self.stamped(entry, share);
@@ -128,7 +130,7 @@ impl Access {
             code = entry.code,
             "request"
         );
-        // All others leave room for changes.
+        // Entries other than changes may fill only half of the queue, so that changes always find room.
         let has_room = share.is_empty() || self.audit.sender.capacity() > WAITING / 2;
         if !has_room || self.audit.sender.try_send(entry).is_err() {
             self.audit.dropped.fetch_add(1, Ordering::Relaxed);
@@ -145,7 +147,7 @@ impl Access {
         }
     }
 
-    /// Writes what is recorded to the store, for ever.
+    /// Writes queued audit entries to the store in batches, until it is dropped.
     pub(crate) async fn write_audit(&self) {
         let mut pending = self.audit.pending.lock().await;
         loop {
@@ -164,7 +166,7 @@ impl Access {
         }
     }
 
-    /// Writes the last entries, after [`Access::run`] has ended.
+    /// Stores the remaining audit entries. Call it after [`Access::run`] has ended.
     pub async fn flush(&self) {
         let flush = async {
             let mut pending = self.audit.pending.lock().await;
@@ -184,7 +186,7 @@ impl Access {
         }
     }
 
-    /// Stores entries and clears the batch. Trying again after an error writes none twice.
+    /// Stores the batch and clears it. A retry after an error writes no entry twice.
     async fn store(&self, batch: &mut Vec<AuditEntry>) -> Result<(), StoreError> {
         let dropped = self.audit.dropped.swap(0, Ordering::Relaxed);
         if dropped > 0 {
@@ -225,7 +227,7 @@ fn bounded(entry: AuditEntry) -> AuditEntry {
     }
 }
 
-/// For a group with members that would show neither the query nor the changes.
+/// Moves an entry's query and changes into its note, for a group with older members that would not show those fields.
 fn move_details_to_note(entry: &mut AuditEntry) {
     let query = entry.query.take().map(|query| format!("?{query}"));
     let parts = [entry.note.take(), query, entry.summary()];
@@ -235,7 +237,7 @@ fn move_details_to_note(entry: &mut AuditEntry) {
     entry.changes_left_out = 0;
 }
 
-/// Leaves changes out of the entries that are larger than the group's limit for values. Returns whether it found any.
+/// Drops changes from entries that exceed the group's size limit for values. Returns whether any entry was shortened.
 fn shorten(batch: &mut [AuditEntry], limit: u64) -> bool {
     let mut is_shorter = false;
     for entry in batch {
@@ -247,8 +249,8 @@ fn shorten(batch: &mut [AuditEntry], limit: u64) -> bool {
     is_shorter
 }
 
-/// A path for the audit: short, and without anything that looks like a token. People paste one where its name
-/// belongs.
+/// Shortens a path for the audit, and masks anything that looks like a token. People sometimes paste a token where its
+/// name belongs.
 fn shown(path: &str) -> String {
     let parts = path.split('/').map(|part| match part.contains(token::PREFIX) {
         true => MASK,

@@ -1,4 +1,4 @@
-//! Reads the audit backwards, for a text.
+//! Searches the audit log for a text, from the newest entry backwards.
 
 use portolan_consensus::{Consistency, Space};
 
@@ -7,7 +7,8 @@ use crate::audit::{AuditEntry, AuditPage, PREFIX, read};
 use crate::error::AccessError;
 
 impl Access {
-    /// The last entries before the one with the id `before` that have each word of `find`, in any case; oldest first.
+    /// Finds the latest entries before the id `before` that contain every word of `find`, ignoring case. Returns them
+    /// oldest first.
     ///
     /// # Errors
     /// If the store does not answer.
@@ -24,7 +25,8 @@ impl Access {
         let find = find.to_lowercase();
         let words: Vec<&str> = find.split_whitespace().collect();
         let found = all.iter().rev().filter_map(|(key, record)| {
-            // Parsing takes most of the time. Only a word that JSON escapes can be missing from the stored text.
+            // Prefilter on the stored JSON text, because parsing takes most of the time. Words with characters that
+            // JSON escapes cannot be prefiltered.
             let stored = String::from_utf8_lossy(&record.value).to_lowercase();
             let may_have = |word: &&str| word.contains(['"', '\\']) || stored.contains(word);
             let entry = words.iter().all(may_have).then(|| read(key, record))??;
@@ -38,7 +40,7 @@ impl Access {
     }
 }
 
-/// All that people read of an entry but its time, in lower case.
+/// The text of an entry that a search looks at, in lower case: every visible field except the time.
 fn searched_text(entry: &AuditEntry) -> String {
     let parts = [
         Some(format!("{} {} {}", entry.who, entry.role, entry.status)),

@@ -14,37 +14,36 @@ use crate::role::{Role, built_in_with_name};
 use crate::sessions::is_session;
 use crate::token::TokenHash;
 
-/// Everything below this key, in the space of the daemon's own documents.
+/// The key prefix of all tokens and roles, in the store's system space.
 pub(crate) const PREFIX: &str = "access/";
 pub(crate) const ROLES: &str = "access/roles/";
 pub(crate) const TOKENS: &str = "access/tokens/";
-/// When each token was last used.
+/// The key prefix of the documents that record when each token was last used.
 pub(crate) const USES: &str = "access/uses/";
-/// Exists once the group has taken its first administrator's token.
+/// A key that exists once the group has stored its first administrator's token.
 pub(crate) const FIRST: &str = "access/first";
 
 /// The tokens and roles of the group, as of one revision.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct AccessCache {
     pub(crate) revision: Revision,
-    /// Whether it once had everything that the group had acknowledged. Before that, an unknown token may only
-    /// be a new one.
+    /// Whether this copy has caught up with the group at least once. Until then, an unknown token may simply be new.
     pub(crate) is_current: bool,
     holders: BTreeMap<Arc<str>, Arc<CachedHolder>>,
     tokens: HashMap<TokenHash, Arc<CachedHolder>>,
     certificates: HashMap<String, Arc<CachedHolder>>,
-    /// Each with its name and the revision of its document.
+    /// The custom roles by name, each with its shared name and the revision of its document.
     roles: BTreeMap<String, (Arc<str>, Arc<Role>, Revision)>,
 }
 
-/// A holder, and what this member knows besides its document.
+/// A cached token or certificate, with the metadata that is not in its document.
 #[derive(Debug)]
 pub(crate) struct CachedHolder {
     pub(crate) name: Arc<str>,
     pub(crate) holder: Holder,
-    /// The revision of its document.
+    /// The revision of the holder's document.
     pub(crate) modified: Revision,
-    /// When it was last used. Milliseconds since 1970; zero for never.
+    /// When the credential was last used, in milliseconds since 1970. Zero means never.
     pub(crate) used_ms: AtomicU64,
 }
 
@@ -57,7 +56,7 @@ impl AccessCache {
         cache
     }
 
-    /// Takes over a change of one key. A document that cannot be read counts as absent.
+    /// Applies the change of one key to the cache. A document that cannot be read counts as absent.
     pub(crate) fn take(&mut self, key: &str, record: Option<&Record>) {
         if let Some(name) = key.strip_prefix(TOKENS) {
             self.forget(name);
@@ -118,12 +117,12 @@ impl AccessCache {
         self.holders.get(name)
     }
 
-    /// All holders, by name.
+    /// All holders of tokens and certificates, sorted by name.
     pub(crate) fn holders(&self) -> impl Iterator<Item = &Arc<CachedHolder>> {
         self.holders.values()
     }
 
-    /// Who a holder is, if it may still log in.
+    /// The identity of a credential's holder, unless the credential has expired or its role is gone.
     pub(crate) fn admit(&self, known: &CachedHolder, now_ms: u64) -> Result<Identity, LoginError> {
         let CachedHolder { name, holder, .. } = known;
         if holder.has_expired(now_ms) {
@@ -153,7 +152,7 @@ impl AccessCache {
     }
 }
 
-/// A record's document.
+/// Decodes a record's document. An unreadable one is logged and treated as absent.
 fn read<'a, D: Document>(key: &str, record: Option<&'a Record>) -> Option<(&'a Record, D)> {
     let record = record?;
     match decode(key, &record.value) {
@@ -190,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_and_roles_hold_from_their_change_to_the_next() {
+    fn changes_of_tokens_and_roles_take_effect_in_the_cache() {
         let (old, new) = (TokenHash::of("old"), TokenHash::of("new"));
         let mut cache = AccessCache::default();
         let first = holder(Credential::Token(old), "shop");
@@ -214,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_use_counts_for_its_token_and_never_goes_back() {
+    fn the_last_use_of_a_token_never_moves_backwards() {
         let mut cache = AccessCache::default();
         let ops = holder(Credential::Certificate("ops.example".into()), "reader");
         cache.take("access/tokens/ops", Some(&record(&ops, 1)));
@@ -227,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_lets_nobody_in() {
+    fn an_unreadable_token_document_admits_nobody() {
         let mut cache = AccessCache::default();
         let hash = TokenHash::of("a");
         let good = record(&holder(Credential::Token(hash), "admin"), 1);

@@ -1,5 +1,5 @@
-//! Creates, lists and revokes tokens; lists and changes roles. When the call returns, a change holds for writes
-//! through any member, and for reads at this one.
+//! Creates, lists and revokes tokens, and lists and changes roles. Once a call returns, its change applies to writes
+//! through any member, and to reads at this member.
 
 use std::collections::BTreeMap;
 
@@ -20,44 +20,45 @@ use crate::scope::Scope;
 use crate::sessions::is_session;
 use crate::token::{PREFIX, Token};
 
-/// The longest name in a certificate that counts (RFC 5280, ub-common-name). Characters.
+/// The maximum length in characters of a certificate's common name (RFC 5280, ub-common-name).
 const MAX_SUBJECT: usize = 64;
 
 /// A token to create.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewToken {
-    /// Its name, which must be free.
+    /// The token's name, which must not be in use.
     pub name: String,
-    /// The name of its role.
+    /// The name of the token's role.
     pub role: String,
-    /// In how many seconds it expires; never, if this is left out.
+    /// The token's lifetime in seconds. If omitted, it never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_s: Option<u64>,
-    /// The common name of a client certificate, which then counts instead of a token.
+    /// The common name of a client certificate. If given, the client authenticates with that certificate, and no secret
+    /// is created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
 }
 
-/// A token as it is listed. Nothing in it lets anybody in.
+/// A token as it is listed. It contains no secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TokenView {
-    /// Its name.
+    /// The token's name.
     pub name: String,
-    /// The name of its role.
+    /// The name of the token's role.
     pub role: String,
-    /// The common name of the certificate that counts instead of a token.
+    /// The common name of the client certificate that is used instead of a secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
-    /// Milliseconds since 1970.
+    /// When the token was created, in milliseconds since 1970.
     pub created_ms: u64,
-    /// Who created it.
+    /// The name of the client that created the token.
     pub created_by: String,
-    /// Milliseconds since 1970; null if it never expires.
+    /// When the token expires, in milliseconds since 1970. Null if it never expires.
     pub expires_ms: Option<u64>,
-    /// Whether it has expired.
+    /// Whether the token has expired.
     pub has_expired: bool,
-    /// When it was last used, to the hour. Milliseconds since 1970; null for never.
+    /// When the token was last used, in milliseconds since 1970 and accurate to the hour. Null if it was never used.
     pub used_ms: Option<u64>,
 }
 
@@ -82,21 +83,23 @@ impl TokenView {
 /// A role with its name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RoleView {
-    /// Its name.
+    /// The role's name.
     pub name: String,
-    /// For people.
+    /// A human-readable description of the role.
     pub description: String,
-    /// What it allows.
+    /// The rules that say what the role allows.
     pub rules: Vec<Rule>,
-    /// What a built-in role also allows, in scopes that clients of release 0.1.0 cannot read in `rules`.
+    /// Further rules of a built-in role, in scopes added after release 0.1.0. They are listed apart because clients of
+    /// that release could not parse them in `rules`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub added_rules: Vec<Rule>,
-    /// Whether every group has it. Such a role cannot be changed.
+    /// Whether the role is built in. A built-in role cannot be changed.
     pub built_in: bool,
 }
 
 impl RoleView {
-    /// A role as clients see it. One of the operator's own keeps its `rules` together, because clients write them back.
+    /// Builds the API's view of a role. A custom role keeps all its rules in `rules`, because clients write that field
+    /// back.
     pub fn new(name: &str, role: &Role) -> Self {
         let built_in = built_in(name).is_some();
         let is_added = |rule: &Rule| built_in && rule.scope == Scope::Sites;
@@ -112,8 +115,8 @@ impl RoleView {
 }
 
 impl Access {
-    /// Creates a token, or lets a certificate in. Only this answer ever has the token. `by` is the client that
-    /// asks.
+    /// Creates a token, or registers a client certificate. The token's secret is returned only here. `by` is the name
+    /// of the requesting client.
     ///
     /// # Errors
     /// If the name is taken, the role does not exist, or the store does not answer.
@@ -151,7 +154,7 @@ impl Access {
         let key = format!("{TOKENS}{name}");
         let mut txn = guarded_put(&key, Revision::ZERO, &holder);
         if built_in(&holder.role).is_none() {
-            // So that the role is not deleted in the same moment.
+            // Guard the role's revision, so that it cannot be deleted concurrently.
             let role = self.own_role(&holder.role).await?;
             let role_key = format!("{ROLES}{}", holder.role);
             txn = txn.guard(Space::System, role_key, role.modified);
@@ -170,7 +173,7 @@ impl Access {
         Ok(TokenView::new(name, holder, None))
     }
 
-    /// All tokens, by name.
+    /// Lists all tokens, sorted by name.
     ///
     /// # Errors
     /// If the store does not answer, or a document cannot be read.
@@ -192,10 +195,10 @@ impl Access {
     /// Revokes a token. From now on this member refuses it.
     ///
     /// # Errors
-    /// If there is none with that name, or the store does not answer.
+    /// If the name is unknown, or the store does not answer.
     pub async fn revoke_token(&self, name: &str) -> Result<(), AccessError> {
         if name.contains(PREFIX) {
-            // Not repeated: this is the secret itself.
+            // Do not quote the name in the error: it looks like the secret itself.
             return Err(AccessError::invalid(
                 "name",
                 message!(
@@ -214,7 +217,8 @@ impl Access {
                 );
                 AccessError::NotFound(message)
             })?;
-            // The copy follows the first change of a transaction.
+            // Delete the token first: the cache reports a transaction's revision as soon as it has applied the first
+            // change.
             let txn = Txn::new()
                 .guard(Space::System, key.as_str(), stored.modified)
                 .delete(Space::System, key.as_str())
@@ -225,7 +229,7 @@ impl Access {
         Ok(())
     }
 
-    /// All roles, those that every group has first.
+    /// Lists all roles, the built-in ones first.
     ///
     /// # Errors
     /// If the store does not answer, or a document cannot be read.
@@ -242,10 +246,10 @@ impl Access {
         Ok(roles)
     }
 
-    /// One role and its revision, which is 0 for those that every group has.
+    /// Reads a role and its revision, which is 0 for a built-in role.
     ///
     /// # Errors
-    /// If there is none with that name, or the store does not answer.
+    /// If the name is unknown, or the store does not answer.
     pub async fn get_role(&self, name: &str) -> Result<(RoleView, Revision), AccessError> {
         if let Some(role) = built_in(name) {
             return Ok((RoleView::new(name, &role), Revision::ZERO));
@@ -254,18 +258,19 @@ impl Access {
         Ok((RoleView::new(name, &stored.document), stored.modified))
     }
 
-    /// Creates or replaces a role. The tokens that have it follow.
+    /// Creates or replaces a custom role. The change applies to all tokens that have the role.
     ///
     /// # Errors
-    /// If it is one that every group has, if a rule is wrong, or the store does not answer.
+    /// If the role is built in, a rule is invalid, or the store does not answer.
     pub async fn set_role(&self, name: &str, role: Role) -> Result<RoleView, AccessError> {
         Ok(self.set_role_if(name, role, None).await?.0)
     }
 
-    /// The same if the role has the revision `expected` (0: if it does not exist). Also returns the new revision.
+    /// Creates or replaces a custom role if it has the revision `expected`, where 0 means that it must not exist. Also
+    /// returns the new revision.
     ///
     /// # Errors
-    /// Also if it has another revision.
+    /// If the role is built in, is invalid or has another revision, or if the store does not answer.
     pub async fn set_role_if(
         &self,
         name: &str,
@@ -281,7 +286,7 @@ impl Access {
         }
         let key = format!("{ROLES}{name}");
         let set = until_settled(|| async {
-            // So that the audit names the version that this one replaces.
+            // Read the current revision and guard it, so that the audit shows the version that is really replaced.
             let old = self.member.get(Space::System, &key, Consistency::Linearizable);
             let old = old.await?.map_or(Revision::ZERO, |record| record.modified);
             check_revision(message!("access-role", "the role {name}"), expected, old)?;
@@ -296,7 +301,7 @@ impl Access {
     /// Deletes a role that no token has.
     ///
     /// # Errors
-    /// If a token has it, if every group has it, if there is none, or the store does not answer.
+    /// If the role is in use, is built in or does not exist, or if the store does not answer.
     pub async fn delete_role(&self, name: &str) -> Result<(), AccessError> {
         refuse_built_in(name)?;
         let role = self.own_role(name).await?;
@@ -326,7 +331,7 @@ impl Access {
         holders.collect()
     }
 
-    /// A role of the operator's own.
+    /// Loads a custom role from the store.
     async fn own_role(&self, name: &str) -> Result<Stored<Role>, AccessError> {
         let key = format!("{ROLES}{name}");
         let stored = self.documents.load(&key, Consistency::Linearizable);
@@ -339,7 +344,7 @@ impl Access {
         })
     }
 
-    /// Checks a name in a certificate, which may let in only one.
+    /// Checks that a certificate's common name has a valid length and is not registered already.
     async fn check_subject(&self, subject: &str) -> Result<(), AccessError> {
         if subject.is_empty() || subject.chars().count() > MAX_SUBJECT {
             let message = message!(

@@ -1,9 +1,9 @@
 //! Checks a change against the group's tokens and roles, not against one member's copy of them.
 //!
-//! The copy of a member that the leader cannot reach is old, while the member can still forward. So each transaction
-//! of a request gets guards on the documents of its token and of its role, at the revisions that the copy shows. They
-//! are evaluated where the transaction is applied, in the order of the log: nothing is written after the revocation,
-//! and a write needs no further message.
+//! A member that the leader cannot reach has a stale copy of the tokens, but can still forward writes. So each
+//! transaction of a request is guarded on the documents of its token and its role, at the revisions in that copy.
+//! Guards are evaluated in log order when the transaction is applied, so nothing is written after a revocation, and a
+//! write needs no extra round trip.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,32 +20,32 @@ use crate::error::LoginError;
 use crate::identity::{Identity, IdentityKind, Refusal};
 use crate::scope::{Scope, Verb};
 
-/// How long after the leader's last message a member trusts its copy for changes, unless its election timeout is
-/// longer.
+/// How long after the leader's last message a member trusts its cached tokens for writes. A longer election timeout
+/// takes precedence.
 const TRUSTED_FOR: Duration = Duration::from_secs(5);
-/// How long a change then waits for a leader, and how often it looks.
+/// How long a write waits for a leader when none was heard recently, and the polling interval of that wait.
 const LEADER_WAIT: Duration = Duration::from_secs(5);
 const LEADER_POLL: Duration = Duration::from_millis(25);
-/// How long a change waits for this member's copy of a role that was just replaced.
+/// How long a write waits for this member's cache to receive a role that was just replaced.
 const COPIED_WITHIN: Duration = Duration::from_secs(1);
 
-/// Why a request that was let in has changed nothing.
+/// Why a request that was admitted was stopped before it changed anything.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum ClearanceError {
     /// The token is not valid any more.
     #[error(transparent)]
     Login(#[from] LoginError),
-    /// The role does not allow it any more.
+    /// The client's role no longer allows the request.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// The role is another than the one that the request was checked against.
+    /// The client's role has changed since the request was checked against it.
     #[error(
         "the role {0} has changed since this member checked the request; nothing was changed: send it again, \
          or to another member"
     )]
     #[message("access-role-changed-since-member-checked", name)]
     RoleChanged(String),
-    /// This member's copy of the tokens may be old.
+    /// This member has not heard from a leader recently, so its cached tokens may be stale.
     #[error(
         "this member has heard no leader for more than {0} s, so it cannot tell whether the token is still \
          valid; nothing was changed: try another member"
@@ -54,7 +54,8 @@ pub enum ClearanceError {
     NoLeader(u64),
 }
 
-/// The right of one request, as this member's copy has granted it.
+/// The right that this member's cache has granted to one request. The request's writes are made conditional on that
+/// right still holding.
 pub struct Clearance {
     access: Arc<Access>,
     scope: Scope,
@@ -63,15 +64,17 @@ pub struct Clearance {
 }
 
 enum Status {
-    /// Nothing is written yet.
+    /// The request has not written anything yet.
     Granted(Identity),
-    /// The request has begun to take effect while its right held. It is not left half done.
+    /// The request made a write while its right held. Its further writes are not checked, so that it is not left half
+    /// done.
     Used,
     Lost(ClearanceError),
 }
 
 impl Clearance {
-    /// None for a client whose right is in this member's configuration, and not in the store.
+    /// Creates the clearance for a request. Returns `None` if the client's right comes from this member's configuration
+    /// and not from the store.
     pub fn new(access: &Arc<Access>, who: &Identity, scope: Scope, verb: Verb) -> Option<Self> {
         matches!(who.kind(), IdentityKind::Token | IdentityKind::Certificate).then(|| Self {
             access: Arc::clone(access),
@@ -81,7 +84,7 @@ impl Clearance {
         })
     }
 
-    /// Returns when this member leads, or has heard a leader lately.
+    /// Waits until this member is the leader, or has heard from a leader recently.
     ///
     /// # Errors
     /// [`ClearanceError::NoLeader`], after waiting as long as any write waits for an election.
@@ -99,7 +102,7 @@ impl Clearance {
         Ok(())
     }
 
-    /// Why the group has refused the request's transaction, if it has.
+    /// Why the client lost its right, if a transaction of the request was refused for that reason.
     pub fn lost(&self) -> Option<ClearanceError> {
         match &*self.status.lock() {
             Status::Lost(error) => Some(error.clone()),
@@ -107,21 +110,22 @@ impl Clearance {
         }
     }
 
-    /// Commits a transaction if the token and the role are still the same. One without changes only checks that.
+    /// Commits a transaction on the condition that the client's token and role are unchanged. An empty transaction only
+    /// checks that condition.
     ///
     /// # Errors
-    /// The store's. After a guard has failed, [`Clearance::lost`] tells whether it was one of these.
+    /// The store's error. After a failed guard, [`Clearance::lost`] tells whether the client has lost its right.
     pub async fn commit(&self, mut txn: Txn, next: Committer<'_>) -> Result<Revision, StoreError> {
         let who = match &*self.status.lock() {
             Status::Granted(who) => Some(who.clone()),
             Status::Used => None,
-            // The request has its answer; this is work that it has left behind.
+            // The request has already been refused, so this write comes from work that outlived it.
             Status::Lost(_) => return Err(StoreError::ShuttingDown),
         };
         let Some(mut who) = who else {
             return next.commit(Arc::new(txn)).await;
         };
-        // First, because only the first guard that fails is reported.
+        // Put the access guards first, because only the first guard that fails is reported.
         let own = txn.guards.len();
         txn.guards.splice(..0, guards(&who));
         let added = txn.guards.len() - own;
@@ -153,7 +157,8 @@ impl Clearance {
         }
     }
 
-    /// The client with its role as of `revision`, if that still allows all that it did.
+    /// Re-identifies the client with its role as of `revision`. Fails unless the new role still has all rules of the
+    /// old one.
     async fn renew(&self, who: &Identity, revision: Revision) -> Result<Identity, ClearanceError> {
         let changed = || ClearanceError::RoleChanged(who.role_name().to_owned());
         let mut caches = self.access.cache.subscribe();
@@ -166,7 +171,7 @@ impl Clearance {
         let known = known.filter(|known| known.modified == who.since);
         let now = cache.admit(known.ok_or(LoginError::Unknown)?, now_ms())?;
         now.may(self.scope, self.verb, Target::Unread)?;
-        // Only the handler knows which keys or zones the request is about.
+        // Require all of the old rules, because only the handler knows which keys or zones the request is about.
         let mut rules = who.role().rules.iter();
         let has_them_all = rules.all(|rule| now.role().rules.contains(rule));
         match has_them_all && now.role_since > who.role_since {
@@ -176,7 +181,7 @@ impl Clearance {
     }
 }
 
-/// The guard of the token and, unless every group has its role, that of the role.
+/// The transaction guards on the client's token and, unless its role is built in, on the role.
 fn guards(who: &Identity) -> impl Iterator<Item = Guard> {
     let guard = |prefix: &str, name: &str, expected| Guard {
         space: Space::System,

@@ -6,29 +6,29 @@ use crate::scope::{Scope, Verb};
 /// What a request is about, within its scope.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target<'a> {
-    /// Everything that the scope has, as in a list. Only a rule without patterns covers it.
+    /// Everything in the scope, as in a list request. Only a rule without patterns covers this target.
     All,
     /// One key, zone, or `namespace/cluster`. `namespace/` stands for the whole namespace.
     One(&'a str),
-    /// All keys that begin like this.
+    /// All keys with this prefix.
     Prefix(&'a str),
-    /// Something that only the body names. Whoever reads the body must decide again.
+    /// A target that only the request body names. The handler that reads the body must check access again.
     Unread,
 }
 
 /// Why a role does not allow a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MissingRight {
-    /// It has no rule for this verb in this scope.
+    /// The role has no rule for this verb in this scope.
     Rule,
-    /// It has, but with patterns that do not cover the target.
+    /// The role has a rule for this verb and scope, but its patterns do not cover the target.
     Pattern,
 }
 
 /// Whether a role allows a request.
 ///
 /// # Errors
-/// What it lacks.
+/// The kind of right that the role lacks.
 pub fn decide(
     role: &Role,
     scope: Scope,
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_router_pushes_and_it_does_nothing_else() {
+    fn only_a_site_role_may_push_addresses_and_it_may_do_nothing_else() {
         let router = built_in("site:home").unwrap();
         assert_eq!(router.site(), Some("home"));
         let may = |role: &Role, scope, verb| decide(role, scope, verb, Target::Unread).is_ok();
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_covers_what_it_names_and_no_list() {
+    fn a_pattern_covers_matching_names_but_not_the_whole_scope() {
         let role = role(&["dns:read,write:shop.example", "shards:read:shop/*"]);
         let may = |scope, target| decide(&role, scope, Verb::Read, target);
         assert_eq!(may(Scope::Dns, Target::One("shop.example")), Ok(()));
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_rule_names_is_refused() {
+    fn a_request_without_a_matching_rule_is_refused() {
         let role = role(&["dns:read"]);
         let missing = Err(MissingRight::Rule);
         assert_eq!(decide(&role, Scope::Dns, Verb::Write, Target::All), missing);

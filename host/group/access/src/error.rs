@@ -1,10 +1,10 @@
-//! What can go wrong, in sentences for the user.
+//! The errors of logins and of changes to tokens and roles.
 
 use portolan_consensus::Error as StoreError;
 use portolan_consensus::documents::{DocumentError, LostRace};
 use portolan_types::{ErrorKind, Message, ToMessage};
 
-/// Why a request is not let in. None of these shows the credential.
+/// Why a client could not be authenticated. No variant reveals the credential.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum LoginError {
     /// The request has no credentials, and this member requires them.
@@ -15,7 +15,7 @@ pub enum LoginError {
     )]
     #[message("access-request-no-token")]
     Missing,
-    /// The client's certificate is trusted, but nobody has its name.
+    /// The client's certificate is trusted, but its common name is not registered.
     #[error(
         "the certificate of {subject:?} belongs to nobody here: an administrator can change that with \
          `portolan token create NAME --role ROLE --certificate {subject:?}`"
@@ -25,14 +25,14 @@ pub enum LoginError {
         /// The common name in the certificate.
         subject: String,
     },
-    /// No such token, or no longer.
+    /// The token does not exist, or was revoked.
     #[error(
         "the token is not valid: it was revoked, or belongs to another group. An administrator makes a new \
          one with `portolan token create NAME --role ROLE`"
     )]
     #[message("access-token-not-valid")]
     Unknown,
-    /// The token was valid.
+    /// The token has expired.
     #[error(
         "the token {name} has expired: an administrator makes a new one with `portolan token delete {name}` \
          and `portolan token create {name} --role {role}`"
@@ -40,10 +40,10 @@ pub enum LoginError {
     #[message("access-token-expired")]
     Expired {
         name: String,
-        /// The name of its role.
+        /// The name of the token's role.
         role: String,
     },
-    /// The session was valid.
+    /// The sign-in session has expired.
     #[error(
         "the session has expired: sign in again, in the console or with `portolan context login`"
     )]
@@ -61,7 +61,7 @@ pub enum LoginError {
         /// The name of the missing role.
         role: String,
     },
-    /// The header is not of the expected form.
+    /// The `Authorization` header is malformed.
     #[error("the header Authorization is not \"Bearer TOKEN\"")]
     #[message("access-header-authorization-not-bearer-token")]
     Malformed,
@@ -75,7 +75,7 @@ pub enum LoginError {
 }
 
 impl LoginError {
-    /// Whether a wrong credential was shown. Guesses are answered more and more slowly.
+    /// Whether the client presented a wrong credential. Such attempts are answered with a growing delay.
     pub fn is_guess(&self) -> bool {
         !matches!(self, Self::Missing | Self::NotReady)
     }
@@ -87,17 +87,17 @@ pub enum AccessError {
     /// The request is at fault.
     #[error("{at} {message}")]
     Invalid {
-        /// The field.
+        /// The name of the invalid field.
         at: String,
         message: Message,
     },
-    /// Nothing has that name.
+    /// No token or role has the given name.
     #[error("{0}")]
     NotFound(Message),
-    /// The current state does not allow it.
+    /// The change conflicts with existing tokens or roles.
     #[error("{0}")]
     Conflict(Message),
-    /// A member of an older release could not read the role.
+    /// The role uses a scope that a member of an older release could not read.
     #[error(
         "the scope `sites` needs this release on all members; finish the upgrade, and try again"
     )]

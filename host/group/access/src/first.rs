@@ -1,5 +1,5 @@
-//! The first administrator's token. `portolan init` draws it before there is a store, so its hash waits in a
-//! file of the data directory until the group has a leader.
+//! The first administrator's token. `portolan init` generates it before there is a store, so its hash is kept in a file
+//! in the data directory until the group has a leader.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -20,16 +20,16 @@ const FILE: &str = "first-token.json";
 /// The token's name in the group.
 const NAME: &str = "admin";
 
-/// What waits in the file.
+/// The content of the file that holds the first administrator's token until it is stored.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct FirstToken {
     token: TokenHash,
-    /// Milliseconds since 1970.
+    /// When the token was created, in milliseconds since 1970.
     created_ms: u64,
 }
 
-/// The mark that the group has taken the token. It stays when the token is revoked, so that a file that was
-/// left by a crash cannot bring it back.
+/// A marker that the group has stored the first token. It remains after the token is revoked, so that a file left by a
+/// crash cannot restore the token.
 #[derive(Serialize, Deserialize)]
 struct FirstTokenMark {
     at_ms: u64,
@@ -38,7 +38,7 @@ struct FirstTokenMark {
 impl Document for FirstTokenMark {}
 
 impl FirstToken {
-    /// Draws the token, and leaves its hash in the data directory.
+    /// Generates the first administrator's token, and writes its hash to the data directory.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -63,7 +63,7 @@ fn path(data: &Path) -> PathBuf {
 }
 
 impl Access {
-    /// Moves the token from the file into the store, if one waits.
+    /// Moves the first administrator's token from its file into the store, if the file exists.
     pub(crate) async fn take_first_token(&self) -> Result<(), AccessError> {
         let first = match FirstToken::read(&self.data) {
             Ok(Some(first)) => first,
@@ -93,7 +93,7 @@ impl Access {
             .put(Space::System, FIRST, encode(&taken));
         match self.documents.commit(txn).await {
             Ok(_) => tracing::info!("the group has its first administrator"),
-            // A crash came between the change and the deletion of the file.
+            // The token was stored earlier, and a crash prevented the deletion of its file.
             Err(DocumentError::Store(StoreError::GuardFailed { key, .. })) if *key == *FIRST => {}
             Err(DocumentError::Store(StoreError::GuardFailed { .. })) => tracing::warn!(
                 "there is a token {NAME} already: the one that `portolan init` printed is not valid"
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_has_the_hash_alone() {
+    fn the_file_contains_only_the_hash_of_the_token() {
         let home = tempfile::tempdir().unwrap();
         assert!(FirstToken::read(home.path()).unwrap().is_none());
         let token = FirstToken::leave_in(home.path()).unwrap();

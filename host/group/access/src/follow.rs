@@ -12,11 +12,11 @@ use crate::error::AccessError;
 
 /// The pause before the next try after the store has failed.
 const RETRY: Duration = Duration::from_secs(1);
-/// How long a change waits for this member's own copy. It follows within milliseconds.
+/// How long a change of tokens or roles waits to reach this member's cache. That normally takes milliseconds.
 const COPIED_WITHIN: Duration = Duration::from_secs(5);
 
 impl Access {
-    /// Keeps the copy equal to the store, for ever.
+    /// Keeps the cache of tokens and roles in sync with the store, until it is dropped.
     pub(crate) async fn follow(&self) {
         loop {
             if let Err(error) = self.load().await {
@@ -26,9 +26,9 @@ impl Access {
         }
     }
 
-    /// Reads everything, and then applies change after change, until a watch falls too far behind.
+    /// Loads all tokens and roles, and then applies each change, until the watch falls too far behind.
     async fn load(&self) -> Result<(), AccessError> {
-        // What this member has is enough to let known clients in, also without a leader.
+        // Load the local copy first, so that known clients are admitted even without a leader.
         let was_current = self.cache.borrow().is_current;
         let page = self.read(Consistency::Stale).await?;
         self.publish(AccessCache::new(&page, was_current));
@@ -58,7 +58,8 @@ impl Access {
         self.cache.send_replace(Arc::new(cache));
     }
 
-    /// Waits until this member's copy includes a change, so that its next request already meets it.
+    /// Waits until this member's cache includes the change at `revision`, so that the change applies to the next
+    /// request.
     pub(crate) async fn copied(&self, revision: Revision) {
         let Some(mut caches) = self.member.side_effect(|| self.cache.subscribe()) else {
             return;

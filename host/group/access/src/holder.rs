@@ -1,4 +1,4 @@
-//! The stored documents of those who may log in.
+//! The stored documents of the tokens and certificates that may log in.
 
 use portolan_consensus::documents::Document;
 use portolan_types::message;
@@ -7,23 +7,23 @@ use serde::{Deserialize, Serialize};
 use crate::error::AccessError;
 use crate::token::{PREFIX, TokenHash};
 
-/// The longest name of a token or a role. Bytes.
+/// The maximum length of the name of a token or a role, in bytes.
 pub(crate) const MAX_NAME: usize = 63;
 
-/// Names that the audit uses for clients without a document.
+/// Names that no token may have, because the audit uses them for clients without a stored token.
 pub(crate) const RESERVED: [&str; 5] = ["anonymous", "contract", "file", "invitation", "nobody"];
 
-/// Who holds a credential, and what its role is. The key in the store has the name.
+/// The stored document of a token or a certificate, with its role. Its name is part of the key in the store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Holder {
     pub(crate) credential: Credential,
-    /// The name of its role.
+    /// The name of the credential's role.
     pub(crate) role: String,
-    /// Milliseconds since 1970.
+    /// When the credential was created, in milliseconds since 1970.
     pub(crate) created_ms: u64,
-    /// Who created it.
+    /// The name of the client that created the credential.
     pub(crate) created_by: String,
-    /// Milliseconds since 1970; none if it never expires.
+    /// When the credential expires, in milliseconds since 1970. `None` if it never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) expires_ms: Option<u64>,
 }
@@ -34,9 +34,9 @@ impl Document for Holder {}
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Credential {
-    /// The hash of its token.
+    /// The hash of the client's token.
     Token(TokenHash),
-    /// The common name in its certificate.
+    /// The common name in the client's certificate.
     Certificate(String),
 }
 
@@ -46,10 +46,11 @@ impl Holder {
     }
 }
 
-/// When a token was last used. It is a document of its own, because it is written without a decision.
+/// When a token was last used. It is separate from the token's document, because it is written unconditionally in the
+/// background.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct LastUse {
-    /// Milliseconds since 1970, to the hour.
+    /// The time of the last use, in milliseconds since 1970 and accurate to the hour.
     pub(crate) at_ms: u64,
 }
 
@@ -101,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_moment_is_over_when_it_comes() {
+    fn a_token_has_expired_at_exactly_its_expiry_time() {
         let mut holder = Holder {
             credential: Credential::Certificate("ops".into()),
             role: "reader".into(),

@@ -16,28 +16,29 @@ use crate::scope::{Scope, Verb};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum IdentityKind {
-    /// With a token of the group.
+    /// The client presented a token of the group.
     Token,
-    /// With a certificate.
+    /// The client presented a TLS certificate.
     Certificate,
-    /// With the token in this member's `access.admin_token_file`.
+    /// The client presented the token in this member's `access.admin_token_file`.
     File,
-    /// Not at all, on a member that lets everybody in.
+    /// The client has no credentials, on a member that admits everybody as an administrator.
     Anonymous,
-    /// Not at all, and it may only do what anybody may.
+    /// The client is not authenticated, and may use only public routes.
     Nobody,
 }
 
-/// A client that was let in. Cheap to clone.
+/// An authenticated client with its role. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Identity {
     kind: IdentityKind,
     name: Arc<str>,
     role_name: Arc<str>,
     role: Arc<Role>,
-    /// The revision of its document, which tells it from a later client of the same name; zero without a document.
+    /// The revision of the client's token document, which distinguishes it from a later token of the same name. Zero if
+    /// it has no document.
     pub(crate) since: Revision,
-    /// The revision of its role's document; none for a role that every group has.
+    /// The revision of the role's document. `None` for a built-in role.
     pub(crate) role_since: Option<Revision>,
 }
 
@@ -65,7 +66,7 @@ impl Identity {
         ANONYMOUS.clone()
     }
 
-    /// A client that nobody has asked who it is, because the route is public.
+    /// The identity of an unauthenticated client on a public route. It has no rights.
     pub fn nobody() -> Self {
         static NOBODY: LazyLock<Identity> = LazyLock::new(|| {
             let none = Role { description: "does what anybody may".into(), rules: Vec::new() };
@@ -85,27 +86,27 @@ impl Identity {
         Self { role: Arc::new(role), ..Self::nobody() }
     }
 
-    /// How it has proved who it is.
+    /// How the client has authenticated.
     pub fn kind(&self) -> IdentityKind {
         self.kind
     }
 
-    /// Its name, as in the audit.
+    /// The client's name, as the audit shows it.
     pub fn name(&self) -> &Arc<str> {
         &self.name
     }
 
-    /// The name of its role.
+    /// The name of the client's role.
     pub fn role_name(&self) -> &str {
         &self.role_name
     }
 
-    /// What it may do.
+    /// The client's role, which says what it may do.
     pub fn role(&self) -> &Role {
         &self.role
     }
 
-    /// Whether it may do this.
+    /// Checks that the client may use `verb` on `target` in `scope`.
     ///
     /// # Errors
     /// [`Refusal`]: a sentence with the command that would allow it.
@@ -155,7 +156,7 @@ fn administrator(kind: IdentityKind, name: &str) -> Identity {
     Identity::new(kind, name.into(), "admin".into(), role)
 }
 
-/// For sentences: `token ops (role reader)`.
+/// Describes the client in messages, as in `token ops (role reader)`.
 impl ToMessage for Identity {
     fn to_message(&self) -> Message {
         let Self { name, role_name, .. } = self;
@@ -177,7 +178,7 @@ impl ToMessage for Identity {
 
 portolan_types::display_message!(Identity);
 
-/// Who was refused, what was missing, and the command that would allow it.
+/// An authorization error that names the client, the missing right, and the command that would grant it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{0}")]
 pub struct Refusal(Message);
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_names_who_what_and_the_way_out() {
+    fn a_refusal_names_the_client_the_missing_right_and_the_remedy() {
         let metrics = token("ops", "metrics", built_in("metrics").unwrap());
         let refusal = metrics.may(Scope::Dns, Verb::Write, Target::One("a.example"));
         assert_eq!(
@@ -203,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_of_the_operator_is_shown_with_the_missing_rule() {
+    fn a_refusal_for_a_custom_role_suggests_adding_the_missing_rule() {
         let rules = ["dns:read", "dns:write:shop.*"];
         let role = Role {
             description: String::new(),
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn who_needs_no_credentials_is_an_administrator_and_nobody_is_not() {
+    fn anonymous_and_file_identities_are_administrators_and_nobody_is_not() {
         for scope in Scope::GRANTABLE {
             for administrator in [Identity::anonymous(), Identity::file()] {
                 assert_eq!(administrator.may(scope, Verb::Write, Target::All), Ok(()));

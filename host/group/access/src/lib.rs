@@ -4,15 +4,17 @@
 //! token or certificate ──> Access::identify ──> Identity ──> Identity::may ──> yes, or a Refusal
 //! ```
 //!
-//! * `scope`, `role`, `decide`: what a role allows (pure). It is decided nowhere else.
-//! * `token`, `holder`, `identity`: credentials, and who shows them. `remedy`: the command that a refusal suggests.
-//! * `access`: all of this on one member. `cache` is its copy of the tokens and roles in the store, so that a
-//!   request costs one hash and no read. `follow` keeps the copy up to date, and `changes` changes the store.
-//! * `oidc` checks a sign-in with an identity provider, and `sessions` makes a token for it.
-//! * `clearance`: a change is checked against the store itself, because the copy may be old.
+//! * `scope`, `role`, `decide`: what a role allows (pure). Access is decided nowhere else.
+//! * `token`, `holder`, `identity`: credentials, and the clients that present them. `remedy`: the command that a
+//!   refusal suggests.
+//! * `access`: the entry point on one member. `cache` is its copy of the stored tokens and roles, so that a request
+//!   costs one hash and no read. `follow` keeps the copy up to date, and `changes` writes tokens and roles to the
+//!   store.
+//! * `oidc` verifies a sign-in with an identity provider, and `sessions` creates a token for it.
+//! * `clearance`: checks a write against the store itself, because the copy may be stale.
 //! * `first`: the first administrator's token, between `portolan init` and the first leader.
-//! * `limits`, `logins`: how much one client may have running, and how slowly wrong tokens are refused.
-//! * `settings`: what administrators set for all members, where each member's configuration permits it.
+//! * `limits`, `logins`: each client's concurrency limits, and the throttling of wrong tokens.
+//! * `settings`: group-wide settings, which apply where a member's configuration permits it.
 //! * `audit`, `audit_log`, `summary`: who changed what.
 
 #![forbid(unsafe_code)]

@@ -1,4 +1,4 @@
-//! What one client may have running: requests, streams of events, and memory.
+//! Per-client limits on concurrent requests, event streams and memory.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -12,12 +12,13 @@ use crate::logins::network;
 use crate::memory::{Budget, RequestMemory};
 use crate::options::LimitOptions;
 
-/// A client, as far as limits are concerned. A request counts for its token and for its address.
+/// The key under which limits are counted. A request counts both for its token's name and for its address.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Client {
     Name(Arc<str>),
     Address(IpAddr),
-    /// Whoever sends public requests from a network. They take nothing from clients that were let in.
+    /// All senders of unauthenticated requests from one network. They are counted separately, so that they cannot use
+    /// up the limits of authenticated clients.
     Strangers(IpAddr),
 }
 
@@ -31,7 +32,7 @@ impl fmt::Display for Client {
     }
 }
 
-/// Counts what runs. A client without anything running is forgotten.
+/// Counts each client's running requests and streams. A client with none is removed from the table.
 #[derive(Debug)]
 pub(crate) struct Limits {
     options: LimitOptions,
@@ -47,7 +48,7 @@ struct Running {
     budget: Arc<Budget>,
 }
 
-/// The client has as much running as it may.
+/// The error for a client that has reached its limit of concurrent requests or streams.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error(
     "{client} has {limit} {what} at the same time, as many as access.limits.{option} allows: try again when \
@@ -71,8 +72,8 @@ impl Limits {
         })
     }
 
-    /// Counts a request for as long as the permit lives. One of a stranger, without `is_known`, is never refused: a
-    /// health check must not fail because its host is busy.
+    /// Counts a request until the permit is dropped. A public request (`is_known` is false) is never refused, because a
+    /// health check must not fail just because its host is busy.
     pub(crate) fn enter(
         self: &Arc<Self>,
         name: Option<&Arc<str>>,
@@ -123,7 +124,7 @@ impl Limits {
     }
 }
 
-/// A running request, or a stream of events. It counts until this is dropped.
+/// Counts a running request or event stream against its client's limits, until it is dropped.
 #[derive(Debug)]
 pub struct Permit {
     limits: Arc<Limits>,
@@ -133,17 +134,17 @@ pub struct Permit {
 }
 
 impl Permit {
-    /// The memory of the request.
+    /// The request's memory reservation.
     pub fn memory(&self) -> Option<&RequestMemory> {
         self.memory.as_ref()
     }
 
-    /// The same, no longer kept by this permit.
+    /// Takes the request's memory reservation out of the permit.
     pub fn take_memory(&mut self) -> Option<RequestMemory> {
         self.memory.take()
     }
 
-    /// Counts from now on as a stream of events, which may last for days.
+    /// Converts the permit of a request into that of an event stream, which may last for days.
     ///
     /// # Errors
     /// [`TooManyRunning`], if the client has as many streams as it may.
@@ -154,7 +155,7 @@ impl Permit {
         for client in self.names.iter().flatten() {
             if clients.get(client).is_some_and(|it| it.streams >= limit) {
                 let client = client.to_string();
-                // Dropping the permit takes the lock.
+                // Release the lock before returning, because dropping the permit takes it again.
                 drop(clients);
                 return Err(TooManyRunning {
                     client,
@@ -212,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_may_have_so_much_running_and_is_then_forgotten() {
+    fn concurrent_requests_are_limited_and_an_idle_client_is_forgotten() {
         let limits = limits(2, 1);
         let name: Arc<str> = "ops".into();
         let enter = |address| limits.enter(Some(&name), address, true);
@@ -228,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_counts_for_all_its_clients_but_not_against_health_checks() {
+    fn the_address_limit_covers_all_tokens_but_not_health_checks() {
         let limits = limits(1, 1);
         let (a, b): (Arc<str>, Arc<str>) = ("a".into(), "b".into());
         let _held = limits.enter(Some(&a), Some(HERE), true).unwrap();
@@ -238,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_take_nothing_from_the_clients_behind_their_address() {
+    fn public_requests_do_not_use_the_limits_of_clients_at_the_same_address() {
         let limits = limits(1, 1);
         let stranger = || limits.enter(None, Some(HERE), false).unwrap();
         let strangers = [stranger(), stranger()];
@@ -248,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn bodies_of_one_client_share_their_room() {
+    fn the_bodies_of_one_client_share_its_memory_budget() {
         let limits = Limits::new(LimitOptions { body_bytes: 8 << 10, ..LimitOptions::default() });
         let [first, second, third] =
             [(); 3].map(|()| limits.enter(None, Some(HERE), true).unwrap());

@@ -1,7 +1,8 @@
-//! Failed logins: each address waits longer for the next refusal, and is reported once a minute.
+//! Throttles failed logins: each further refusal for an address is delayed longer, and an address is audited at most
+//! once a minute.
 //!
-//! A token has 256 bits and cannot be guessed. This keeps those who try from using the daemon's time, and its
-//! log and audit readable.
+//! A token has 256 bits and cannot be guessed. Throttling only keeps attackers from wasting the daemon's time and
+//! flooding its log and audit.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -11,20 +12,21 @@ use parking_lot::Mutex;
 use portolan_types::ToMessage;
 use tokio::time::{Instant, sleep};
 
-/// The wait before the first refusal. It doubles with each further one.
+/// The delay before an address's first failed login is refused. It doubles with each further failure.
 const FIRST_WAIT: Duration = Duration::from_millis(100);
-/// The longest wait.
+/// The maximum delay before a failed login is refused.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
-/// Refusals that may wait at the same time. Further ones are refused at once.
+/// The maximum number of failed logins of one address that are delayed at the same time. Further ones are refused at
+/// once.
 const MOST_WAITING: usize = 16;
-/// An address without a failure for this long starts anew.
+/// After this long without a failed login, an address's delay is reset.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);
-/// How often one address is reported.
+/// The minimum interval between audit entries for the failed logins of one address.
 const REPORTED_EVERY: Duration = Duration::from_secs(60);
-/// Addresses that are remembered.
+/// The maximum number of addresses whose failed logins are remembered.
 const MOST_ADDRESSES: usize = 4_096;
 
-/// The failures of all addresses.
+/// The recent failed logins of each address.
 #[derive(Debug, Default)]
 pub(crate) struct Logins(Mutex<HashMap<IpAddr, Failures>>);
 
@@ -36,14 +38,14 @@ struct Failures {
     reported: Option<Instant>,
 }
 
-/// An address has too many wrong tokens on their way to be refused.
+/// The error for an address that already has too many failed logins waiting for their delayed refusal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("too many wrong tokens came from this address; try again in a few seconds")]
 #[message("access-too-many-logins")]
 pub struct LoginThrottled;
 
 impl Logins {
-    /// Waits before a wrong credential is refused. Valid ones from the same address never wait.
+    /// Delays the refusal of a wrong credential. Valid credentials from the same address are never delayed.
     pub(crate) async fn slow_down(&self, address: IpAddr) -> Result<(), LoginThrottled> {
         let network = network(address);
         let wait = self.with(network, |failures| {
@@ -56,13 +58,13 @@ impl Logins {
             Some(doubled.min(LONGEST_WAIT))
         });
         let wait = wait.ok_or(LoginThrottled)?;
-        // A client that leaves ends the wait.
+        // The guard frees the slot even if the client disconnects and this future is dropped.
         let _waiting = RefusalSlot(self, network);
         sleep(wait).await;
         Ok(())
     }
 
-    /// Whether a refusal is to be reported: one for each address and minute is.
+    /// Whether a failed login from this address should be audited. True at most once a minute per address.
     pub(crate) fn is_news(&self, address: IpAddr) -> bool {
         let now = Instant::now();
         self.with(network(address), |failures| {
@@ -95,7 +97,7 @@ impl Logins {
     }
 }
 
-/// Forgets old failures, or else the oldest.
+/// Frees space in the table by removing expired entries, or else the oldest entry.
 fn make_room(all: &mut HashMap<IpAddr, Failures>, now: Instant) {
     all.retain(|_, failures| now.duration_since(failures.last) < FORGOTTEN_AFTER);
     if all.len() < MOST_ADDRESSES {
@@ -107,7 +109,8 @@ fn make_room(all: &mut HashMap<IpAddr, Failures>, now: Instant) {
     }
 }
 
-/// One customer usually has a whole /64 of IPv6.
+/// The network that an address is counted under: its /64 for IPv6, which one customer usually owns entirely, and the
+/// address itself for IPv4.
 pub(crate) fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
@@ -136,7 +139,7 @@ mod tests {
         text.parse().unwrap()
     }
 
-    /// How long a refusal takes.
+    /// Measures how long a failed login from this address is delayed.
     async fn refused(logins: &Logins, from: &str) -> Duration {
         let began = Instant::now();
         logins.slow_down(address(from)).await.unwrap();
@@ -144,7 +147,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn each_refusal_takes_longer_until_the_address_rests() {
+    async fn the_delay_doubles_with_each_failure_and_resets_after_a_pause() {
         let logins = Logins::default();
         let mut waits = Vec::new();
         for _ in 0..8 {
@@ -157,7 +160,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn many_at_once_do_not_all_wait() {
+    async fn failed_logins_beyond_the_waiting_limit_are_refused_at_once() {
         let logins = Logins::default();
         let all = (0..MOST_WAITING + 4).map(|_| logins.slow_down(address("2001:db8::1")));
         let refused = join_all(all).await;

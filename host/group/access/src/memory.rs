@@ -1,4 +1,5 @@
-//! The memory that requests hold: each byte counts against the budget of its client, and against that of all clients.
+//! Memory budgets for requests. Each byte counts against the budget of its client, and against the budget of all
+//! clients.
 
 use std::sync::Arc;
 
@@ -8,21 +9,21 @@ use tokio::sync::Semaphore;
 
 const MIB: usize = 1 << 20;
 
-/// What memory is used for. Each use has its own share of a budget. A request takes them in this order, so no two
-/// requests wait for each other.
+/// What a request uses memory for. Each use has its own share of a budget. A request takes them in this order, so that
+/// no two requests can deadlock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemoryUse {
-    /// A short body, which must not wait behind long ones.
+    /// A short request body. It has its own share, so that it does not wait behind long bodies.
     ShortBody,
-    /// A long body.
+    /// A long request body.
     Body,
-    /// What a handler builds: the parsed body, or the answer.
+    /// Data that a handler builds, such as the parsed body or the response.
     Built,
-    /// An answer, until its last byte is sent.
+    /// A response, until its last byte is sent.
     Answer,
 }
 
-/// A share for each use, with its size. One permit stands for a KiB.
+/// A memory budget: for each `MemoryUse`, a semaphore and its total size. One permit stands for one KiB.
 #[derive(Debug)]
 pub(crate) struct Budget([(Semaphore, u32); 4]);
 
@@ -32,7 +33,7 @@ impl Budget {
         Arc::new(Self(bytes.map(share)))
     }
 
-    /// That of one client, by `access.limits.body_bytes`.
+    /// The memory budget of one client, sized by `access.limits.body_bytes`.
     pub(crate) fn of_client(body_bytes: usize) -> Arc<Self> {
         let built = BUILT.max(body_bytes.saturating_mul(16));
         Self::new([16 * MIB, body_bytes, built, 128 * MIB])
@@ -42,17 +43,20 @@ impl Budget {
         Self::new([64 * MIB, 64 * MIB, BUILT + 128 * MIB, 512 * MIB])
     }
 
-    /// That of the strangers behind one address: for the largest body that a public route accepts.
+    /// The memory budget of the unauthenticated clients at one address. It fits the largest body that a public route
+    /// accepts.
     pub(crate) fn of_stranger(body_bytes: usize) -> Arc<Self> {
         Self::new([MIB, body_bytes.min(4 * MIB), 32 * MIB, 16 * MIB])
     }
 
-    /// Strangers keep only one another waiting.
+    /// The memory budget of all unauthenticated clients together. It is separate, so that they can delay only one
+    /// another.
     pub(crate) fn of_all_strangers() -> Arc<Self> {
         Self::new([16 * MIB, 16 * MIB, 64 * MIB, 64 * MIB])
     }
 
-    /// What is larger than the share takes all of it.
+    /// The semaphore and the number of permits for a reservation. A reservation larger than the share takes the whole
+    /// share.
     fn permits(&self, usage: MemoryUse, bytes: usize) -> (&Semaphore, u32) {
         let (free, all) = &self.0[usage as usize];
         (free, kib(bytes).min(*all))
@@ -75,7 +79,7 @@ fn kib(bytes: usize) -> u32 {
     u32::try_from(bytes.div_ceil(1 << 10)).unwrap_or(u32::MAX)
 }
 
-/// So many KiB of a share, until this is dropped.
+/// A reservation of this many KiB in one share of a budget, released on drop.
 #[derive(Debug)]
 struct Taken(Arc<Budget>, MemoryUse, u32);
 
@@ -86,7 +90,7 @@ impl Drop for Taken {
     }
 }
 
-/// The memory of one request. It is free again when the last clone is dropped.
+/// The memory reservations of one request. They are released when the last clone is dropped.
 #[derive(Debug, Clone)]
 pub struct RequestMemory(Arc<Account>);
 
@@ -103,29 +107,29 @@ impl RequestMemory {
         Self(Arc::new(Account { own, all, taken }))
     }
 
-    /// An empty account with the same budgets, for what outlasts this one.
+    /// A new, empty set of reservations on the same budgets, for memory that outlives this one, such as a response.
     #[must_use]
     pub fn successor(&self) -> Self {
         Self::new(Arc::clone(&self.0.own), Arc::clone(&self.0.all))
     }
 
-    /// The most that a request can have for a use, in bytes.
+    /// The maximum number of bytes that a request can reserve for this use.
     pub fn share(&self, usage: MemoryUse) -> usize {
         (self.0.own.0[usage as usize].1 as usize) << 10
     }
 
-    /// Whether it has taken any memory for a use.
+    /// Whether the request has reserved any memory for this use.
     pub fn has(&self, usage: MemoryUse) -> bool {
         self.0.taken.lock().iter().any(|[own, _]| own.1 == usage)
     }
 
-    /// Gives back what it has taken for a use.
+    /// Releases the memory that the request has reserved for this use.
     pub fn release(&self, usage: MemoryUse) {
         self.0.taken.lock().retain(|[own, _]| own.1 != usage);
     }
 
-    /// Waits until both budgets have room, and takes it. The client's comes first, so that a client with many large
-    /// requests keeps only itself waiting.
+    /// Waits until both the client's and the shared budget have room, and reserves it. The client's budget comes first,
+    /// so that a client with many large requests delays only itself.
     pub async fn take(&self, usage: MemoryUse, bytes: usize) {
         // The semaphores are never closed.
         if let Some(own) = self.0.own.take(usage, bytes).await
@@ -135,7 +139,7 @@ impl RequestMemory {
         }
     }
 
-    /// Takes room if both budgets have it now, and says whether they had.
+    /// Reserves the memory if both budgets have room now, and returns whether they had.
     pub fn try_take(&self, usage: MemoryUse, bytes: usize) -> bool {
         let own = self.0.own.try_take(usage, bytes);
         let both = own.and_then(|own| Some([own, self.0.all.try_take(usage, bytes)?]));
@@ -151,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_keeps_itself_waiting_before_others_and_no_use_delays_another() {
+    fn a_client_exhausts_its_own_budget_first_and_uses_are_independent() {
         let all = Budget::of_all_clients();
         let client = || RequestMemory::new(Budget::of_client(32 * MIB), Arc::clone(&all));
         let (first, second, third) = (client(), client(), client());

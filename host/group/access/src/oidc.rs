@@ -1,4 +1,5 @@
-//! Sign-in through OpenID Connect. It ends with a session, and no later request needs the identity provider.
+//! Sign-in through OpenID Connect. A sign-in yields a session token, so later requests do not need the identity
+//! provider.
 
 mod attempt;
 mod claims;
@@ -21,11 +22,11 @@ use self::issuer::Issuer;
 pub use self::options::OidcOptions;
 use crate::{AccessError, OptionError};
 
-/// Proves who a person or a job is.
+/// The proof of identity with which a person or a CI job signs in.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SignIn {
-    /// What the identity provider has given to a person's browser.
+    /// The authorization code that the identity provider has given to a person's browser.
     AuthorizationCode(AuthorizationCode),
     /// The JSON Web Token that a CI system has given to a job.
     IdentityToken(#[schemars(with = "String")] Zeroizing<String>),
@@ -37,35 +38,36 @@ pub enum SignIn {
 pub struct AuthorizationCode {
     /// The parameter `code` of the redirect.
     code: String,
-    /// The secret whose `S256` challenge was both the `code_challenge` and the `nonce` of the request.
+    /// The PKCE secret whose `S256` challenge was sent as both the `code_challenge` and the `nonce` of the
+    /// authorization request.
     code_verifier: String,
-    /// The `redirect_uri` of the request.
+    /// The `redirect_uri` of the authorization request.
     redirect_uri: String,
 }
 
-/// Why a sign-in has given no session. No variant quotes a code or a token.
+/// Why a sign-in failed. No variant quotes a code or a token.
 #[derive(Debug, thiserror::Error, ToMessage)]
 pub enum SignInError {
-    /// The proof is wrong, or no rule gives its subject a role.
+    /// The proof of identity is invalid, or no rule gives its subject a role.
     #[error("{0}")]
     Refused(Message),
     /// The identity provider gives no usable answer.
     #[error("{0}")]
     Provider(Message),
-    /// This member has no provider, or the store has failed.
+    /// This member has no identity provider configured, or the store has failed.
     #[error(transparent)]
     Access(#[from] AccessError),
 }
 
 /// A person or a job whose identity is proven.
 pub(crate) struct Principal {
-    /// The issuer and the subject, which never pass to somebody else.
+    /// A stable id made of the issuer and the subject. Unlike a name, it is never reassigned to somebody else.
     pub(crate) id: String,
     pub(crate) name: String,
     pub(crate) role: Option<String>,
 }
 
-/// Portolan as a client of the configured issuers.
+/// Portolan's OpenID Connect client (relying party) for the configured issuers.
 pub(crate) struct RelyingParty {
     options: OidcOptions,
     client_secret: Option<SecretText>,
@@ -87,7 +89,7 @@ impl RelyingParty {
         Ok(Self { options, client_secret, issuers })
     }
 
-    /// The issuer at which people sign in, and the client's id there.
+    /// The issuer at which people sign in, and Portolan's client id at that issuer.
     fn registration(&self) -> Result<(&Issuer, &str), AccessError> {
         let issuer = self.options.issuer.as_ref().and_then(|it| self.issuers.get(it));
         issuer.zip(self.options.client_id.as_deref()).ok_or_else(|| {
@@ -148,7 +150,7 @@ impl RelyingParty {
             .iter()
             .find(|it| claims.has("aud", &it.audience) && it.subject.matches(claims.subject()));
         let mut job = claims.principal(claims.subject(), rule.map(|it| it.role.clone()));
-        // One subject can have a role for each audience.
+        // Include the audience in the id, because one subject can have a different role for each audience.
         job.id = format!("{} for {}", job.id, rule.map_or("", |it| &it.audience));
         Ok(job)
     }

@@ -9,25 +9,25 @@ use serde::{Deserialize, Serialize};
 use crate::oidc::OidcOptions;
 use crate::token::TokenHash;
 
-/// The shortest token that a file may hold. Bytes.
+/// The minimum length in bytes of the token in `admin_token_file`.
 const SHORTEST: usize = 32;
 
-/// Who is let in, and how much is remembered of what they do.
+/// The options of authentication, client limits and the audit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct AccessOptions {
-    /// Requires credentials even where anybody would be let in: on loopback, or with `insecure`.
+    /// Requires credentials even where they are not required by default: on loopback, or with `insecure`.
     pub required: bool,
-    /// Lets clients without credentials read the status page and the badge, and why the member is not ready.
+    /// Lets clients without credentials read the status page, the badge, and the reason why the member is not ready.
     pub public_status: bool,
-    /// A file with a token of an administrator, for this member alone.
+    /// A file with an administrator's token that is valid only at this member.
     pub admin_token_file: Option<PathBuf>,
-    /// Whether this member follows the settings that administrators make for the group. If left out, it does unless a
-    /// release before 0.3.0 has founded the group.
+    /// Whether this member applies the group-wide settings. By default it does, unless the group was founded by a
+    /// release before 0.3.0.
     pub group_settings: Option<bool>,
-    /// How many changes the audit keeps, and as many each of refused requests, downloads and exports.
+    /// How many entries the audit keeps of each kind: changes, refused requests, downloads and exports.
     pub audit_keep: usize,
-    /// What one client may have running.
+    /// The limits on each client's concurrent requests, streams and memory.
     pub limits: LimitOptions,
     /// Who may sign in through OpenID Connect.
     pub oidc: OidcOptions,
@@ -51,14 +51,15 @@ impl Default for AccessOptions {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitOptions {
-    /// Requests at the same time.
+    /// The maximum number of concurrent requests.
     pub requests: usize,
-    /// Streams of events at the same time.
+    /// The maximum number of concurrent event streams.
     pub streams: usize,
-    /// The bodies of its requests together, in bytes. A larger one is accepted alone.
+    /// The maximum total size in bytes of a client's concurrent request bodies. A larger body is accepted if it is the
+    /// only one.
     pub body_bytes: usize,
-    /// Connections whose TLS handshake has not ended yet. Nobody has shown a token on them, so they only count for
-    /// their address.
+    /// The maximum number of unfinished TLS handshakes. They are counted only per address, because no token has been
+    /// presented yet.
     pub handshakes: usize,
 }
 
@@ -71,24 +72,24 @@ impl Default for LimitOptions {
 /// A wrong option of `[access]`.
 #[derive(Debug, thiserror::Error, ToMessage)]
 pub enum OptionError {
-    /// The file cannot be read.
+    /// `admin_token_file` cannot be read.
     #[error("cannot read access.admin_token_file {}: {source}", path.display())]
     Read {
-        /// The file.
+        /// The path of the token file.
         path: PathBuf,
         source: std::io::Error,
     },
-    /// What it holds can be guessed.
+    /// The token in `admin_token_file` is too short, or contains white space.
     #[error(
         "the token in access.admin_token_file {} is shorter than {} characters, or has spaces in it: write \
          a new one, with `openssl rand -hex 32` for example",
         path.display(), SHORTEST
     )]
     Weak {
-        /// The file.
+        /// The path of the token file.
         path: PathBuf,
     },
-    /// A limit that would let nobody in.
+    /// A limit is 0, which would refuse every request.
     #[error("access.limits.{option} is 0, so no request could be answered; it must be 1 or more")]
     Zero { option: &'static str },
     /// A wrong option of `[access.oidc]`.
@@ -116,7 +117,7 @@ impl AccessOptions {
         }
     }
 
-    /// The hash of the token in the file. White space around it is not part of it.
+    /// Reads `admin_token_file`, and returns the hash of its token without surrounding white space.
     pub(crate) fn read_token(&self) -> Result<Option<TokenHash>, OptionError> {
         let Some(path) = &self.admin_token_file else {
             return Ok(None);
@@ -136,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_comes_from_its_file_if_nobody_can_guess_it() {
+    fn the_admin_token_file_is_read_and_a_weak_token_is_refused() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("token");
         let options =

@@ -1,4 +1,5 @@
-//! The command that a refusal suggests. It adds what was refused to what the client has, and no more.
+//! Builds the command that a refusal suggests. The command adds only the refused right to those that the client already
+//! has.
 
 use portolan_types::{Message, message};
 use sha2::{Digest as _, Sha256};
@@ -9,7 +10,7 @@ use crate::identity::Identity;
 use crate::role::{Rule, SITE_ROLE, built_in};
 use crate::scope::{Scope, Verb};
 
-/// What an administrator can do so that this client may do this.
+/// The command with which an administrator can give this client the refused right.
 pub(crate) fn remedy(identity: &Identity, scope: Scope, verb: Verb, target: Target<'_>) -> Message {
     let new_token = |commands: &str| {
         message!(
@@ -28,7 +29,7 @@ pub(crate) fn remedy(identity: &Identity, scope: Scope, verb: Verb, target: Targ
         (Scope::Push, _) => {
             return new_token(&format!("portolan token create NAME --role {SITE_ROLE}CODE"));
         }
-        // Only routers lack it, and every other role has it.
+        // Only routers lack the scope `Own`, so suggest the least privileged other role.
         (Scope::Own, _) => return new_token("portolan token create NAME --role metrics"),
         _ => {}
     }
@@ -52,7 +53,7 @@ pub(crate) fn remedy(identity: &Identity, scope: Scope, verb: Verb, target: Targ
             "an administrator can allow it with `portolan role set {role}{rules}`"
         );
     }
-    // A role that every group has cannot change, and the next larger one allows far more.
+    // Suggest a new role: a built-in role cannot be changed, and the next larger one allows far more.
     let [role, token] =
         [role, &**identity.name()].map(|of| name(&[of, scope.name(), verb.name(), &pattern]));
     new_token(&format!(
@@ -60,8 +61,8 @@ pub(crate) fn remedy(identity: &Identity, scope: Scope, verb: Verb, target: Targ
     ))
 }
 
-/// A name that says what a role or a token is for. Where that cannot be spelled out, it ends in a digest: `role set` must
-/// not replace a role that was made for another key.
+/// Builds a descriptive name for a suggested role or token. If the parts must be shortened or stripped, the name ends
+/// in a digest, so that `role set` cannot replace a role made for another key.
 fn name(parts: &[&str]) -> String {
     let whole = Vec::from_iter(parts.iter().copied().filter(|it| !it.is_empty())).join("-");
     let is_plain = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_' | '.');
@@ -74,7 +75,7 @@ fn name(parts: &[&str]) -> String {
     String::from_iter(beginning) + &end
 }
 
-/// A word that a shell takes as it is.
+/// Quotes a word for the shell, if it needs quoting.
 fn quoted(text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || ":,./_-".contains(c);
     match text.chars().all(is_plain) {

@@ -12,19 +12,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::scope::{Scope, Verb};
 
-/// More rules than anybody can keep in mind.
+/// The maximum number of rules in a role.
 const MAX_RULES: usize = 64;
-/// The longest description and the longest pattern. Bytes.
+/// The maximum length in bytes of a role's description, and of a pattern.
 const MAX_TEXT: usize = 4096;
 
 /// What the holders of a role may do: whatever one of its rules allows, and nothing else.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Role {
-    /// For people.
+    /// A human-readable description of the role.
     #[serde(default)]
     pub description: String,
-    /// Each allows something; none forbids anything.
+    /// The role's rules. Each rule allows something; there are no deny rules.
     pub rules: Vec<Rule>,
 }
 
@@ -34,17 +34,17 @@ impl Document for Role {}
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Rule {
-    /// The part of the API.
+    /// The part of the API that the rule applies to.
     pub scope: Scope,
-    /// What may be done there.
+    /// The verbs that the rule allows in its scope.
     pub verbs: BTreeSet<Verb>,
-    /// Only with these keys, zones or clusters. Without patterns the rule covers all, and lists of all.
+    /// Limits the rule to the keys, zones or clusters that match these patterns. Without patterns, the rule covers the
+    /// whole scope, including its lists.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub only: Vec<Pattern>,
 }
 
-/// One name, or with a `*` at its end every name that begins like this. Names are keys, zones, or
-/// `namespace/cluster`.
+/// Matches one name, or with a trailing `*` every name with that prefix. Names are keys, zones, or `namespace/cluster`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct Pattern(String);
@@ -55,12 +55,12 @@ impl Pattern {
         Self(text.into())
     }
 
-    /// Whether every name that begins like this is selected.
+    /// Whether the pattern matches every name with this prefix.
     pub fn covers(&self, prefix: &str) -> bool {
         self.0.ends_with('*') && self.matches(prefix)
     }
 
-    /// Whether a name is selected.
+    /// Whether the pattern matches this name.
     pub fn matches(&self, name: &str) -> bool {
         match self.0.strip_suffix('*') {
             Some(beginning) => name.starts_with(beginning),
@@ -76,13 +76,13 @@ impl fmt::Display for Pattern {
 }
 
 impl Role {
-    /// The code of the site whose router has this role.
+    /// The site's code, if this is the role of a site's router.
     pub fn site(&self) -> Option<&str> {
         let rule = self.rules.first().filter(|it| it.scope == Scope::Push)?;
         rule.only.first().map(|Pattern(code)| code.as_str())
     }
 
-    /// Checks what the types do not. The error is the path of the wrong field, and a message.
+    /// Validates the role. The error is the path of the invalid field, and a message.
     pub fn check(&self) -> Result<(), (String, Message)> {
         let wrong = |at: String, message: Message| Err((at, message));
         if self.description.len() > MAX_TEXT {
@@ -170,7 +170,7 @@ impl FromStr for Rule {
     type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, InvalidValue> {
-        // A key may have colons and commas of its own.
+        // Split into at most three parts, because the pattern may itself contain colons and commas.
         let mut parts = text.splitn(3, ':');
         let scope = parts.next().unwrap_or_default().parse()?;
         let verbs = parts.next().ok_or_else(|| {
@@ -191,18 +191,19 @@ impl FromStr for Rule {
     }
 }
 
-/// The names of the roles that every group has, the least first. They cannot be changed.
+/// The names of the built-in roles, least privileged first. They cannot be changed.
 pub const BUILT_IN: [&str; 4] = ["metrics", "reader", "operator", "admin"];
 
-/// How the name of a router's role begins; the code of its site follows. No other role has a colon in its name.
+/// The prefix of a router's role name, which the site's code follows. No other role has a colon in its name.
 pub const SITE_ROLE: &str = "site:";
 
-/// A role that every group has: one of [`BUILT_IN`], or that of a site's router.
+/// The built-in role with this name: one of [`BUILT_IN`], or the role of a site's router.
 pub fn built_in(name: &str) -> Option<Arc<Role>> {
     built_in_with_name(name).map(|(_, role)| role)
 }
 
-/// The same with its name. Every request with a token asks for both, so neither is copied.
+/// A built-in role together with its name. Every request with a token needs both, so they are shared rather than
+/// copied.
 pub(crate) fn built_in_with_name(name: &str) -> Option<(Arc<str>, Arc<Role>)> {
     if let Some(code) = name.strip_prefix(SITE_ROLE) {
         let role = Role {
@@ -218,10 +219,10 @@ pub(crate) fn built_in_with_name(name: &str) -> Option<(Arc<str>, Arc<Role>)> {
     Some((NAMES.get(index)?.clone(), ROLES.get(index)?.clone()))
 }
 
-/// [`BUILT_IN`], to share.
+/// The names in [`BUILT_IN`], as shared strings.
 static NAMES: LazyLock<[Arc<str>; 4]> = LazyLock::new(|| BUILT_IN.map(Arc::from));
 
-/// In the order of [`BUILT_IN`].
+/// The built-in roles, in the order of [`BUILT_IN`].
 static ROLES: LazyLock<[Arc<Role>; 4]> = LazyLock::new(|| {
     const READ: &[Verb] = &[Verb::Read];
     const BOTH: &[Verb] = &[Verb::Read, Verb::Write];
@@ -268,7 +269,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rule_is_its_text() {
+    fn a_rule_round_trips_through_its_text() {
         for text in ["dns:read,write", "dns:write:example.com", "keys:read:a:b,c*"] {
             let rule: Rule = text.parse().unwrap();
             assert_eq!(rule.texts(), [text]);
@@ -281,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_rule_says_what_is_right() {
+    fn an_invalid_rule_is_refused_with_a_hint() {
         for (text, expected) in [
             ("zones:read", "there are status, keys"),
             ("dns", "write dns:read or dns:read,write"),
@@ -299,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn the_roles_of_every_group_are_valid_themselves() {
+    fn the_built_in_roles_are_valid() {
         for name in BUILT_IN {
             assert_eq!(built_in(name).unwrap().check(), Ok(()), "{name}");
         }

@@ -1,4 +1,4 @@
-//! What there is to allow: the parts of the API, and reading or changing them.
+//! The scopes and verbs that roles grant: the parts of the API, and reading or changing them.
 
 use std::fmt;
 use std::str::FromStr;
@@ -13,22 +13,23 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Scope {
-    /// Information that anybody may have. No role names it.
+    /// Routes that anybody may use. A role cannot name this scope.
     #[serde(skip)]
     Public,
-    /// The members' own protocol. In clear, it is served only where clients need no credentials; over TLS,
-    /// members prove by certificates who they are. No role names it.
+    /// The protocol between members. Without TLS it is served only where clients need no credentials; over TLS, members
+    /// authenticate with certificates. A role cannot name this scope.
     #[serde(skip)]
     Peers,
-    /// What clients may know about themselves: every client that is known, except a router. No role names it.
+    /// Routes that every authenticated client except a router may use, such as reading its own identity. A role cannot
+    /// name this scope.
     #[serde(skip)]
     Own,
-    /// The addresses that the router of a site pushes. Only the role of that site has it.
+    /// The addresses that a site's router pushes. Only that site's role has this scope.
     #[serde(skip)]
     Push,
-    /// The state of everything on one page, and who leads.
+    /// The status of the whole system, and which member is the leader.
     Status,
-    /// The user's keys.
+    /// The users' keys in the key-value store.
     Keys,
     /// The members of the group.
     Members,
@@ -42,16 +43,16 @@ pub enum Scope {
     Plugins,
     /// Metrics.
     Metrics,
-    /// Tokens and roles. Who may change them may do everything: a token of any role is one request away.
+    /// Tokens and roles. Write access here amounts to full access, because it can create a token with any role.
     Access,
-    /// Who changed what.
+    /// The audit log.
     Audit,
-    /// Copies of the whole store.
+    /// Backups of the whole store.
     Backup,
 }
 
 impl Scope {
-    /// Those that a role can name.
+    /// The scopes that a role can name.
     pub const GRANTABLE: [Self; 11] = [
         Self::Status,
         Self::Keys,
@@ -66,7 +67,7 @@ impl Scope {
         Self::Backup,
     ];
 
-    /// Its word in roles.
+    /// The scope's name in the rules of roles.
     pub fn name(self) -> &'static str {
         match self {
             Self::Public => "public",
@@ -87,7 +88,7 @@ impl Scope {
         }
     }
 
-    /// What it has, for sentences: "may not change …".
+    /// A description of the scope's content, to complete the message "may not change …".
     pub(crate) fn content(self) -> Message {
         match self {
             Self::Public => message!("access-public-information", "public information"),
@@ -112,7 +113,7 @@ impl Scope {
         }
     }
 
-    /// What the patterns of its rules select, in singular; none if its rules have no patterns.
+    /// The singular noun for what patterns select in this scope, such as `zone`. `None` if the scope has no patterns.
     pub(crate) fn item(self) -> Option<&'static str> {
         match self {
             Self::Keys => Some("key"),
@@ -144,7 +145,7 @@ impl FromStr for Scope {
     }
 }
 
-/// What a request does with a scope.
+/// Whether a request reads or writes in its scope.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
@@ -157,7 +158,7 @@ pub enum Verb {
 }
 
 impl Verb {
-    /// Its word in roles.
+    /// The verb's name in the rules of roles.
     pub fn name(self) -> &'static str {
         match self {
             Self::Read => "read",
@@ -165,7 +166,7 @@ impl Verb {
         }
     }
 
-    /// The verb of a sentence.
+    /// The verb as messages word it: `read` or `change`.
     pub(crate) fn word(self) -> &'static str {
         match self {
             Self::Read => "read",
@@ -200,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_scope_has_one_word_everywhere() {
+    fn a_scope_has_the_same_name_in_rules_and_in_json() {
         for scope in Scope::GRANTABLE {
             let json = serde_json::to_value(scope).unwrap();
             assert_eq!(json, scope.name());
@@ -210,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_decided_without_roles_is_in_no_role() {
+    fn internal_scopes_cannot_be_named_in_a_role() {
         for word in ["public", "peers", "own", "push", "everything"] {
             assert!(word.parse::<Scope>().is_err());
             assert!(serde_json::from_value::<Scope>(word.into()).is_err());

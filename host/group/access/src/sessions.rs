@@ -1,4 +1,5 @@
-//! A session is an ordinary token that expires soon. Its name is that of its person or job, a tilde and a random suffix.
+//! Sign-in sessions. A session is an ordinary short-lived token, named after its person or job with a tilde and a
+//! random suffix.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -13,17 +14,18 @@ use crate::oidc::{Principal, SignIn, SignInError};
 use crate::token::PREFIX;
 use crate::{Access, AccessError, Identity, Token, TokenView};
 
-/// No token that an administrator creates has this character in its name.
+/// The character before the random suffix in a session's name. The name of an ordinary token cannot contain it.
 const SEPARATOR: char = '~';
 const MAX_NAME_CHARACTERS: usize = 120;
-/// A further sign-in of the same person or job ends the oldest session.
+/// The maximum number of sessions of one person or job. A further sign-in ends the oldest.
 const MAX_SESSIONS: usize = 100;
 
 pub(crate) fn is_session(name: &str) -> bool {
     name.contains(SEPARATOR)
 }
 
-/// A name from an identity provider in a form that is safe in logs and in suggested commands, and is not taken for a token.
+/// Sanitizes a name from an identity provider, so that it is safe in logs and in suggested commands, and cannot be
+/// mistaken for a token.
 fn plain(name: &str) -> String {
     let safe = |it: char| if it.is_alphanumeric() || "@.-_+:/".contains(it) { it } else { '_' };
     String::from_iter(name.chars().take(MAX_NAME_CHARACTERS).map(safe)).replace(PREFIX, "ptl-")
@@ -35,7 +37,7 @@ impl Access {
         self.options.oidc.issuer.is_some()
     }
 
-    /// Where people sign in. [`SignInAttempt::url`](crate::SignInAttempt::url) completes the URL.
+    /// The identity provider's authorization URL. [`SignInAttempt::url`](crate::SignInAttempt::url) completes it.
     pub async fn authorization_url(&self) -> Result<Url, SignInError> {
         self.relying_party.authorization_url().await
     }
@@ -63,7 +65,7 @@ impl Access {
         Ok((self.add_holder(name, holder).await?, token))
     }
 
-    /// Ends the client's session. A token that is no session stays valid, because programs may use it, too.
+    /// Revokes the client's session. An ordinary token is not revoked, because programs may use it too.
     pub async fn sign_out(&self, who: &Identity) -> Result<(), AccessError> {
         match is_session(who.name()) {
             true => self.revoke_token(who.name()).await,
@@ -99,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_chosen_name_stays_text_and_can_be_revoked() {
+    fn a_name_from_the_provider_is_sanitized_and_the_separator_is_reserved() {
         assert_eq!(plain("李雷@a.example\n$(id)~ptl x"), "李雷@a.example___id__ptl-x");
         assert!(crate::holder::check_name(&format!("a{SEPARATOR}b")).is_err());
     }

@@ -1,4 +1,5 @@
-//! What administrators set for all members at once. Each member decides by its own configuration whether it follows.
+//! Group-wide settings, which administrators set for all members at once. Each member's configuration decides whether
+//! it applies them.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -16,30 +17,30 @@ use serde::{Deserialize, Serialize};
 
 use crate::AccessError;
 
-/// The only document of this kind, in the space `system`.
+/// The key of the settings document in the store's `system` space.
 const KEY: &str = "settings";
-/// The question whether a member follows the settings.
+/// The topic of the request that asks a member whether it applies the group's settings.
 const TOPIC: &str = "settings/followed";
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 const MAX_NETWORKS: usize = 100;
-/// From a minute to a year. Milliseconds.
+/// The allowed intervals between backups, in milliseconds: from a minute to a year.
 const BACKUP_INTERVALS: RangeInclusive<u64> = 60_000..=366 * 86_400_000;
 const KEPT_BACKUPS: RangeInclusive<usize> = 1..=1_000;
 
-/// What administrators have set for all members.
+/// The group-wide settings, which administrators set for all members.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct GroupSettings {
-    /// The private networks that checks, verification, webhooks, hooks and downloads may reach, such as `10.0.0.0/8`, in
-    /// addition to those in a member's configuration. At most 100. Link-local addresses and those of the clouds' metadata
-    /// services stay closed.
+    /// The private networks that checks, verification, webhooks, hooks and downloads may reach, such as `10.0.0.0/8`,
+    /// in addition to those in a member's configuration. At most 100. Link-local addresses and cloud metadata services
+    /// cannot be allowed here.
     #[schemars(with = "Vec<String>")]
     pub private_networks: BTreeSet<IpNet>,
-    /// When each member writes a backup, in place of the schedule in its configuration. They go to its
+    /// The backup schedule of each member, which replaces the one in its configuration. Backups go to the member's
     /// `backup.directory`, or else to `backups` in its data directory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupSchedule>,
-    /// Only in answers: the members whose configuration does not let them follow these settings.
+    /// The members whose configuration makes them ignore these settings. Present only in responses.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ignored_by: Vec<MemberId>,
 }
@@ -95,13 +96,13 @@ impl GroupSettings {
         }
     }
 
-    /// Whether they ask for anything that the present ones do not.
+    /// Whether these settings ask for a network or a backup schedule that the `present` settings do not have.
     fn go_beyond(&self, present: &Self) -> bool {
         !self.private_networks.is_subset(&present.private_networks)
             || self.backup.is_some() && self.backup != present.backup
     }
 
-    /// Which members ignore them, and what to do; none if all follow.
+    /// A warning, with a remedy, that names the members which ignore these settings. `None` if all apply them.
     pub fn warning(&self) -> Option<Message> {
         let members = Vec::from_iter(self.ignored_by.iter().map(MemberId::to_string)).join(", ");
         (!members.is_empty()).then(|| message!(
@@ -112,7 +113,7 @@ impl GroupSettings {
     }
 }
 
-/// The settings of the group, on this member.
+/// Reads, writes and applies the group-wide settings on this member.
 #[derive(Clone)]
 pub struct Settings {
     member: Member,
@@ -121,18 +122,19 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// `is_permitted` is the option `access.group_settings`.
+    /// Creates the handle. `is_permitted` is the option `access.group_settings`.
     pub fn new(member: Member, is_permitted: Option<bool>) -> Self {
         Self { member, is_permitted }
     }
 
-    /// The same, read and written through another handle.
+    /// A copy that reads and writes the store through `member`.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         Self::new(member.clone(), self.is_permitted)
     }
 
-    /// An older group has relied on its members' files to keep clients from private networks, so it stays closed.
+    /// Whether this member applies the group's settings. By default it does not in a group from an older release, which
+    /// relied on its configuration files to keep clients out of private networks.
     fn follows(&self) -> bool {
         self.is_permitted.unwrap_or_else(|| self.member.was_founded_with(Feature::GroupSettings))
     }
@@ -155,7 +157,7 @@ impl Settings {
         Ok((stored.map(|it| it.document).unwrap_or_default(), revision))
     }
 
-    /// Replaces them. It refuses what no member would follow.
+    /// Replaces the group's settings. Refuses to add a network or a schedule if no member would apply it.
     pub async fn set(
         &self,
         wanted: &GroupSettings,
@@ -187,7 +189,8 @@ impl Settings {
         Ok((shown, self.documents().change(KEY, &what, expected, store).await?))
     }
 
-    /// How many of the members that answer follow the settings, and which do not.
+    /// Asks all members whether they apply the group's settings. Returns the number that do, and the ids of those that
+    /// do not.
     async fn ask_members(&self) -> (usize, Vec<MemberId>) {
         let asked = self.member.addresses().into_keys().map(|id| async move {
             if id == self.member.id() {
@@ -201,8 +204,8 @@ impl Settings {
         (following.len(), ignoring.into_iter().map(|it| it.0).collect())
     }
 
-    /// Answers other members, and passes on the settings that hold for this one whenever they may have changed. It never
-    /// returns.
+    /// Calls `apply` with the settings in effect on this member whenever they may have changed, and tells other members
+    /// whether this one applies them. Never returns.
     pub async fn follow(&self, apply: impl Fn(GroupSettings)) {
         let answering = Arc::new(self.clone());
         let settings = Arc::downgrade(&answering);
@@ -230,7 +233,7 @@ mod tests {
 
     use super::*;
 
-    /// What feature level 3 stores. Every later release must read it without a loss.
+    /// The document is what feature level 3 stores. Every later release must read it without losing a field.
     #[test]
     fn every_field_of_level_3_is_read_and_written_again() {
         let document =

@@ -1,4 +1,4 @@
-//! What a request has changed, field by field, within a bound and without secrets.
+//! Summarizes a request's changes for the audit, field by field, within a size limit and without secrets.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,23 +10,26 @@ use serde_json::{Map, Value};
 use crate::audit::AuditEntry;
 use crate::token;
 
-/// The most bytes of all changes of one entry, and of one text in them.
+/// The size limits in bytes of all changes in one audit entry, and of one value in them.
 const SUMMARY_BYTES: usize = 2_048;
 const TEXT_BYTES: usize = 400;
-/// Stands for a secret.
+/// The text that replaces a secret in the audit.
 pub(crate) const MASK: &str = "***";
-/// A field whose name has one of these holds secrets, sealed ones, or their hashes.
+/// A field whose name contains one of these words is masked, because it holds a secret, a sealed secret or a hash of
+/// one.
 const SECRET_NAMES: [&str; 6] = ["credentials", "hash", "password", "sealed", "secret", "token"];
 
 /// One field that a request has changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AuditChange {
-    /// The document and its field: `site/sh intent`.
+    /// The document and the field that changed, such as `site/sh intent`.
     pub what: String,
-    /// The old value as JSON, cut after 400 bytes; of a list, an item that is gone. Left out if there was none.
+    /// The old value as JSON, truncated after 400 bytes. For a list, an item that was removed. Omitted if there was no
+    /// value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<String>,
-    /// The same of the new value; of a list, an item that is new.
+    /// The new value as JSON, truncated after 400 bytes. For a list, an item that was added. Omitted if there is no
+    /// value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
 }
@@ -38,7 +41,7 @@ impl AuditChange {
     }
 }
 
-/// `site/sh intent: none -> "forced-up"`
+/// Formats a change as `site/sh intent: none -> "forced-up"`.
 impl fmt::Display for AuditChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [before, after] = [&self.before, &self.after].map(|it| it.as_deref().unwrap_or("none"));
@@ -59,7 +62,7 @@ impl AuditEntry {
         self.compare_values(&field, &before, &after);
     }
 
-    /// The changes on one line; none if there are none.
+    /// The entry's changes as one line of text, or `None` if there are no changes.
     pub fn summary(&self) -> Option<String> {
         let left_out = self.changes_left_out;
         let more = (left_out > 0).then(|| format!("and at least {left_out} more"));
@@ -86,7 +89,8 @@ impl AuditEntry {
         }
     }
 
-    /// Items with the same `id` are compared field by field. Returns false if both lists have the same items.
+    /// Records the differences between two lists. Items with the same `id` are compared field by field. Returns false
+    /// if both lists have the same items.
     fn compare_lists(&mut self, field: &Field, old: &[Value], new: &[Value]) -> bool {
         let (gone, mut added) = (only_in(old, new), only_in(new, old));
         let differ = !gone.is_empty() || !added.is_empty();
@@ -127,7 +131,7 @@ impl AuditEntry {
     }
 }
 
-/// A place in a document.
+/// The path of a field in a document, and whether the field is secret.
 struct Field {
     name: String,
     is_secret: bool,
@@ -142,7 +146,8 @@ impl Field {
         }
     }
 
-    /// People know a node by its address.
+    /// The path of a list item. It is labelled by its `addr` if it has one, because people know a node by its address,
+    /// and otherwise by its `id`.
     fn item(&self, item: &Value) -> Self {
         let label = item["addr"].as_str().map(str::to_owned);
         let label = label.unwrap_or_else(|| item["id"].to_string());
@@ -150,7 +155,7 @@ impl Field {
     }
 }
 
-/// Both values as one kind, if each is of that kind or null.
+/// Both values as the same JSON type, with null read as `empty`. `None` if either has another type.
 fn either<'a, T>(
     before: &'a Value,
     after: &'a Value,
@@ -169,7 +174,7 @@ fn only_in<'a>(list: &'a [Value], other: &[Value]) -> Vec<&'a Value> {
 
 fn is_secret(name: &str, value: &Value) -> bool {
     let name = name.to_ascii_lowercase();
-    // The `key` of a record set is an object.
+    // A field whose name ends in `key` is secret only if it is a string: the `key` of a record set is an object.
     SECRET_NAMES.iter().any(|it| name.contains(it)) || name.ends_with("key") && value.is_string()
 }
 
@@ -190,7 +195,7 @@ fn masked(value: &Value, is_hidden: bool) -> Value {
     }
 }
 
-/// A text without a token of ours and, if it is a URL or a path, without its user and its query.
+/// Masks any Portolan token in a text and, if the text is a URL or a path, also its user information and its query.
 pub(crate) fn without_secrets(text: &str) -> String {
     if let Some((head, _)) = text.split_once(token::PREFIX) {
         return format!("{}{MASK}", without_secrets(head));
@@ -211,7 +216,7 @@ pub(crate) fn without_secrets(text: &str) -> String {
     }
 }
 
-/// At most `bytes` of a text, and a mark if there was more.
+/// Truncates a text to at most `bytes`, and appends `…` if it was longer.
 pub(crate) fn cut(mut text: String, bytes: usize) -> String {
     if text.len() > bytes {
         text.truncate(text.floor_char_boundary(bytes));
@@ -233,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_differs_is_named() {
+    fn a_summary_lists_only_the_fields_that_differ() {
         let node = |role| json!({"id": "1", "addr": "a:1", "role": role});
         assert_eq!(
             summary(
@@ -248,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_shows_that_it_has_changed_and_no_more() {
+    fn a_changed_secret_is_listed_without_its_value() {
         let document = |secret: &str| {
             json!({
                 "credentials": {"main": secret},

@@ -15,7 +15,7 @@ use crate::{
     NewToken, Role, Scope, Target, Token, Verb,
 };
 
-/// Longer than anything here takes.
+/// A timeout that exceeds every wait in these tests.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 struct Rig {
@@ -26,7 +26,7 @@ struct Rig {
 }
 
 impl Rig {
-    /// A member that requires credentials.
+    /// Starts a member that requires credentials.
     async fn start(home: &Path, options: AccessOptions) -> Self {
         let data = home.join("data");
         let member = testing::start(&data).await;
@@ -69,7 +69,7 @@ async fn until(what: &str, holds: impl Fn() -> bool) {
 }
 
 #[tokio::test]
-async fn a_token_holds_at_once_and_until_it_is_revoked() {
+async fn a_token_is_valid_at_once_and_until_it_is_revoked() {
     let home = TempDir::new().unwrap();
     let rig = Rig::start(home.path(), AccessOptions::default()).await;
     let token = rig.token("ops", "reader").await;
@@ -92,14 +92,14 @@ async fn a_token_holds_at_once_and_until_it_is_revoked() {
     let pasted = rig.access.revoke_token(token.expose()).await.unwrap_err();
     assert!(!pasted.to_string().contains(token.expose()), "{pasted}");
 
-    // A new token of the same name does not bring the old one back.
+    // A new token with the same name must not revive the revoked token's identity.
     rig.token("ops", "reader").await;
     assert!(!rig.access.still_admits(&identity));
     rig.stop().await;
 }
 
 #[tokio::test]
-async fn a_role_of_ones_own_changes_for_its_tokens() {
+async fn a_change_of_a_custom_role_applies_to_its_tokens() {
     let home = TempDir::new().unwrap();
     let rig = Rig::start(home.path(), AccessOptions::default()).await;
     let role = |rule: &str| Role { description: String::new(), rules: vec![rule.parse().unwrap()] };
@@ -127,7 +127,7 @@ async fn a_role_of_ones_own_changes_for_its_tokens() {
 }
 
 #[tokio::test]
-async fn a_certificate_lets_in_whom_it_names() {
+async fn a_registered_certificate_is_admitted_by_its_common_name() {
     let home = TempDir::new().unwrap();
     let rig = Rig::start(home.path(), AccessOptions::default()).await;
     let shown = Credentials { token: None, certificate: Some("ops.example") };

@@ -1,4 +1,4 @@
-//! What the leader removes: tokens that expired long ago, and old entries of the audit.
+//! The leader's cleanup of long-expired tokens and old audit entries.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,13 +14,13 @@ use crate::audit;
 use crate::cache::{TOKENS, USES};
 
 const EVERY: Duration = Duration::from_secs(30);
-/// How long an expired token is still listed, and refused with that reason: a week. Milliseconds.
+/// How long an expired token is still listed, and refused as expired: a week, in milliseconds.
 const EXPIRED_KEPT_MS: u64 = 7 * 24 * 3_600_000;
-/// Deletions in one transaction.
+/// The maximum number of deletions in one transaction.
 const AT_ONCE: usize = 1_000;
 
 impl Access {
-    /// Tidies up while this member leads, for ever.
+    /// Periodically removes long-expired tokens and old audit entries while this member is the leader. Never returns.
     pub(crate) async fn tidy(&self) {
         loop {
             sleep(EVERY).await;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
-/// How every token begins, so that people and scanners of leaked secrets recognise one.
+/// The prefix of every token, so that people and secret scanners can recognize one.
 pub const PREFIX: &str = "ptl_";
 
 /// A new token. Its `Debug` output does not show it.
@@ -16,7 +16,7 @@ pub const PREFIX: &str = "ptl_";
 pub struct Token(Zeroizing<String>);
 
 impl Token {
-    /// Draws one.
+    /// Generates a random token.
     pub fn random() -> Self {
         let secret: Zeroizing<[u8; 32]> = Zeroizing::new(rand::random());
         let encoded = Zeroizing::new(URL_SAFE_NO_PAD.encode(secret.as_slice()));
@@ -39,7 +39,8 @@ impl fmt::Debug for Token {
     }
 }
 
-/// The SHA-256 of a token. Nobody finds 256 random bits from it, so it needs no salt and no slow function.
+/// The SHA-256 of a token. A token has 256 random bits and cannot be brute-forced, so the hash needs no salt and no
+/// slow function.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub(crate) struct TokenHash([u8; 32]);
@@ -72,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_has_its_form_and_is_never_shown() {
+    fn a_token_has_its_prefix_and_length_and_is_hidden_from_debug() {
         let token = Token::random();
         assert_eq!(token.expose().len(), PREFIX.len() + 43);
         assert!(token.expose().starts_with(PREFIX));
@@ -81,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_hash_is_written() {
+    fn a_token_hash_is_serialized_as_hexadecimal_sha256() {
         let hash = TokenHash::of("abc");
         // The example of FIPS 180-2, appendix B.1.
         let digest = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";

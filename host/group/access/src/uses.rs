@@ -12,13 +12,13 @@ use tokio::sync::Notify;
 use crate::cache::{CachedHolder, TOKENS, USES};
 use crate::holder::LastUse;
 
-/// An hour. Milliseconds.
+/// The minimum interval between two writes of a token's last use: an hour, in milliseconds.
 const WRITTEN_EVERY_MS: u64 = 3_600_000;
 
-/// Uses that are to be written.
+/// The last-use times of tokens that have not been written to the store yet.
 #[derive(Debug, Default)]
 pub(crate) struct PendingUses {
-    /// By the token's name: the revision of its document, and the time.
+    /// For each token's name, the revision of its document and the time of its use.
     waiting: Mutex<BTreeMap<Arc<str>, (Revision, u64)>>,
     noted: Notify,
 }
@@ -30,7 +30,7 @@ impl PendingUses {
         if now_ms.saturating_sub(last) < WRITTEN_EVERY_MS {
             return;
         }
-        // Of several requests at the same time, one notes it.
+        // Of several concurrent requests, only the one that wins the exchange queues the use.
         let noted =
             known.used_ms.compare_exchange(last, now_ms, Ordering::Relaxed, Ordering::Relaxed);
         if noted.is_ok() {
@@ -40,13 +40,14 @@ impl PendingUses {
         }
     }
 
-    /// Writes what is noted, for ever. A use that cannot be written is forgotten: the next one comes.
+    /// Writes the queued uses to the store, and never returns. A use that cannot be written is dropped, because a later
+    /// use will be recorded.
     pub(crate) async fn write(&self, documents: &Documents) {
         loop {
             self.noted.notified().await;
             let waiting = std::mem::take(&mut *self.waiting.lock());
             for (name, (token, at_ms)) in waiting {
-                // The guard keeps a use from outliving its token.
+                // Guard the token's revision, so that no use is written for a token that was revoked meanwhile.
                 let txn = Txn::new().guard(Space::System, format!("{TOKENS}{name}"), token).put(
                     Space::System,
                     format!("{USES}{name}"),
@@ -68,7 +69,7 @@ mod tests {
     use crate::holder::{Credential, Holder};
 
     #[test]
-    fn a_token_is_noted_once_an_hour() {
+    fn the_use_of_a_token_is_queued_at_most_once_an_hour() {
         let known = CachedHolder {
             name: "ops".into(),
             holder: Holder {

@@ -14,8 +14,9 @@
 //! | `map:a/b` | has a member for each row, from the row's `key` and `value` |
 //! | `item:a/b/0` | has this row, which was made from the JSON in the field. Its fields are below `a/b/0` |
 //!
-//! The fields are added to the JSON in `base`, or they edit that in `original`. In an edit and in a row, an empty field
-//! removes its member, and so does a field of a case that is no longer chosen. What has no field stays.
+//! A form's fields are added to the JSON in its field `base`, or they edit the JSON in its field `original`. In an edit
+//! and in a row, an empty field removes its JSON member, and so does a field whose case was deselected. Members without
+//! a field are kept.
 
 use std::collections::BTreeMap;
 
@@ -28,9 +29,9 @@ use crate::failure::Failure;
 
 /// The kinds of fields that give a member its value, and that visitors fill in.
 const TYPED: [&str; 7] = ["text", "number", "numbers", "duration", "list", "rows", "json"];
-/// Those that are hidden.
+/// The kinds of hidden fields that give a JSON member its value or structure.
 const STRUCTURAL: [&str; 4] = ["fixed", "object", "array", "map"];
-/// The other kinds of fields that visitors see.
+/// The kinds of visible fields that do not set a JSON member.
 const OTHERS: [&str; 3] = ["pick", "path", "query"];
 fn required() -> Message {
     message!("console-is-empty-fill-it-in", "is empty; fill it in")
@@ -39,26 +40,27 @@ fn required() -> Message {
 struct Builder<'a> {
     form: &'a Form,
     places: &'a mut Places,
-    /// By the path of their row, which is empty outside of rows.
+    /// The form's fields, keyed by the path of their row. The key is empty for fields outside of rows.
     inputs: BTreeMap<&'a str, Vec<&'a Input>>,
-    /// The paths of rows, by that of their array or map.
+    /// The paths of the rows, keyed by the path of their array or map.
     rows: BTreeMap<&'a str, Vec<&'a str>>,
 }
 
-/// A part of the form that makes one JSON value: a row, or all outside of rows.
+/// A part of the form that becomes one JSON value: either one row, or all fields outside of rows.
 #[derive(Default)]
 struct Part<'a> {
-    /// What the paths of its fields begin with.
+    /// The common prefix of the paths of this part's fields.
     row: &'a str,
-    /// Where the API's errors say that it is.
+    /// This part's position in the request, as the API's errors write it.
     place: String,
     is_edit: bool,
-    /// Whether it is the `key` and the `value` of a map's member.
+    /// Whether this part is a map entry, with the fields `key` and `value`.
     is_entry: bool,
 }
 
 impl Form {
-    /// The document, or null if the form has none. `places` gets the fields that were read, also if that fails.
+    /// Builds the form's JSON document, which is null if the form has none. Records each field that was read in
+    /// `places`, even on failure.
     pub(crate) fn document(&self, places: &mut Places) -> Result<Value, Failure> {
         if let Some(upload) = &self.upload
             && upload.bytes.len() > LARGEST_FILE
@@ -126,7 +128,7 @@ impl<'a> Builder<'a> {
                 None => {}
             }
         }
-        // All removals are done, so that one case can give a value to a member that another case removes.
+        // Values are set only after all removals, so that one case can set a member that another case removes.
         for member in objects {
             let object = reach(&mut document, member)?;
             if !object.is_object() {
@@ -140,7 +142,8 @@ impl<'a> Builder<'a> {
             }
         }
         for member in cleared {
-            // The object stays, even if it is empty now: a provider without `credentials` would keep its own.
+            // Keep the parent object even if it becomes empty: a provider that is saved without `credentials` would
+            // keep its stored credentials.
             let (above, name) = member.rsplit_once('/').unwrap_or(("", member));
             if let Value::Object(members) = reach(&mut document, above)? {
                 members.remove(name);
@@ -149,7 +152,7 @@ impl<'a> Builder<'a> {
         Ok(document)
     }
 
-    /// Notes where a field is, and refuses it if it must not be empty.
+    /// Records the field's position in the request, and fails if the field is empty but required.
     fn check(&mut self, input: &Input, place: &str) -> Result<(), Failure> {
         let (form, name, kind) = (self.form, input.name.as_str(), input.parts().0);
         let is_body = matches!(name, "body" | "file");
@@ -168,7 +171,8 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The value of a field's member; none if it has none. Where the field still shows `old`, that stays as it is.
+    /// Parses a field into the value of its JSON member, or `None` if it is empty. If the visitor left the displayed
+    /// `old` value untouched, returns `old` exactly.
     fn value(
         &mut self,
         input: &'a Input,
@@ -194,14 +198,14 @@ impl<'a> Builder<'a> {
             let old = old.filter(|old| as_shown(kind, old).as_ref() == Some(&value));
             return Ok(Some(old.cloned().unwrap_or(value)));
         }
-        // A tick that is not set shows `false`; one that is marked as inverted shows `true`.
+        // An unchecked checkbox stands for `false`, or for `true` if it is marked as inverted.
         let unset = Value::Bool(form.is("inverted", &input.name));
         let is_secret = form.is("secret", &input.name);
         Ok(old.filter(|old| is_secret || is_empty(old) || **old == unset).cloned())
     }
 
-    /// An array or a map from its rows. `options` are the name of the key, and perhaps the word `short`: then an item
-    /// that has only its key is that string.
+    /// Builds an array or a map from its rows. `options` holds the name of the key field, optionally followed by
+    /// `short`. With `short`, an item that has only its key is written as that string.
     fn collection(
         &mut self,
         is_map: bool,
@@ -274,7 +278,7 @@ impl<'a> Builder<'a> {
         })
     }
 
-    /// Whether nothing is typed into a row. A single tick does not count, because it may be set from the start.
+    /// Whether nothing is typed into a row. Checkboxes are ignored, because they may be checked by default.
     fn is_blank(&self, row: &str) -> bool {
         let mut inputs = self.inputs.get(row).into_iter().flatten();
         inputs.all(|input| {
@@ -286,14 +290,15 @@ impl<'a> Builder<'a> {
 
 impl Part<'_> {
     fn place_of(&self, member: &str) -> String {
-        // Neither `key` nor `value` is a name in the document.
+        // Skip the `key` or `value` at the start of a map entry's path: neither name appears in the document.
         let names = member.split('/').skip(usize::from(self.is_entry));
         let names = [self.place.as_str()].into_iter().chain(names);
         Vec::from_iter(names.filter(|name| !name.is_empty())).join(".")
     }
 }
 
-/// What a field would send for a value if the visitor did not touch it, where that may be another value.
+/// The value that an untouched field would submit when it displays `value`. Returns `None` for kinds of fields that
+/// never alter a value.
 fn as_shown(kind: &str, value: &Value) -> Option<Value> {
     match kind {
         "text" => Some(value.as_str()?.replace("\r\n", "\n").replace('\r', "\n").into()),
@@ -360,7 +365,7 @@ pub(super) fn find<'a>(document: &'a Value, path: &str) -> Option<&'a Value> {
     path.split('/').try_fold(document, |value, name| value.get(name))
 }
 
-/// A member, which is made null if it is missing.
+/// Returns the JSON member at `path`, and inserts null there if it is missing.
 fn reach<'a>(document: &'a mut Value, path: &str) -> Result<&'a mut Value, Failure> {
     let mut member = document;
     for name in path.split_terminator('/') {
@@ -375,7 +380,8 @@ fn reach<'a>(document: &'a mut Value, path: &str) -> Result<&'a mut Value, Failu
     Ok(member)
 }
 
-/// Removes a member, and the objects in `document` that had no other. Returns whether it has emptied `document`.
+/// Removes the member at `path`, and each parent object that this leaves empty. Returns whether `document` itself
+/// became empty.
 fn remove(document: &mut Value, path: &str) -> bool {
     let Value::Object(members) = document else {
         return false;

@@ -1,4 +1,4 @@
-//! A form that was sent, as its page shows it again, and the functions with which templates do that.
+//! The state of a submitted form, for showing it again on its page, and the template functions that read this state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,26 +8,26 @@ use serde_json::{Value, json};
 use super::Form;
 use super::document::find;
 
-/// In the state of a template: inside of a form, whether that is the one that was sent.
+/// The key of a template state variable: whether the form being rendered is the one that was submitted.
 const IS_SENT: &str = "form-is-sent";
 
-/// Templates have `values` as `form`, and the rest as `draft`.
+/// A submitted form that its page shows again. Templates get `values` as `form`, and the other fields as `draft`.
 pub(crate) struct Draft<'a> {
     form: &'a Form,
-    /// The names and values for a form that sends the same again.
+    /// The field names and values with which a page can resubmit the form unchanged.
     pairs: Vec<(&'a str, String)>,
     values: BTreeMap<&'a str, String>,
-    /// By array or map: the path of each row, and the item that it was made from.
+    /// For each array or map, the path of each row and the JSON item that the row was made from.
     rows: BTreeMap<&'a str, Vec<(String, Value)>>,
-    /// The name of the first field of a new row, or that of the array or map that has lost one.
+    /// The field to focus: the first field of an added row, or the array or map from which a row was removed.
     focus: Option<String>,
-    /// Hosts that have just become rows of grants.
+    /// The hosts that were just added to a provider's form as proposed grants.
     offers: BTreeSet<String>,
     pub(crate) keeps_file: bool,
 }
 
 impl<'a> Draft<'a> {
-    /// `token` is the visitor's.
+    /// `token` is the visitor's token, for which the form's passwords are sealed.
     pub(crate) fn new(form: &'a Form, token: Option<&str>) -> Self {
         let concealed =
             |name: &'a String, value: &String| (name.as_str(), form.concealed(token, name, value));
@@ -39,7 +39,7 @@ impl<'a> Draft<'a> {
             let collection = rows.entry(collection_of(row)).or_default();
             collection.push((row.to_owned(), item));
         }
-        // A repeated `secret:NAME` would repeat its password.
+        // Keep each `secret:NAME` field once: a duplicate would duplicate the sealed password.
         let mut sealed = BTreeSet::new();
         let pairs = form.pairs.iter();
         let pairs = pairs.filter(|(name, _)| !name.starts_with("secret:") || sealed.insert(name));
@@ -55,7 +55,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Does what the buttons `add-row` and `remove-row` ask for. Returns whether one of them has sent the form.
+    /// Adds or removes a row if the form was submitted by the button `add-row` or `remove-row`. Returns whether it was.
     pub(crate) fn change_rows(&mut self) -> bool {
         let form = self.form;
         let marker = |collection: &str| match form.is("map", collection) {
@@ -75,7 +75,8 @@ impl<'a> Draft<'a> {
         self.focus.is_some()
     }
 
-    /// Returns its path. The number is one that no row of the sent form has, or the row would get that one's values.
+    /// Adds a row and returns its path. The row gets a number that no submitted row has, or it would inherit that row's
+    /// values.
     fn add_row(&mut self, collection: &'a str, item: Value) -> String {
         let rows = self.rows.entry(collection).or_default();
         let numbers = rows.iter().map(|(row, _)| row.rsplit('/').next());
@@ -98,14 +99,14 @@ impl<'a> Draft<'a> {
         self.offers = hosts;
     }
 
-    /// Forgets the fields that the visitor has not changed, so that they show what somebody else has stored since.
+    /// Drops the fields that the visitor has not changed, so that the page fills them from the latest stored document.
     pub(crate) fn keep_only_changes(&mut self, document: &Value) {
         let form = self.form;
         let Some(original) = form.original() else {
             return;
         };
         let (mut changed, mut selects) = (BTreeMap::new(), BTreeSet::new());
-        // From the end, because a select comes before its cases.
+        // Iterate in reverse: a select comes before its cases, and is kept only if a field in one of them is kept.
         for input in form.inputs.iter().rev() {
             let (kind, path) = input.parts();
             let mut above = path.match_indices('/').map(|(end, _)| &path[..end]);
@@ -150,17 +151,17 @@ pub(crate) fn register(templates: &mut Environment<'static>) {
     templates.add_global("trouble_kinds", portolan_types::TroubleKind::NAMES.to_vec());
 }
 
-/// Notes for the fields that follow whether their form is the one that was sent. None ends the form.
+/// Records whether the form being rendered is the submitted one, for the fields that follow. `None` ends the form.
 fn enter_form(state: &State, is_sent: Option<bool>) {
     state.set_temp(IS_SENT, is_sent.into());
 }
 
-/// What `enter_form` has noted; none outside of a form.
+/// Whether the form being rendered is the submitted one, as recorded by `enter_form`. None outside of a form.
 fn is_sent(state: &State) -> minijinja::Value {
     state.get_temp(IS_SENT).unwrap_or(().into())
 }
 
-/// The differences between two texts in JSON: for each, the place and the values before and after.
+/// Lists the differences between two JSON texts, each as its path, its old value and its new value.
 fn changes(before: &str, after: &str) -> minijinja::Value {
     let [before, after] = [before, after].map(serde_json::from_str::<Value>);
     let mut found = Vec::new();

@@ -1,7 +1,7 @@
-//! The hosts that the settings of a provider name. Its form shows them as new grants before it saves anything.
+//! Finds the hosts in a provider's settings. The provider's form proposes them as new grants before it saves anything.
 //!
-//! The form asks for this by the field `grants`, which lists the settings that are DNS servers rather than URLs.
-//! `offered` has the hosts that were shown already: whether those are granted is the visitor's decision.
+//! A form enables the proposal of grants with the field `grants`, which lists the settings that hold DNS servers rather
+//! than URLs. The field `offered` lists the hosts that were proposed already, and which the visitor may have declined.
 
 use std::collections::BTreeSet;
 

@@ -5,10 +5,10 @@ use http::StatusCode;
 use super::Form;
 use crate::failure::Failure;
 
-/// So many words of an error are searched for what it is about.
+/// How many words of an error message are searched to find the field that it is about.
 const WORDS: usize = 32;
 
-/// The names of fields, each after the place that it has in the request: `lines.0.priority`.
+/// Pairs of a position in the request, such as `lines.0.priority`, and the name of the form field that fills it.
 #[derive(Default)]
 pub(crate) struct Places(Vec<(String, String)>);
 
@@ -21,7 +21,8 @@ impl Places {
     pub(crate) fn field_of<'a>(&'a self, form: &'a Form, failure: &Failure) -> Option<&'a str> {
         let status = failure.status();
         if status == StatusCode::PRECONDITION_FAILED {
-            // Only a name can be taken. An edit that came too late is about no field.
+            // A failed `If-None-Match` means that the name is taken, so blame the name field. A failed `If-Match` is an
+            // edit conflict and concerns no field.
             form.get("header:if-none-match")?;
             let mut fields = self.0.iter().map(|(_, field)| field.as_str());
             return fields.find(|field| field.starts_with("path:"));
@@ -38,14 +39,15 @@ impl Places {
             .or_else(|| is_about_input.then(body)?)
     }
 
-    /// Of several fields for one place, the last is the most specific: the others choose its case, or begin its row.
+    /// The field for a position in the request. Of several such fields, the last is the most specific: the earlier ones
+    /// select its case or begin its row.
     fn at(&self, place: &str) -> Option<&str> {
         let found = self.0.iter().rfind(|(known, _)| known == place);
         found.map(|(_, field)| field.as_str())
     }
 
-    /// An error about an object or an array often tells which part it means. It names a member in backticks, as in
-    /// "a tcp check needs a `port`", or it repeats a value.
+    /// Finds the field that best matches an error at `place`. An error about an object or an array often hints at the
+    /// part: it names a member in backticks, as in "a tcp check needs a `port`", or it quotes a value.
     fn nearest(&self, form: &Form, place: &str, reason: &str) -> Option<&str> {
         let within = match place {
             "" => String::new(),
@@ -63,7 +65,7 @@ impl Places {
             let mut typed = below.iter().filter(|field| !field.starts_with("pick:"));
             typed.find(|field| form.get(field) == Some(word)).copied()
         });
-        // A select that only chooses a case is a poor place for an error that asks for another field.
+        // If the field only selects a case, prefer another field that the error message names.
         let own = self.at(place).map(|field| match field.starts_with("pick:") {
             true => named("").unwrap_or(field),
             false => field,
@@ -75,7 +77,8 @@ impl Places {
     }
 }
 
-/// The API writes an index as `lines[0]`, and in the settings of plugins as `lines.0`.
+/// Converts `lines[0]` to `lines.0`. The API writes an index in the first way, but in the second for the settings of
+/// plugins.
 fn dotted(place: &str) -> String {
     place.replace('[', ".").replace(']', "")
 }

@@ -16,12 +16,13 @@ use super::{Form, MOST_FIELDS, Upload};
 use crate::failure::Failure;
 use crate::visitor::Visitor;
 
-/// The limit for visitors who are not signed in. Forms up to this size never wait for others.
+/// The size limit of a form from a visitor who is not signed in. Forms up to this size need no permit of `LARGE_FORMS`.
 pub(crate) const SMALL: usize = 64 << 10;
-/// Holds the largest value of a key, 1.5 MiB, with each byte percent-encoded.
+/// The size limit of a form without a file. It fits the largest value of a key, 1.5 MiB, with each byte
+/// percent-encoded.
 const LARGE: usize = 5 << 20;
 pub(super) const LARGEST_FILE: usize = 8 << 20;
-/// Holds the largest file, and in base64 the one that it replaces.
+/// The size limit of a form with a file. It fits the largest file plus, in base64, the previously chosen file.
 const WITH_FILE: usize = 20 << 20;
 const ARRIVES_WITHIN: Duration = Duration::from_secs(30);
 
@@ -29,7 +30,7 @@ const ARRIVES_WITHIN: Duration = Duration::from_secs(30);
 static LARGE_FORMS: Semaphore = Semaphore::const_new(8);
 
 impl Form {
-    /// A form without a file, of at most `limit` bytes.
+    /// Reads a URL-encoded form of at most `limit` bytes.
     pub(crate) async fn read(body: Body, limit: usize) -> Result<Self, Failure> {
         let (_room, bytes) = wait_for(body, limit).await?;
         let mut pairs = Vec::new();
@@ -39,7 +40,8 @@ impl Form {
         Ok(Self { _room, ..Self::new(pairs)? })
     }
 
-    /// Any form of a visitor who is signed in, with the file and the passwords that its page has kept.
+    /// Reads a signed-in visitor's form in either encoding, and restores the file and passwords that were kept from an
+    /// earlier submission.
     pub(crate) async fn receive(visitor: &Visitor, body: Body) -> Result<Self, Failure> {
         let media_type = visitor.header("content-type").unwrap_or_default();
         let mut form = match multer::parse_boundary(media_type) {
@@ -50,7 +52,8 @@ impl Form {
         Ok(form)
     }
 
-    /// Reads `multipart/form-data`. A page cannot choose a file again, so it keeps one in `kept-file:NAME`, in base64.
+    /// Reads `multipart/form-data`. HTML cannot prefill a file input, so a page that is shown again keeps the file in
+    /// the field `kept-file:NAME`, in base64.
     pub(super) async fn read_parts(body: Body, boundary: String) -> Result<Self, Failure> {
         let malformed = |error: multer::Error| Failure::field("form", Message::verbatim(error));
         let (_room, bytes) = wait_for(body, WITH_FILE).await?;
@@ -62,7 +65,7 @@ impl Form {
             let bytes = part.bytes().await.map_err(malformed)?;
             if let Some(file_name) = file_name {
                 add(&mut pairs, &name, "")?;
-                // Without a choice, browsers send an empty file without a name.
+                // If no file is chosen, browsers send an empty file without a name.
                 chosen = (!file_name.is_empty()).then_some((file_name, bytes));
             } else if let Some(file_name) = name.strip_prefix("kept-file:") {
                 let bytes = BASE64.decode(&bytes).ok();
@@ -78,7 +81,7 @@ impl Form {
         })
     }
 
-    /// The name and the content for `kept-file:NAME`.
+    /// The uploaded file's name and base64 content, for the hidden field `kept-file:NAME`.
     pub(super) fn file_to_keep(&self) -> Option<(&str, String)> {
         let upload = self.upload.as_ref()?;
         let fits = upload.bytes.len() <= LARGEST_FILE;

@@ -1,6 +1,8 @@
-//! Keeps passwords in a form that comes back, without showing them: the field `secret:NAME` has them sealed.
+//! Preserves passwords when a submitted form is shown again, without revealing them: the field `secret:NAME` holds the
+//! password encrypted.
 //!
-//! The key is this process's own and is never stored. A sealed password opens only for the same token and field.
+//! The key that seals passwords is random for each process and is never stored. A sealed password can be opened only
+//! with the same token and field name.
 
 use std::sync::LazyLock;
 
@@ -13,7 +15,7 @@ use super::Form;
 static KEY: LazyLock<ClusterKey> = LazyLock::new(ClusterKey::random);
 
 impl Form {
-    /// Fills the passwords that were not typed again with the sealed ones.
+    /// Fills each password field that was left empty with the password sealed in its `secret:NAME` field.
     pub(super) fn open_secrets(&mut self, token: Option<&str>) {
         let kept = self.filled("secret").into_iter();
         let opened: Vec<(String, String)> = kept
@@ -23,7 +25,8 @@ impl Form {
         self.values.extend(opened);
     }
 
-    /// What a page may have in place of a field's value: nothing for a password, which its `secret:NAME` has sealed.
+    /// The value that a page may show for a field: empty for a password, the sealed password for its `secret:NAME`
+    /// field, and otherwise the value itself.
     pub(super) fn concealed(&self, token: Option<&str>, name: &str, value: &str) -> String {
         match name.strip_prefix("secret:") {
             Some(name) => self.get(name).map_or_else(String::new, |password| {

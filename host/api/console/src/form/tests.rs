@@ -1,4 +1,4 @@
-//! Forms as browsers send them, and what becomes of them.
+//! Tests of how submitted forms become JSON documents, errors and redisplayed forms.
 
 use axum::body::Body;
 use http::StatusCode;
@@ -18,7 +18,7 @@ fn document(lines: &str) -> Value {
     form(lines).document(&mut Places::default()).unwrap()
 }
 
-/// The field at which the console's own refusal is shown, or else the API's `error`.
+/// The field at which an error is shown: the console's own error if the form is invalid, otherwise the API's `error`.
 fn blamed(lines: &str, error: Value) -> Option<String> {
     let (form, mut places) = (form(lines), Places::default());
     let of_api = Failure::refused(StatusCode::UNPROCESSABLE_ENTITY, &json!({"error": error}));
@@ -93,7 +93,7 @@ fn an_edit_removes_what_was_emptied_and_keeps_all_else() {
 }
 
 #[test]
-fn only_a_case_that_is_left_loses_its_members() {
+fn only_a_deselected_case_loses_its_members() {
     let choosing = |option: &str| {
         document(&format!(
             r#"original={{"ipv4": ["192.0.2.1"], "spread": false}}
@@ -133,7 +133,7 @@ fn rows_without_a_key_are_left_out_and_errors_still_find_their_row() {
 }
 
 #[test]
-fn the_console_refuses_what_it_cannot_send_at_its_field() {
+fn invalid_input_is_reported_at_its_field() {
     let entry = |row: u8| format!("item:m/{row}={{}}\ntext:m/{row}/key=sh\n");
     let twice = format!("map:m=key\n{}{}", entry(0), entry(1));
     let without_key = format!("{ROWS}number:values/2/weight=1");
@@ -151,7 +151,7 @@ fn the_console_refuses_what_it_cannot_send_at_its_field() {
 }
 
 #[test]
-fn a_password_comes_back_sealed_for_its_visitor_alone() {
+fn a_sealed_password_opens_only_for_the_same_token_and_field() {
     let first = form("secret:text:key=\ntext:key=hunter2");
     let page = shown(Draft::new(&first, Some("own")));
     assert!(!page.to_string().contains("hunter2"));
@@ -190,7 +190,7 @@ fn a_host_is_offered_once_and_only_if_it_is_new() {
 }
 
 #[tokio::test]
-async fn a_file_keeps_its_bytes_through_a_page() {
+async fn an_uploaded_file_keeps_its_bytes_when_the_form_is_resubmitted() {
     const GBK: &[u8] = b"\xb5\xe7\xd0\xc5\r\n";
     let read = async |head: &str, content: &[u8]| {
         let head = format!("--b\r\nContent-Disposition: form-data; {head}\r\n\r\n");
@@ -205,7 +205,7 @@ async fn a_file_keeps_its_bytes_through_a_page() {
 }
 
 #[test]
-fn no_three_fields_cause_a_panic() {
+fn no_combination_of_three_fields_causes_a_panic() {
     let fields = r#"original={"a":{"0":[1]}} original=[] base="x" text:a=1 text:a/0/k=x text:= text:/=1 list:a/0=y
         json:a/0/k=null object:a/0= clear:a/0/k=1 array:a=k map:a=k array:=k item:a/0="s" item:a/0=3 item:={} item:/0={}
         case=["text:a","","2"] remove-row=a/0 add-row=a"#;
@@ -240,7 +240,7 @@ async fn forms_beyond_the_limits_are_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_form_that_never_ends_is_given_up() {
+async fn reading_an_endless_form_times_out() {
     let endless = futures_util::stream::pending::<std::io::Result<String>>();
     let read = Form::read(Body::from_stream(endless), SMALL).await;
     assert!(matches!(read, Err(Failure::SlowForm(_))));

@@ -1,4 +1,5 @@
-//! What providers have, and taking it over. These pages wait for a provider, so links to them are `nofollow`.
+//! The pages that list and adopt existing zones and records at a provider. They wait for the provider, so links to them
+//! are `nofollow`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The pages of single documents, and the forms that create and edit them. One template does both.
+//! The pages of single resources, and the forms that create and edit them. A resource's two forms share one template.
 
 use super::{PLUGINS, PROVIDERS, Page, SITES, Source, page};
 

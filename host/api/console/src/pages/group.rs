@@ -37,7 +37,7 @@ pub(super) static PAGES: &[Page] = &[
     page(
         "/ui/audit",
         "audit.html",
-        // The entry that is not shown tells whether there is another page.
+        // Fetch one entry more than the page shows, to know whether there is a next page.
         &[("audit", "/api/v1/audit?find={find}&before={before?}&limit=51")],
     ),
     page("/ui/backups", "backups.html", &[("keyring", "/api/v1/key"), MEMBERS]),

@@ -19,7 +19,7 @@ pub(super) static PAGES: &[Page] = &[
         &[("diff", "/api/v1/dns/zones/{zone}/changes/{id}?limit=50&offset={offset?}")],
     ),
     Page {
-        // A preview reads and checks all that it would change, which may be a whole zone.
+        // The preview of a revert reads and checks every record that would change, which may be a whole zone.
         patience: Duration::from_secs(60),
         ..page(
             "/ui/dns/revert",

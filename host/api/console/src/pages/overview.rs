@@ -1,4 +1,4 @@
-//! The first page, and the search.
+//! The overview page and the search page.
 
 use serde_json::Value;
 
@@ -6,7 +6,7 @@ use super::clusters::clusters_of;
 use super::{PROVIDERS, Page, STATUS, page};
 use crate::url::encode;
 
-/// The overview has the events of so many clusters.
+/// The maximum number of clusters whose events the overview shows.
 const CLUSTERS_WITH_EVENTS: usize = 16;
 
 pub(super) static PAGES: &[Page] = &[
@@ -28,11 +28,12 @@ pub(super) static PAGES: &[Page] = &[
     },
 ];
 
-/// The events of clusters, what each site holds, and what the first steps depend on.
+/// The overview's follow-up requests: the events of clusters, what each site holds, and the data for the
+/// getting-started steps.
 fn overview(answers: &Value) -> Vec<(String, String)> {
     let status = &answers["status"];
     if status["group"]["leader"].is_null() {
-        // Unlike the status, they need one.
+        // Unlike the status, the follow-up requests need a leader.
         return Vec::new();
     }
     let clusters = status["clusters"].as_object().into_iter().flatten();

@@ -1,4 +1,4 @@
-//! The pages of the names that clients use.
+//! The pages of services: the DNS names that clients connect to.
 
 use serde_json::Value;
 
@@ -49,7 +49,7 @@ fn uptimes(answers: &Value) -> Vec<(String, String)> {
         .collect()
 }
 
-/// The cluster or the resource that a service points to, or follows.
+/// Requests the cluster and the site resource that a service points to or follows.
 fn dependencies(answers: &Value) -> Vec<(String, String)> {
     let service = &answers["service"];
     let cluster = [&service["target"], &service["follow"]].into_iter().find_map(|it| {

@@ -1,4 +1,4 @@
-//! The pages of whole sites, and of their plans, resources, hooks and windows.
+//! The pages of sites, and of their plans, resources, hooks and maintenance windows.
 
 use std::time::Duration;
 
@@ -21,7 +21,8 @@ pub(super) static PAGES: &[Page] = &[
             "sites/site.html",
             &[
                 ("site", "/api/v1/sites/{name}"),
-                // A live page must not use up the quotas of providers.
+                // This page refreshes itself, so it skips the provider checks, which would use up the providers' API
+                // quotas.
                 ("forecast", "/api/v1/sites/{name}/check?providers=false"),
                 SITES,
                 PLANS,
@@ -63,7 +64,7 @@ pub(super) static PAGES: &[Page] = &[
     ),
 ];
 
-/// The plan that has begun and not ended. There is one at most.
+/// Requests the site plan that is in progress. There is at most one.
 fn open_plan(answers: &Value) -> Vec<(String, String)> {
     let mut sites = answers["sites"]["sites"].as_array().into_iter().flatten();
     let id = sites.find_map(|site| site["plan"].as_u64());

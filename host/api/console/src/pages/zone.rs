@@ -1,10 +1,10 @@
-//! The pages of a zone: its record sets, one of them, and its plan.
+//! The pages of a zone: its record sets, a single record set, and its plan.
 
 use std::time::Duration;
 
 use super::{Page, Source, page};
 
-/// The zone's name and state. It reads only one name, however large the zone is.
+/// The request for a zone's name and state. It reads only the apex, so it is cheap for a zone of any size.
 const ZONE: Source = ("records", "/api/v1/dns/zones/{zone}/record-sets?name=%40&limit=1");
 
 pub(super) static PAGES: &[Page] = &[

@@ -14,7 +14,7 @@ pub(super) static PAGES: &[Page] = &[Page {
     )
 }];
 
-/// After an import: the names that could be services.
+/// After an import, requests the names in the zone that could become services.
 fn proposals(answers: &Value) -> Vec<(String, String)> {
     let zone = answers["records"]["zone"].as_str();
     let zone = zone.filter(|_| answers["result"]["dry_run"] == false);

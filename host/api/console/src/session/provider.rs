@@ -21,11 +21,11 @@ pub(crate) const CALLBACK: &str = "/ui/session/callback";
 const SIGN_IN: &str = "/api/v1/access/sign-in";
 const FOR_AN_ATTEMPT: &str = "; Max-Age=900";
 
-/// An extension of the console's requests: whether the member has an identity provider.
+/// A request extension that says whether this member has an identity provider configured.
 #[derive(Clone, Copy)]
 pub(crate) struct HasProvider(pub(crate) bool);
 
-/// Sends the visitor to the provider. The browser keeps the attempt, so any member can finish it.
+/// Sends the visitor to the identity provider. The sign-in attempt is stored in a cookie, so any member can finish it.
 pub(super) async fn begin(api: &Api, visitor: &Visitor, next: &str) -> Result<Response, Failure> {
     let provider = api.get(visitor, SIGN_IN).await?.body;
     let target =
@@ -36,7 +36,7 @@ pub(super) async fn begin(api: &Api, visitor: &Visitor, next: &str) -> Result<Re
     Ok(response)
 }
 
-/// `GET /ui/session/callback`
+/// `GET /ui/session/callback`: finishes the sign-in when the identity provider sends the visitor back.
 pub(crate) async fn callback(State(api): State<Arc<Api>>, visitor: Visitor) -> Response {
     match finish(&api, &visitor).await {
         Ok(response) => response,
@@ -63,8 +63,8 @@ async fn finish(api: &Api, visitor: &Visitor) -> Result<Response, Failure> {
     Ok(response)
 }
 
-/// A page that leads on by itself. A redirect would break the rule `form-action` on the way out, and on the way back it would count
-/// as a request of the provider's site.
+/// Renders a page that forwards to `target` with a `Refresh` header. An HTTP redirect to the identity provider would
+/// violate the CSP rule `form-action`, and one on the way back would count as a cross-site request.
 async fn forward(visitor: &Visitor, target: &str) -> Response {
     let mut response = render(
         visitor,
@@ -83,7 +83,8 @@ fn attempt_cookie(visitor: &Visitor) -> String {
     format!("{}-attempt", visitor.token_cookie())
 }
 
-/// The cookie is `Lax`, because it has to accompany the provider's redirect.
+/// Stores the sign-in attempt in a cookie. The cookie is `SameSite=Lax`, so that the browser sends it with the identity
+/// provider's redirect.
 fn set_attempt(response: &mut Response, visitor: &Visitor, value: &str, lifetime: &str) {
     let (name, value, secure) =
         (attempt_cookie(visitor), url::encode(value), secure(visitor.origin()));

@@ -1,5 +1,5 @@
-//! The settings of clusters, and where to import one that the group lacks. Which nodes and slots they have is no part of
-//! the desired state.
+//! The section for clusters: their settings, and where to import a missing cluster from. Nodes and slots are not part
+//! of the desired state.
 
 mod import;
 mod placement;
@@ -35,20 +35,21 @@ static INFO: SectionInfo = SectionInfo {
     ..SectionInfo::new("clusters", "cluster")
 };
 
-/// A cluster, as `namespace/cluster`.
+/// A cluster, named `namespace/cluster`.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct ClusterEntry {
-    /// Where it runs. A group that lacks it imports it from there.
+    /// Where the cluster's nodes run. If the group does not have the cluster yet, it imports it from these nodes.
     #[schemars(with = "Option<Value>")]
     import: Option<Seeds>,
-    /// Whether Portolan manages it, or only watches it. Without the field, that stays as it is.
+    /// Whether Portolan manages the cluster or only watches it. If omitted, the mode is not changed.
     mode: Option<Mode>,
-    /// Where it differs from the options of the members.
+    /// The cluster's settings that override the defaults in the members' options.
     settings: ClusterSettings,
-    /// How it balances itself. Without the field, it does not.
+    /// How the cluster's slots are balanced automatically. If omitted, automatic balancing is off.
     balancing: Option<Automatic>,
-    /// The site and the priority of nodes, by their addresses; other nodes have none. Without the field, all stay.
+    /// The site and priority of each node, by address. Nodes that are not listed get neither. If omitted, no placement
+    /// is changed.
     placement: Option<Placements>,
     tls: Option<Value>,
 }
@@ -66,7 +67,7 @@ fn normal(cluster: &ClusterEntry) -> Fields {
     )
 }
 
-/// Places a refusal within a field of the entry.
+/// Prefixes the path of a validation error with `field`. Other errors are returned unchanged.
 fn within(field: &str, error: impl Into<DesiredError>) -> DesiredError {
     match error.into().into_refusal() {
         Ok(refusal) => refusal.within(field).into(),
@@ -101,8 +102,9 @@ impl Section for Clusters {
         Ok(normal(&cluster))
     }
 
-    /// These are given when a cluster is created, which files do not do. A file that is silent about TLS must not
-    /// have passwords sent in clear.
+    /// Keeps the stored `import`, `placement`, `tls` and `mode` where a file omits them, because they are set when a
+    /// cluster is created, outside of files. In particular, omitting `tls` must not cause passwords to be sent in clear
+    /// text.
     fn inherit(&self, wanted: &mut Fields, stored: &Fields) {
         import::inherit(wanted, stored);
         for (field, none) in
@@ -166,7 +168,8 @@ impl Section for Clusters {
                 let warnings = report.into_iter().flat_map(|it| it.warnings);
                 context.notes.lock().extend(warnings.map(|it| format!("{}: {it}", change.name)));
             };
-            // Portolan steps back while it still has its old login, and takes over with the new one.
+            // Switch to watching before the login changes, and to managing after it, so that Portolan steps back with
+            // the old login and takes over with the new one.
             let switches = change.before.is_some() && differs("mode") && !context.is_rehearsal;
             if switches && mode == Mode::Watch {
                 note(shards.provisioner.set_mode(namespace, name, mode).await?);
@@ -180,7 +183,8 @@ impl Section for Clusters {
             } else if differs("import") || has_new(import::PASSWORD) {
                 import::set_login(context, (namespace, name), &seeds, [before, after]).await?;
             }
-            // Before the rest, because the nodes may refuse it. A rehearsal does not ask them.
+            // Change TLS before the other settings, because the nodes may refuse it. A rehearsal does not contact the
+            // nodes.
             if change.before.is_some() && (differs("tls") || has_new(TLS_KEY)) {
                 let tls = tls::wanted(before, after, context.is_rehearsal)?;
                 let set = shards.configurator.set_tls(namespace, name, tls, context.is_rehearsal);

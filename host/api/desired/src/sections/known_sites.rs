@@ -1,4 +1,5 @@
-//! The sites that hooks and windows may name. Their domain only knows those that run, and not those of a draft.
+//! Checks the site names in hooks and windows against a draft of the store. The sites domain cannot do this, because it
+//! knows only the sites that are in effect.
 
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::InvalidField;
@@ -11,7 +12,8 @@ use crate::error::DesiredError;
 use crate::section::{EntryChange, Section as _};
 use crate::state::Context;
 
-/// The changes whose `site` or `to` is neither a site of DNS steering nor that of a node, by their indexes.
+/// Finds the changes whose `site` or `to` names neither a DNS site nor the site of a node. Returns each error with the
+/// index of its change.
 pub(super) async fn unknown_sites(
     context: &Context<'_>,
     changes: &[&EntryChange],

@@ -1,4 +1,4 @@
-//! The trusted version of each plugin. Its component must be on a member already.
+//! The section for the trusted version of each plugin. The version's WebAssembly component must already be on a member.
 
 use portolan_access::{Scope, Target, Verb};
 use portolan_dns::InvalidField;
@@ -22,7 +22,7 @@ static INFO: SectionInfo =
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct TrustedVersion {
-    /// The SHA-256 of its component, which must be installed or in a plugin directory.
+    /// The SHA-256 of the plugin's component, which must be installed or in a plugin directory.
     digest: Digest,
 }
 
@@ -64,7 +64,8 @@ impl Section for Plugins {
             };
             let TrustedVersion { digest } = parse_with(&after.fields, &Value::Null)?;
             if !context.is_rehearsal {
-                // Its users were tried as they will be. Those that it does not fit yet are changed next.
+                // Force the change: the rehearsal has checked the plugin's users in their final form, and users that do
+                // not fit yet are changed by later steps.
                 plugins.accept(name, digest, who.name(), true).await?;
                 return Ok(());
             }

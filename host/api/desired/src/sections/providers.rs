@@ -41,8 +41,8 @@ fn normal(view: &BindingView) -> Fields {
     fields
 }
 
-/// The fields for the domain. A rehearsal that lacks a secret for the connection goes without, because no stand-in
-/// would pass as one.
+/// The body of a provider's write. If a rehearsal lacks the proxy login or the client key, they are left out, because a
+/// dummy value would fail validation.
 pub(super) fn body(change: &EntryChange) -> Value {
     let mut body = change.body();
     for path in change.missing_secrets() {
@@ -142,13 +142,13 @@ impl Section for ProviderResource {
     fn normalize(&self, name: &str, given: &mut Fields) -> Result<Fields, InvalidField> {
         refuse_name(given, "name")?;
         given.retain(|_, value| !value.is_null());
-        // Without the field, the domain would keep the stored ones.
+        // Send an empty `credentials` if the file has none: without the field, the stored credentials would be kept.
         given.entry("credentials").or_insert_with(|| json!({}));
         parse_with::<BindingSpec>(given, &Value::Null)?;
         Ok(normal(&parse_with(given, &defaults(name))?))
     }
 
-    /// Its hosts are grants, and so is the way to them.
+    /// Granting a provider new hosts, or changing how they are reached, also needs write access to plugins.
     fn also_needs(&self, change: &EntryChange) -> Option<(Scope, &'static str)> {
         let granted = change.before.as_ref().map(|it| it.list("hosts"));
         let mut hosts = change.after.as_ref()?.list("hosts").iter();
@@ -165,7 +165,7 @@ impl Section for ProviderResource {
             for view in context.state.steering.catalogue.bindings.list().await? {
                 let mut entry = SectionEntry::stored(&INFO, normal(&view), Some(view.revision));
                 let stored = store.load_binding(&view.name, Stale).await?;
-                // Credentials that cannot be opened count as missing, so that an apply can replace them.
+                // Credentials that cannot be decrypted count as missing, so that an apply can replace them.
                 if let Some(Ok(opened)) = stored.map(|it| store.unseal(&view.name, &it.document)) {
                     for (name, secret) in opened.credentials {
                         entry.secrets.insert(format!("credentials.{name}"), secret);

@@ -1,4 +1,5 @@
-//! The operator's own roles. Tokens are secrets that the group makes, so they are no part of the desired state.
+//! The section for custom roles. Tokens are secrets that the group generates, so they are not part of the desired
+//! state.
 
 use portolan_access::{Role, Scope, Target, Verb, decide};
 use portolan_dns::InvalidField;

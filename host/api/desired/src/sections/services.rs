@@ -1,4 +1,4 @@
-//! Services.
+//! The section for DNS services.
 
 use std::sync::LazyLock;
 
@@ -57,12 +57,12 @@ fn normal(service: &Service) -> Fields {
     fields
 }
 
-/// Refuses what a role that is limited to zones or clusters may not set on the route of a service either.
+/// Applies the limits of a role that is restricted to certain zones or clusters, as the API's route for a service does.
 async fn check_reach(context: &Context<'_>, change: &EntryChange) -> Result<(), DesiredError> {
     let Some(entry) = change.after.as_ref().or(change.before.as_ref()) else {
         return Ok(());
     };
-    // Who may not write the zone only gets a diff.
+    // Skip the checks for a client that may not write the zone: it can only get a diff.
     let may_write = context.may(Scope::Dns, Verb::Write, INFO.target(&change.name, entry));
     let has_all_zones = context.may(Scope::Dns, Verb::Write, Target::All);
     let follows = [&change.before, &change.after].map(|it| it.as_ref()?.fields.get("follow"));
@@ -191,7 +191,8 @@ impl Section for ServiceResource {
         Ok(normal(&service))
     }
 
-    /// Attributes that a file leaves out stay, and a check gets the name of its service when it is stored.
+    /// Keeps the stored attributes that a file omits, and adds the service's name to its health check as storing it
+    /// would.
     fn inherit(&self, wanted: &mut Fields, stored: &Fields) {
         let [own, before] = [&*wanted, stored]
             .map(|it| serde_json::from_value::<Attributes>(it.get("attributes")?.clone()).ok());
@@ -251,7 +252,8 @@ impl Section for ServiceResource {
         })
     }
 
-    /// The catalogue looks for loops of host names among the services that run, which the new ones do not yet.
+    /// Checks for loops of host names again. The catalogue's own check sees only the services in effect, not the new
+    /// ones in the draft.
     fn recheck<'a>(
         &'a self,
         context: &'a Context<'a>,

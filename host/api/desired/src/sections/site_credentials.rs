@@ -19,7 +19,8 @@ use crate::state::Context;
 static INFO: SectionInfo = SectionInfo {
     scope: Scope::Sites,
     secrets: &["value"],
-    // Otherwise a file without the value could have it sent to another server.
+    // The value must be given again with any change. Otherwise a file could redirect the stored secret to another
+    // server.
     keeps_secrets: false,
     is_reported: true,
     ..SectionInfo::new("site_credentials", "credential")
@@ -58,7 +59,8 @@ impl Section for CredentialResource {
                     SectionEntry::stored(&INFO, normal(&credential), Some(stored.modified));
                 match credentials.open(&credential.name).await {
                     Ok(it) => entry.secrets.insert("value".into(), it.value.as_str().into()),
-                    // It is sealed with a key that was lost, and a file can set it again.
+                    // The credential is encrypted with a lost key. Treat it as missing, so that a file can set it
+                    // again.
                     Err(SitesError::Conflict(_)) => None,
                     Err(error) => return Err(error.into()),
                 };

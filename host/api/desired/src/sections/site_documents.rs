@@ -1,4 +1,5 @@
-//! Hooks, their credentials, and windows. One declaration gives each its routes, its section and its audit.
+//! Hooks, their credentials, and maintenance windows. One declaration gives each its API routes, its section and its
+//! audit entries.
 
 use portolan_access::Scope;
 use portolan_api_types::resource::{NoOptions, Resource};
@@ -20,9 +21,9 @@ use crate::schema::entry_schema;
 use crate::section::{Entries, EntryChange, Section, SectionEntry, SectionFuture, SectionInfo};
 use crate::state::{Context, DesiredState};
 
-/// Declares resources that `Sites` keeps. `given` is what an operator has set of a view. `revision` is the one that
-/// guards an apply: none if the daemon also writes to the document. A resource with secrets has its section in a file of
-/// its own.
+/// Declares resources that `Sites` stores. `given` extracts the operator's settings from a view. `revision` is the
+/// revision that guards an apply, or `None` if the daemon also writes to the document. A resource with secrets
+/// implements its section in a separate file.
 macro_rules! declare {
     ($(
         $resource:ident in $collection:ident {
@@ -32,10 +33,10 @@ macro_rules! declare {
             $(section: $key:literal of $spec:ty, revision: $revision:expr,)?
         }
     )*) => {
-        /// Each comes after those that it needs.
+        /// The sections of the declared resources, each after the sections that it depends on.
         pub(super) const SECTIONS: &[&dyn Section] = &[$(&$resource),*];
 
-        /// Visits them all.
+        /// Calls the visitor for each declared resource: credentials, hooks and windows.
         pub fn visit_site_documents(visitor: &mut impl Visitor) {
             $(visitor.visit::<$resource>();)*
         }
@@ -166,7 +167,7 @@ fn normal(name: &str, spec: &impl Serialize) -> Fields {
     without(spec, &json!({"name": name}))
 }
 
-/// Reads a body that may leave out its name.
+/// Parses a resource's body. Its `name` may be omitted, and otherwise must match the name in the path.
 pub(super) fn parse<T: DeserializeOwned>(name: &str, mut body: Value) -> Result<T, InvalidField> {
     let Some(fields) = body.as_object_mut() else {
         return Err(InvalidField::new("", "the body must be a JSON object"));
@@ -174,7 +175,7 @@ pub(super) fn parse<T: DeserializeOwned>(name: &str, mut body: Value) -> Result<
     if *fields.entry("name").or_insert_with(|| name.into()) != name {
         return Err(InvalidField::new("name", "differs from the name in the path; leave it out"));
     }
-    // serde would repeat a secret that was written as a number.
+    // Reject a numeric secret here, because serde's error message would quote it.
     if body["value"].is_number() {
         return Err(InvalidField::new("value", "must be a text"));
     }

@@ -1,4 +1,4 @@
-//! Site resources.
+//! The section for site resources.
 
 use portolan_access::Scope;
 use portolan_api_types::resource::NoOptions;
@@ -36,7 +36,7 @@ fn normal(resource: &SiteResource) -> Fields {
 fn parsed(name: &str, mut body: Value) -> Result<SiteResource, InvalidField> {
     if let Some(fields) = body.as_object_mut() {
         fields.retain(|_, value| !value.is_null());
-        // serde would repeat a secret that is no text.
+        // Reject secrets that are not strings here, because serde's error message would quote them.
         let is_wrong = |field: &&&str| match (**field, fields.get(**field)) {
             ("credentials", Some(all)) => {
                 !all.as_object().is_some_and(|it| it.values().all(Value::is_string))
@@ -132,7 +132,8 @@ impl Section for SiteResources {
             for stored in resources.list().await? {
                 let shown = stored.document.resource;
                 let resource = match resources.open(&shown.name).await {
-                    // It is sealed with a key that was lost, and a file can set it again.
+                    // The secrets are encrypted with a lost key. Treat them as missing, so that a file can set them
+                    // again.
                     Err(SitesError::Conflict(_)) => shown,
                     opened => opened?,
                 };
@@ -154,7 +155,7 @@ impl Section for SiteResources {
             let Some(after) = &change.after else {
                 return Ok(resources.delete(name, expected).await?);
             };
-            // The same request may name another version of the plugin.
+            // Validate against the plugin version that this request trusts, which may differ from the current one.
             let version = after.text("plugin").and_then(|it| context.providers.version(it));
             resources.set(parsed(name, body(change))?, expected, version.as_ref()).await?;
             Ok(())

@@ -1,4 +1,4 @@
-//! Sites. A drain or a forced state is an order for the moment, and stays as it is.
+//! The section for sites. `apply` does not change drains or forced states.
 
 use portolan_access::Scope;
 use portolan_api_types::dns::SiteResource;
@@ -21,10 +21,10 @@ use crate::state::{Context, DesiredState};
 
 const INFO: SectionInfo = SectionInfo { is_batched: true, ..SectionInfo::new("sites", "site") };
 
-/// The `fallback` of a site that takes over no lines. The API says `null`, which TOML does not have.
+/// The `fallback` value of a site that takes over no lines. The API uses `null`, which TOML cannot express.
 const NEVER: &str = "none";
 
-/// Brings the `lines` and the `fallback` of a site, or of a service's override, into their one form.
+/// Normalizes the `lines` and `fallback` of a site or of a service's override.
 pub(super) fn shorten_choice(fields: &mut Fields) {
     let lines = fields.get_mut("lines").and_then(Value::as_array_mut);
     for line in lines.into_iter().flatten() {
@@ -46,20 +46,20 @@ pub(super) fn shorten_check(fields: &mut Fields) {
     let required =
         json!({"type": check["type"], "port": check["port"], "command": check["command"]});
     let short = Value::from(without(check, &defaults_of::<Check>(&required)));
-    // A default may depend on another field.
+    // Use the short form only if it parses to the same check: a default may depend on another field.
     if parse::<Check>(&short).is_ok_and(|it| json!(it) == *check) {
         *check = short;
     }
 }
 
-/// Spells a `fallback` as the API does.
+/// Converts `fallback = "none"` to the API's `null`.
 pub(super) fn read_never(fields: &mut Fields) {
     if let Some(fallback) = fields.get_mut("fallback").filter(|it| **it == NEVER) {
         *fallback = Value::Null;
     }
 }
 
-/// Adds that spelling to the schema of a site or an override.
+/// Allows `"none"` for `fallback` in the schema of a site or an override.
 pub(super) fn allow_never(schema: &mut Value) {
     let fallback = &mut schema["properties"]["fallback"];
     *fallback = json!({

@@ -1,4 +1,4 @@
-//! Webhooks.
+//! The section for webhooks.
 
 use portolan_access::Scope;
 use portolan_alerts::{WebhookSpec, WebhookView};
@@ -145,7 +145,7 @@ impl Section for WebhookResource {
             let Some(after) = &change.after else {
                 return Ok(webhooks.delete(name, expected).await?);
             };
-            // The same request may name another version of the plugin.
+            // Validate against the plugin version that this request trusts, which may differ from the current one.
             let version = after.text("plugin").and_then(|it| context.providers.version(it));
             webhooks.put_for(name, body(change), expected, version.as_ref()).await?;
             Ok(())
@@ -153,7 +153,8 @@ impl Section for WebhookResource {
     }
 }
 
-/// The hosts of a plugin are grants, and so is the way to them.
+/// Returns the plugins scope and the field if a change grants a plugin new hosts or changes how they are reached, which
+/// needs write access to plugins.
 pub(super) fn new_grant(change: &EntryChange) -> Option<(Scope, &'static str)> {
     let granted = change.before.iter().flat_map(|it| it.list("hosts"));
     let wanted = change.after.as_ref()?.list("hosts");
@@ -165,7 +166,7 @@ pub(super) fn new_grant(change: &EntryChange) -> Option<(Scope, &'static str)> {
     field.map(|field| (Scope::Plugins, field))
 }
 
-/// Puts granted hosts in order, and writes those that are not private as texts.
+/// Sorts the granted hosts, and writes those that are not private as plain strings.
 pub(super) fn normalize_hosts(fields: &mut Fields) {
     let hosts = fields.get_mut("hosts").and_then(Value::as_array_mut);
     for host in hosts.into_iter().flatten().filter(|it| it["private"] == false) {

@@ -1,4 +1,5 @@
-//! Whether zones are signed, and whether they are only watched. Their record sets are in `records`.
+//! The section for zones: whether each is signed, and whether it is only watched. The module `records` handles their
+//! record sets.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +25,8 @@ use crate::section::{
 };
 use crate::state::Context;
 
-/// How long signing waits for the first round of a new zone, which makes the embedded DNS server answer for it.
+/// How long enabling DNSSEC waits for a new zone's first reconciliation, after which the embedded DNS server serves the
+/// zone.
 const FIRST_ROUND: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(50);
 
@@ -39,20 +41,20 @@ static INFO: SectionInfo = SectionInfo {
     ..SectionInfo::new(ZONES, "zone")
 };
 
-/// A zone. A provider must have it among its `zones`.
+/// A zone. It must be listed in the `zones` of a provider.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[allow(dead_code, reason = "`records` reads the other fields")]
 struct ZoneEntry {
-    /// Whether the embedded DNS server signs it. Without the field, that stays as it is.
+    /// Whether the embedded DNS server signs the zone. If omitted, signing is not changed.
     dnssec: Option<Signing>,
-    /// Whether Portolan manages it, or only watches it. Without the field, that stays as it is.
+    /// Whether Portolan manages the zone or only watches it. If omitted, the mode is not changed.
     mode: Option<Mode>,
-    /// Its record sets. Without the field, they stay as they are.
+    /// The zone's record sets. If omitted, the record sets are not changed.
     records: Option<Vec<Value>>,
     /// The TTL of the record sets that give none, in seconds.
     ttl: Option<u32>,
-    /// Names whose record sets others keep, so that they are not pruned. `*.k8s` stands for all names below `k8s`.
+    /// Names whose record sets are managed elsewhere and are never pruned. `*.k8s` matches all names below `k8s`.
     ignore: Option<Vec<String>>,
 }
 
@@ -67,7 +69,7 @@ enum Signing {
     },
 }
 
-/// The parent's servers of a zone that is to be signed.
+/// The `parent_servers` of a zone's entry, or `None` if the zone is not to be signed.
 fn parent_servers(fields: &Fields) -> Result<Option<Vec<String>>, InvalidField> {
     let zone: ZoneEntry = parse_with(fields, &Value::Null)?;
     Ok(match zone.dnssec {
@@ -81,7 +83,7 @@ fn mode_in(fields: &Fields) -> Mode {
     Mode::of(fields.get(MODE) == Some(&json!(Mode::Watch)))
 }
 
-/// Whether a change leaves a zone watched. That has to be stored before the zone's provider and records are.
+/// Whether a change leaves a zone in watch mode. Such a change must be stored before the zone's provider and records.
 pub(crate) fn is_watching(change: &EntryChange) -> bool {
     change.section.info().key == ZONES
         && change.after.as_ref().is_some_and(|it| mode_in(&it.fields) == Mode::Watch)
@@ -179,7 +181,7 @@ impl Section for Zones {
             };
             catalogue.bindings.check_signable(&zone).await?;
             if !store.desired_zones(Linearizable).await?.contains(&zone) {
-                // A zone gets rounds once it has a list of records, even an empty one.
+                // Store an empty list of records: a zone is reconciled only once it has a list.
                 let options = EditOptions::default();
                 catalogue.records.edit(&zone, &[], options).await?;
             }

@@ -1,4 +1,4 @@
-//! Who changed what, as a list or as a stream.
+//! The audit log, as a list or as a stream of events.
 
 use axum::extract::State;
 use axum::response::sse::Event;
@@ -11,24 +11,25 @@ use crate::params::Params;
 use crate::sse::{self, Journal};
 use crate::{ApiError, Shared};
 
-/// How many entries an answer has, unless the client asks for another number.
+/// The default number of audit entries in a response.
 const USUAL: usize = 100;
-/// The most entries of one answer.
+/// The maximum number of audit entries in a response.
 const MOST: usize = 1_000;
 
-/// `?after=<id>&limit=100`, or `?watch`.
+/// The query of the audit log: `?after=<id>&limit=100`, or `?watch`.
 #[derive(Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct AuditQuery {
-    /// The id of the last entry that the client has.
+    /// Lists only entries after the one with this id.
     after: Option<String>,
-    /// Only entries that have each word of this, in any case. Not with `after` or `watch`.
+    /// Lists only entries that contain every word of this text, ignoring case. Cannot be combined with `after` or
+    /// `watch`.
     find: Option<String>,
-    /// Only entries before the one with this id. Not with `after` or `watch`.
+    /// Lists only entries before the one with this id. Cannot be combined with `after` or `watch`.
     before: Option<String>,
-    /// The most entries, up to 1,000.
+    /// The maximum number of entries, up to 1,000.
     limit: usize,
-    /// Whether to send each entry as it happens.
+    /// Whether to stream new entries as server-sent events.
     #[serde(deserialize_with = "sse::flag")]
     watch: bool,
 }
@@ -39,8 +40,8 @@ impl Default for AuditQuery {
     }
 }
 
-/// `GET /api/v1/audit`: the last entries, or the first ones after `after`, oldest first. With `?watch` as
-/// server-sent events, starting after the one that `Last-Event-ID` names, or with the oldest that is kept.
+/// `GET /api/v1/audit`: the latest entries, or the first ones after `after`, oldest first. With `?watch`, streams
+/// entries as server-sent events, starting after `Last-Event-ID` or with the oldest entry kept.
 pub(crate) async fn list(
     State(state): Shared,
     Params(query): Params<AuditQuery>,

@@ -17,7 +17,8 @@ pub(crate) async fn provider(State(state): Shared) -> Result<Json<IdentityProvid
     Ok(Json(IdentityProvider { authorization_url: state.access.authorization_url().await? }))
 }
 
-/// `POST /api/v1/access/sign-in`. The route is public, so its guard neither audits it nor slows down guesses.
+/// `POST /api/v1/access/sign-in`. The route is public, so this handler itself audits the request and throttles failed
+/// attempts.
 pub(crate) async fn sign_in(
     State(state): Shared,
     client: Client,

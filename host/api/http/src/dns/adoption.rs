@@ -1,4 +1,5 @@
-//! Taking over what a provider has. Only a failover changes anything there.
+//! Routes that adopt existing zones and records from a provider. Of these, only a failover changes records at the
+//! provider.
 
 use axum::extract::State;
 use http::StatusCode;
@@ -42,7 +43,7 @@ pub(crate) fn routes() -> Vec<Route> {
     ]
 }
 
-/// A client's right beyond the zone of the path, which the guard has checked.
+/// Whether the client has a right on all zones. The guard has checked only the zone in the path.
 struct AllZones(Result<(), ApiError>);
 
 impl AllZones {

@@ -19,7 +19,7 @@ use crate::params::{Names, Params};
 use crate::route::{Route, route};
 use crate::{ApiError, Shared};
 
-/// The query of the list of what was sent to all providers, besides the provider.
+/// The page size of the list of changes that were sent to providers.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct HistoryLimit {

@@ -1,5 +1,5 @@
-//! The hosts of a provider account are grants: they say where its plugin may send credentials. So are its proxy and
-//! the other [`GRANT_FIELDS`]. Who manages DNS may not always grant.
+//! Access checks for a provider's grants. Its hosts, its proxy and the other [`GRANT_FIELDS`] decide where its plugin
+//! may send credentials, so changing them needs more than the right to manage DNS.
 
 use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::dns::ProviderResource;
@@ -26,8 +26,8 @@ impl Rights<ProviderResource> for Grants {
     }
 }
 
-/// Refuses a change that grants more, unless the client may change grants. Returns the revision that the
-/// change must be based on, so that it holds for what was compared.
+/// Refuses a change that extends a provider's grants, unless the client may write plugins. Returns the revision that
+/// the write must expect, so that the provider cannot change after this check.
 async fn check(
     write: WriteRequest<'_>,
     change: &Value,

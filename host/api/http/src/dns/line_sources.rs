@@ -16,7 +16,8 @@ use crate::resource::{ByScope, routes_at};
 use crate::route::{Route, route};
 use crate::{ApiError, Shared};
 
-/// The command line reads larger files itself, and sends their networks packed.
+/// The size limit of an uploaded line source. The command line parses larger files itself, and uploads their networks
+/// in packed form.
 const FILE_LIMIT: usize = 64 << 20;
 
 #[inline]
@@ -37,7 +38,7 @@ pub(crate) fn routes() -> impl Iterator<Item = Route> {
     documents.into_iter().chain(actions)
 }
 
-/// `PUT /api/v1/dns/line-sources/{name}/networks`: the body is the file.
+/// `PUT /api/v1/dns/line-sources/{name}/networks`: imports the networks from the file in the body.
 async fn import(
     State(state): Shared,
     Names(name): Names,
@@ -75,7 +76,7 @@ async fn discard(
     Ok(Json(state.steering.line_data.discard(&name).await?))
 }
 
-/// `GET /api/v1/dns/line-lookup`: as this member would answer, with or without a leader.
+/// `GET /api/v1/dns/line-lookup`: the line to which this member maps a client address. Works without a leader.
 async fn lookup(
     State(state): Shared,
     Params(ClientAddress { address }): Params<ClientAddress>,

@@ -17,17 +17,17 @@ use crate::{ApiError, Shared};
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct CheckQuery {
-    /// Those whose target, or one of whose purposes, contains this, in any case.
+    /// Lists only checks whose target or one of whose purposes contains this text, ignoring case.
     find: String,
-    /// Lists those first that a member sees down.
+    /// Lists first the checks that at least one member sees as down.
     troubled_first: bool,
-    /// How many to skip.
+    /// The number of checks to skip.
     offset: usize,
-    /// The most checks; all if it is left out.
+    /// The maximum number of checks. If omitted, all are listed.
     limit: Option<usize>,
 }
 
-/// `GET /api/v1/dns/services`: those of the zones that the client may read.
+/// `GET /api/v1/dns/services`: lists the services in the zones that the client may read.
 pub(crate) async fn services(
     State(state): Shared,
     client: Client,

@@ -90,7 +90,7 @@ async fn get(
     Ok(set.into())
 }
 
-/// The `ETag` that a set has now; none if it does not exist.
+/// The current `ETag` of a record set, or `None` if the set does not exist.
 async fn current(state: &ApiState, address: &SetAddress) -> Result<Option<Revision>, ApiError> {
     let records = &state.steering.catalogue.records;
     revision(records.get_set(address), |set| set.tag()).await
@@ -117,7 +117,7 @@ async fn patch(
 ) -> Found<RecordSetView> {
     let (records, address) = (&state.steering.catalogue.records, address(path, query));
     let change = |tag| records.patch_set(&address, body.clone(), tag);
-    // A patch can create the set.
+    // Evaluate the preconditions even if the set does not exist, because a patch can create it.
     let conditions = conditions.even_if_absent();
     Ok(conditions.apply(|| current(&state, &address), change).await?.into())
 }
@@ -165,7 +165,8 @@ async fn switch(
     Ok(conditions.apply(|| current(state, &address), change).await?.into())
 }
 
-/// `PATCH /api/v1/dns/zones/{zone}/records`: edits of several sets. Its conditions are about the whole zone.
+/// `PATCH /api/v1/dns/zones/{zone}/records`: edits several record sets. Preconditions such as `If-Match` refer to the
+/// whole zone.
 pub(crate) async fn edit(
     State(state): Shared,
     Names(zone): Names,

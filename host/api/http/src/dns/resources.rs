@@ -1,4 +1,4 @@
-//! Providers, sites and services, as steering stores them.
+//! The routes that list, read, write and delete providers, sites and services.
 
 use portolan_access::{Scope, Verb};
 use portolan_api_types::dns::{

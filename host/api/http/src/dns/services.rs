@@ -1,4 +1,4 @@
-//! An operator's orders to a service, and its servers.
+//! Actions on a service, and the list of its servers.
 
 use axum::extract::State;
 use portolan_api_types::dns::{FigureReport, Figures, OneLine, ReleasedLines};
@@ -12,7 +12,8 @@ use crate::params::{Names, Params};
 use crate::resource::{Change, WriteRequest, hidden};
 use crate::{ApiError, Shared};
 
-/// `POST /api/v1/dns/services/{name}/fail-back[?line=]`: its lines return to the sites that they wait for.
+/// `POST /api/v1/dns/services/{name}/fail-back[?line=]`: moves the service's lines that are waiting to fail back to
+/// their sites now.
 pub(crate) async fn fail_back(
     State(state): Shared,
     client: Client,
@@ -25,7 +26,8 @@ pub(crate) async fn fail_back(
     Ok(Json(services.fail_back(&name, line.as_ref(), revision).await?))
 }
 
-/// `PATCH /api/v1/dns/services/{name}/figures`: the demand of its lines and the load of its sites, for its policy.
+/// `PATCH /api/v1/dns/services/{name}/figures`: reports the demand on a service's lines and the load of its sites, as
+/// input for its policy.
 pub(crate) async fn report_figures(
     State(state): Shared,
     client: Client,
@@ -38,7 +40,7 @@ pub(crate) async fn report_figures(
     Ok(Json(policies.report(&name, &report, revision).await?))
 }
 
-/// `GET /api/v1/dns/services/{name}/servers`: their states, response times and certificates.
+/// `GET /api/v1/dns/services/{name}/servers`: the state, response time and certificate of each of a service's servers.
 pub(crate) async fn servers(
     State(state): Shared,
     client: Client,

@@ -1,4 +1,4 @@
-//! An operator's orders to a site.
+//! Actions on a site: drain, resume and force.
 
 use axum::extract::State;
 use portolan_api_types::dns::{ForceOptions, ForcedTo, SiteView};
@@ -8,17 +8,19 @@ use crate::params::{Names, Params};
 use crate::replies::Found;
 use crate::{ApiState, Shared};
 
-/// `POST /api/v1/dns/sites/{code}/drain`: moves its lines to other sites, if any can serve them.
+/// `POST /api/v1/dns/sites/{code}/drain`: moves the site's lines to other sites, if any can serve them.
 pub(crate) async fn drain(State(state): Shared, Names(code): Names) -> Found<SiteView> {
     order(&state, &code, SiteOrder::Drain).await
 }
 
-/// `POST /api/v1/dns/sites/{code}/resume`: its health checks decide again.
+/// `POST /api/v1/dns/sites/{code}/resume`: ends a drain or a forced state, so that health checks decide the site's
+/// state again.
 pub(crate) async fn resume(State(state): Shared, Names(code): Names) -> Found<SiteView> {
     order(&state, &code, SiteOrder::Resume).await
 }
 
-/// `POST /api/v1/dns/sites/{code}/force?to=up|down`: it counts as up, or down, whatever its checks say.
+/// `POST /api/v1/dns/sites/{code}/force?to=up|down`: makes the site count as up or down, regardless of its health
+/// checks.
 pub(crate) async fn force(
     State(state): Shared,
     Names(code): Names,

@@ -28,7 +28,8 @@ use crate::replies::{Document, Found};
 use crate::route::{Download, Route, route};
 use crate::{ApiError, ApiState, Shared};
 
-/// A table of 100,000 records takes some six megabytes. The command line reads larger files itself.
+/// The size limit of an uploaded zone file. A table of 100,000 records takes about six megabytes. The command line
+/// parses larger files itself.
 const FILE_LIMIT: usize = 16 << 20;
 
 #[inline]
@@ -117,7 +118,7 @@ async fn read(
     client.reserve_for_file(&bytes).await?;
     let memory = client.memory.clone();
     let file = computed(move || {
-        // The work goes on if the client hangs up.
+        // Hold the memory reservation in the worker, which keeps running if the client disconnects.
         let _memory = memory;
         let context = ImportContext { lacks_name_servers, include: None };
         let file = FileImport::read_in(context, &zone, &bytes, &options);
@@ -176,7 +177,7 @@ async fn export(
         })
     });
     let text = text.await?;
-    // The name of a classless reverse zone has a slash.
+    // Replace the slash that the name of a classless reverse zone contains, so that it is a valid file name.
     let name = format!("{}.{extension}", zone.as_str().replace('/', "_"));
     let headers = [
         (header::CONTENT_TYPE, media_type.to_owned()),

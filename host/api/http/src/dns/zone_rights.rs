@@ -1,6 +1,7 @@
 //! What a role that is limited to some zones may do with services, and what it sees of sites.
 //!
-//! The path of a service does not name its zone, so the guard lets such a role pass, and the handlers decide here.
+//! The URL of a service does not name its zone, so the guard admits a role that is limited to zones, and the handlers
+//! check the zone with this module.
 
 use http::StatusCode;
 use portolan_access::{Scope, Target, Verb};
@@ -54,8 +55,8 @@ fn may_change_all(client: &Client, scope: Scope) -> bool {
     client.may(scope, Verb::Write, Target::All).is_ok()
 }
 
-/// A site as a client sees it. A role with some zones gets what its services depend on, but not how the site is checked
-/// or how its addresses are detected.
+/// Redacts a site for a client. A role that is limited to zones sees what its services depend on, but not how the site
+/// is checked or how its addresses are detected.
 pub(crate) fn site(client: &Client, mut view: SiteView) -> SiteView {
     if client.may(Scope::Dns, Verb::Read, Target::All).is_err() {
         let site = &mut view.site;
@@ -67,8 +68,8 @@ pub(crate) fn site(client: &Client, mut view: SiteView) -> SiteView {
     view
 }
 
-/// Refuses a change of a service that reaches beyond the client's zones. Returns the revision that the change must be
-/// based on, so that it holds for what was checked.
+/// Refuses a change of a service that reaches beyond the client's zones. Returns the revision that the write must
+/// expect, so that the service cannot change after this check.
 pub(super) async fn check(
     write: WriteRequest<'_>,
     change: Change<'_>,
@@ -86,7 +87,7 @@ pub(super) async fn check(
     if let Some(Service { zone, .. }) = &before
         && let Err(refusal) = may(client, Verb::Write, zone)
     {
-        // The refusal names the zone.
+        // The refusal names the service's zone, so only a client that may read that zone gets it.
         return Err(match (may_read(client, zone), is_put) {
             (true, _) => refusal,
             (false, true) => forbidden(message!(
@@ -137,7 +138,8 @@ async fn check_reach(
     if may_change_all(client, Scope::Dns) {
         return Ok(());
     }
-    // Its records would show the addresses of the cluster's nodes.
+    // Targeting a cluster needs read access to it, because the service's records would reveal the addresses of its
+    // nodes.
     if let portolan_lines::Target::Cluster(it) = &service.target
         && before.is_none_or(|before| before.target != service.target)
     {
@@ -157,8 +159,8 @@ async fn check_reach(
     field.map_or(Ok(()), |it| Err(forbidden(it.message).at(it.at)))
 }
 
-/// A service that follows a cluster has a say in where its masters are replaced. So it takes the right to change that
-/// cluster to begin or to end that.
+/// Requires write access to the cluster that a service follows, because such a service influences where the cluster's
+/// masters fail over. Applies both to starting and to stopping to follow.
 fn may_steer(client: &Client, service: Option<&Service>) -> Result<(), ApiError> {
     let Some(it) = service.and_then(|it| it.follow.as_ref()) else {
         return Ok(());

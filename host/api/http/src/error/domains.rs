@@ -1,5 +1,5 @@
-//! The one place where a domain error gets its HTTP status and its code. Both follow from its kind, except where a
-//! release has promised others.
+//! The one place where domain errors are mapped to an HTTP status and an error code. Both follow from the error's kind,
+//! except where a release has promised other values.
 
 use http::StatusCode;
 use portolan_access::{

@@ -1,4 +1,4 @@
-//! Whether a member that is not ready is still the best that its group has.
+//! Decides whether a member that is not ready should still get traffic, because no other member is ready.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -8,7 +8,8 @@ use portolan_consensus::Member;
 use reqwest::Client;
 use reqwest::redirect::Policy;
 
-/// Asks as a load balancer does. The members' protocol and certificates may be the very reason why this member is not ready.
+/// Probes other members over plain HTTPS without verifying certificates, as a load balancer does. The peer protocol or
+/// its certificates may be the reason why this member is not ready.
 static PROBER: LazyLock<Option<Client>> = LazyLock::new(|| {
     let _ = rustls::crypto::ring::default_provider().install_default();
     Client::builder()

@@ -1,4 +1,4 @@
-//! `/api/v1/leases`. A lease is the business of its holder, and of those who have the right to all keys.
+//! `/api/v1/leases`. A lease is accessible to its holder, and to clients with rights on all keys.
 
 use axum::extract::State;
 use axum::response::NoContent;
@@ -26,7 +26,7 @@ pub(crate) struct Leases {
 pub(crate) struct LeaseWithKeys {
     #[serde(flatten)]
     lease: Lease,
-    /// The keys that end with it, as far as the client may read them.
+    /// The keys that are deleted when the lease ends. Only keys that the client may read are listed.
     keys: Vec<Key>,
 }
 

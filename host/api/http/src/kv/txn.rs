@@ -1,4 +1,4 @@
-//! `POST /api/v1/kv/txn`.
+//! Key-value transactions: `POST /api/v1/kv/txn`.
 
 use axum::extract::{Request, State};
 use base64::Engine as _;
@@ -15,10 +15,10 @@ use crate::identity::Client;
 use crate::json::{self, Encoded};
 use crate::{ApiError, Shared};
 
-/// The store takes 8 MiB at once; JSON needs more for them.
+/// The size limit of a transaction's body. The store accepts 8 MiB per transaction, which takes more as JSON.
 const BODY_LIMIT: usize = 16 << 20;
 
-/// The role must allow both branches, whichever is taken.
+/// Runs a transaction. The client's role must allow the operations of both branches, whichever is taken.
 pub(crate) async fn run(
     State(state): Shared,
     client: Client,
@@ -46,7 +46,7 @@ pub(crate) async fn run(
     encoded(bytes, encode).await
 }
 
-/// Converts a list; an error names the place in it.
+/// Converts each item of a list. An error names the item's position, such as `then[2]`.
 fn each<T, U>(
     field: &str,
     list: Vec<T>,

@@ -1,4 +1,5 @@
-//! `GET /api/v1/kv/watch`: changes as server-sent events. Their text is written once for all watchers of a prefix.
+//! `GET /api/v1/kv/watch`: streams changes as server-sent events. Each event is encoded once for all watchers of a
+//! prefix.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -26,9 +27,10 @@ use crate::{ApiError, Shared};
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct WatchQuery {
-    /// Only keys that begin with this.
+    /// Watches only keys with this prefix.
     prefix: String,
-    /// The changes after this revision, which is that of a list; otherwise from now on. `Last-Event-ID` wins.
+    /// Streams the changes after this revision, usually that of a list. By default the watch starts now.
+    /// `Last-Event-ID` takes precedence.
     from: Option<Revision>,
     /// Compresses the stream with gzip.
     #[serde(deserialize_with = "flag")]
@@ -40,9 +42,9 @@ pub(crate) struct WatchQuery {
 enum WatchEvent {
     /// The events `put` and `delete`.
     Change(Item),
-    /// The event `progress`: nothing else has changed up to its id.
+    /// The event `progress`: the watched keys have no further changes up to this event's id.
     Progress { revision: Revision },
-    /// The event `error`, which is the last one.
+    /// The event `error`, after which the stream ends.
     End { error: ApiError },
 }
 
@@ -74,7 +76,7 @@ pub(crate) async fn watch(
     let headers = [
         ("content-type", "text/event-stream"),
         ("cache-control", "no-cache"),
-        // nginx would hold events back.
+        // Without this header, nginx would buffer the events.
         ("x-accel-buffering", "no"),
     ];
     Ok((headers, encoding, body).into_response())
@@ -85,7 +87,7 @@ pub(crate) fn describe(operation: &mut Operation<'_>) {
     operation.fails(&[409]);
 }
 
-/// A header that cannot be read is an error: beginning elsewhere would lose changes.
+/// Parses `Last-Event-ID`. An invalid value is an error, because resuming at another position would lose changes.
 fn last_event(headers: &HeaderMap) -> Result<Option<Position>, ApiError> {
     let Some(id) = headers.get("last-event-id").filter(|id| !id.is_empty()) else {
         return Ok(None);
@@ -97,14 +99,14 @@ fn last_event(headers: &HeaderMap) -> Result<Option<Position>, ApiError> {
     })
 }
 
-/// The body of one watch.
+/// The response body of one watch: a stream of server-sent events.
 struct EventStream {
     watcher: Watcher,
     gzip: Option<GzipStream>,
 }
 
 impl EventStream {
-    /// The next events, and itself unless it has ended.
+    /// Returns the next encoded events, and the stream itself unless it has ended.
     async fn next(mut self) -> (Bytes, Option<Self>) {
         let piece = match self.update().await {
             Ok(WatchUpdate::Changes(changes)) => match &mut self.gzip {
@@ -125,7 +127,7 @@ impl EventStream {
         (piece, Some(self))
     }
 
-    /// The next update, whose changes are encoded.
+    /// Waits for the next update, and encodes its changes in advance, on another thread if they are large.
     async fn update(&mut self) -> Result<WatchUpdate, ApiError> {
         let update = self.watcher.next().await?;
         if let WatchUpdate::Changes(changes) = &update {
@@ -135,7 +137,7 @@ impl EventStream {
         Ok(update)
     }
 
-    /// The bytes of an event that no other watch shares.
+    /// Encodes an event that is not shared with other watchers, compressing it if the stream uses gzip.
     async fn own(&mut self, text: String) -> Bytes {
         match &mut self.gzip {
             Some(gzip) => gzip.add(&Deflated::of(text.into()).await),

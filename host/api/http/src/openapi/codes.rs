@@ -1,10 +1,10 @@
-//! Every error of the API, and its answer in each form.
+//! The list of all API error codes, and the OpenAPI description of the error responses in each format.
 
 use serde_json::{Value, json};
 
 use crate::form::Form;
 
-/// Status, code and meaning.
+/// The HTTP status, code and meaning of every API error.
 #[rustfmt::skip]
 const CODES: &[(u16, &str, &str)] = &[
     (400, "bad_host", "the header `Host` is missing or malformed"),
@@ -95,7 +95,7 @@ const CODES: &[(u16, &str, &str)] = &[
     (507, "store_full", "the store has reached its limit, or a disk is nearly full; deletes still work"),
 ];
 
-/// The answer with this status; none if the form reports errors with 200.
+/// The OpenAPI response object for errors with this status. `None` if the format reports errors with status 200.
 pub(super) fn failure(form: Form, status: u16) -> Option<Value> {
     let codes = CODES.iter().filter(|it| it.0 == status);
     let meanings = codes.clone().map(|(_, code, meaning)| format!("- `{code}`: {meaning}"));
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn the_codes_are_those_of_the_sources() {
+    fn the_listed_error_codes_match_the_codes_in_the_source() {
         let text = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"))
             .replace(";Self::new(status,", ",")
             .replace("TLS_REQUIRED", "\"tls_required\"");

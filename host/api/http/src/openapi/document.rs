@@ -1,4 +1,4 @@
-//! The whole description.
+//! Builds the complete OpenAPI document.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -15,7 +15,7 @@ use crate::route::Route;
 const INTRODUCTION: &str = "Any member accepts any request. Reads are linearizable unless they ask for less. On \
     loopback no token is needed, unless the member is told to require one.";
 
-/// The description of these routes, which are grouped by their tags.
+/// Builds the OpenAPI document for a table of routes that is grouped by tag.
 pub(crate) fn document(table: &[(&str, Vec<Route>)]) -> Value {
     let mut schemas = Schemas::new();
     let mut paths: BTreeMap<String, Map<String, Value>> = BTreeMap::new();
@@ -41,7 +41,8 @@ pub(crate) fn document(table: &[(&str, Vec<Route>)]) -> Value {
         }
     }
     let mut schemas = schemas.into_components();
-    // Without a name, generators make a class of each error for each operation.
+    // Give each error schema a name: client generators would otherwise emit a separate class for each error of each
+    // operation.
     for (name, failure) in &mut failures {
         let reference = json!({"$ref": format!("#/components/schemas/{name}")});
         let schema = &mut failure["content"]["application/json"]["schema"];
@@ -51,7 +52,7 @@ pub(crate) fn document(table: &[(&str, Vec<Route>)]) -> Value {
         "openapi": "3.1.0",
         "info": {
             "title": "Portolan",
-            // That of the API: the description is public, and the release is not.
+            // This is the API's version, not the release's: the document is public, and the release number is not.
             "version": "1",
             "description": INTRODUCTION,
             "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"},

@@ -1,4 +1,4 @@
-//! The description of one method of one route.
+//! The OpenAPI description of one method of one route.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use super::schemas::Schemas;
 const JSON: &str = "application/json";
 const BYTES: &str = "application/octet-stream";
 
-/// What each parameter of a path is, by the segment before it, with an example in JSON.
+/// The description and a JSON example of each path parameter, keyed by the path segment before it.
 #[rustfmt::skip]
 const PATH_PARAMETERS: &[(&str, &str, &str)] = &[
     ("kv", "The key, percent-encoded. It may have slashes.", r#""greeting""#),
@@ -46,11 +46,11 @@ const PATH_PARAMETERS: &[(&str, &str, &str)] = &[
     ("{id}", "`cancel`, `pause` or `resume`.", r#""pause""#),
 ];
 
-/// What the names of a parameter look like, by the segment before it.
+/// The regular expression for a path parameter's values, chosen by the path segment before it.
 fn pattern(before: &str, parameter: &str) -> Option<&'static str> {
     match before {
         "namespaces" | "clusters" => Some("^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,127}$"),
-        // A site that only nodes name need not be a code.
+        // Only `{code}` is restricted: a site that appears only in the placement of nodes can have any name.
         "sites" if parameter == "code" => Some("^[A-Za-z0-9]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?$"),
         "nodes" => Some("^[A-Za-z0-9]{40}$"),
         "{id}" => Some("^(cancel|pause|resume)$"),
@@ -62,15 +62,16 @@ fn pattern(before: &str, parameter: &str) -> Option<&'static str> {
 pub(crate) struct Endpoint {
     pub(crate) method: Method,
     pub(crate) verb: Verb,
-    /// A few words, which also make its id. Generated clients name their functions by that.
+    /// The operation's short summary. Its `operationId`, which generated clients use as function name, is derived from
+    /// it.
     pub(crate) summary: String,
     pub(crate) descriptions: Vec<fn(&mut Operation<'_>)>,
-    /// A body that works.
+    /// A valid request body, as an example.
     pub(crate) example: Option<Value>,
 }
 
 impl Endpoint {
-    /// `delete_key` for "Delete a key".
+    /// The `operationId`, derived from the summary: "Delete a key" becomes `delete_key`.
     pub(crate) fn id(&self) -> String {
         let summary = self.summary.to_lowercase();
         let words = summary.split(' ').filter(|word| !["a", "an", "the"].contains(word));
@@ -78,7 +79,7 @@ impl Endpoint {
     }
 }
 
-/// An operation while it is being described.
+/// A builder for the OpenAPI description of one operation.
 pub(crate) struct Operation<'a> {
     pub(crate) schemas: &'a mut Schemas,
     template: &'a str,
@@ -88,7 +89,8 @@ pub(crate) struct Operation<'a> {
 }
 
 impl<'a> Operation<'a> {
-    /// The operation's object, and the statuses with which it can fail.
+    /// Builds an endpoint's OpenAPI operation object, and returns it with the error statuses that the endpoint can
+    /// return.
     pub(super) fn of(
         template: &'a str,
         scope: Scope,
@@ -142,17 +144,17 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// New clients should use another operation.
+    /// Marks the operation as deprecated.
     pub(crate) fn deprecate(&mut self) {
         self.json["deprecated"] = true.into();
     }
 
-    /// It can also fail with these statuses.
+    /// Declares further error statuses that the operation can return.
     pub(crate) fn fails(&mut self, statuses: &[u16]) {
         self.failures.extend(statuses);
     }
 
-    /// The parameters of its path are `T`, which is a tuple if there are several.
+    /// Declares the path parameters from `T`, which is a tuple if there are several.
     pub(crate) fn path<T: JsonSchema>(&mut self) {
         self.fails(&[404, 413, 422]);
         let schema = self.schemas.parts_of::<T>();
@@ -161,7 +163,8 @@ impl<'a> Operation<'a> {
         let pairs = segments.clone().zip(segments.skip(1));
         let names = pairs.filter(|(_, name)| name.starts_with('{'));
         for ((before, name), mut schema) in names.zip(schemas.unwrap_or(vec![schema])) {
-            // A client in Go compares its `int64` with this bound, and would not compile.
+            // Lower the maximum to fit `int64`: a generated Go client compares an `int64` with it, and would not
+            // compile.
             if schema["maximum"] == u64::MAX {
                 schema["maximum"] = i64::MAX.into();
             }
@@ -179,7 +182,7 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Its query has the fields of `T`.
+    /// Declares each field of `T` as a query parameter.
     pub(crate) fn query<T: JsonSchema>(&mut self) {
         self.fails(&[404, 422]);
         let all = self.schemas.parts_of::<T>();
@@ -196,7 +199,7 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// It reads this header, whose values match `pattern`.
+    /// Declares a request header whose values match `pattern`.
     pub(crate) fn header(&mut self, name: &str, pattern: &str, description: &str) {
         let schema = json!({"type": "string", "pattern": pattern});
         self.parameters.push(
@@ -204,19 +207,19 @@ impl<'a> Operation<'a> {
         );
     }
 
-    /// Its body is `T` in JSON.
+    /// Declares a required JSON request body of type `T`.
     pub(crate) fn takes<T: JsonSchema>(&mut self) {
         let schema = self.schemas.request::<T>();
         self.body(JSON, schema, true);
     }
 
-    /// The same, and the body may be left out.
+    /// Declares an optional JSON request body of type `T`.
     pub(crate) fn may_take<T: JsonSchema>(&mut self) {
         let schema = self.schemas.request::<T>();
         self.body(JSON, schema, false);
     }
 
-    /// Its body is any bytes.
+    /// Declares a binary request body.
     pub(crate) fn takes_bytes(&mut self, is_required: bool) {
         self.body(BYTES, unparsed(BYTES), is_required);
     }
@@ -227,18 +230,18 @@ impl<'a> Operation<'a> {
             json!({"required": is_required, "content": {media_type: {"schema": schema}}});
     }
 
-    /// It answers with this status; with `T` in JSON.
+    /// Declares a response with this status and a JSON body of type `T`.
     pub(crate) fn answers<T: JsonSchema>(&mut self, status: u16) {
         let schema = self.schemas.answer::<T>();
         self.response(status)["content"][JSON] = json!({"schema": schema});
     }
 
-    /// It answers 200 with something other than JSON.
+    /// Declares a 200 response with a media type other than JSON.
     pub(crate) fn answers_with(&mut self, media_type: &str) {
         self.response(200)["content"][media_type] = json!({"schema": unparsed(media_type)});
     }
 
-    /// It answers 200 with server-sent events, each of which has a `T` as its data.
+    /// Declares a 200 response of server-sent events, each with a `T` as its data.
     pub(crate) fn streams<T: JsonSchema>(&mut self) {
         let description = "The `id` of the last event that the client has.";
         self.header("Last-Event-ID", ".*", description);
@@ -249,7 +252,7 @@ impl<'a> Operation<'a> {
         self.response(200)["content"]["text/event-stream"] = json!({"schema": event});
     }
 
-    /// Its answer has an `ETag`.
+    /// Declares the `ETag` header of the 200 response.
     pub(crate) fn tags_its_answer(&mut self) {
         self.response(200)["headers"]["ETag"] = json!({
             "description": "The revision of the last change, in quotes.",
@@ -258,7 +261,7 @@ impl<'a> Operation<'a> {
         });
     }
 
-    /// The object of an answer; it is added if it is new.
+    /// The OpenAPI response object for this status, which is added if it is missing.
     pub(crate) fn response(&mut self, status: u16) -> &mut Value {
         let response = &mut self.json["responses"][status.to_string()];
         let reason = StatusCode::from_u16(status).ok().and_then(|it| it.canonical_reason());
@@ -275,7 +278,8 @@ fn unparsed(media_type: &str) -> Value {
     }
 }
 
-/// A query has no null: an option is left out instead.
+/// Converts a field's schema for use as a query parameter. Drops `null`, which a query expresses by omitting the
+/// parameter.
 fn in_a_query(field: &Value) -> Value {
     let schema = field.pointer("/anyOf/0").unwrap_or(field);
     let mut schema = schema.as_object().cloned().unwrap_or_default();

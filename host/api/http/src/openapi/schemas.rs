@@ -1,12 +1,12 @@
-//! The JSON Schemas of the description.
+//! The JSON Schemas in the OpenAPI document.
 
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Map, Value};
 
-/// A type has another schema in requests than in answers: a field with a default may be missing only in requests.
-/// The names of those for requests end with this.
+/// The suffix of the names of request schemas. A type needs separate schemas for requests and responses, because a
+/// field with a default is optional only in requests.
 pub(super) const INPUT: &str = "Input";
 
 /// Collects the schemas of all types that operations use.
@@ -37,7 +37,7 @@ impl Schemas {
         self.input(schema)
     }
 
-    /// The same, but never as a reference.
+    /// The schema of `T` in a request, always inline and never as a `$ref`.
     pub(crate) fn parts_of<T: JsonSchema>(&mut self) -> Value {
         let schema = T::json_schema(&mut self.requests);
         self.input(schema)
@@ -57,7 +57,7 @@ impl Schemas {
     }
 }
 
-/// Lets references point to the schemas of requests, and gives integers the bounds of their types.
+/// Redirects a `$ref` to the request variant of its schema, and gives integers the maximum of their type.
 fn for_input(schema: &mut Schema) {
     if let Some(Value::String(reference)) = schema.get_mut("$ref") {
         reference.push_str(INPUT);

@@ -1,4 +1,4 @@
-//! How the signature of a handler describes its operation.
+//! Derives the OpenAPI description of an operation from the signature of its handler.
 
 use axum::extract::{Request, State};
 use axum::response::{Html, NoContent, Response};
@@ -6,21 +6,22 @@ use http::{HeaderMap, Uri};
 
 use super::operation::Operation;
 
-/// An argument of a handler.
+/// A handler's argument type that can describe itself in OpenAPI.
 pub(crate) trait Argument {
-    /// Adds what it takes from a request.
+    /// Adds the parameters, headers or body that this argument reads to the operation's description.
     fn describe(_operation: &mut Operation<'_>) {}
 }
 
-/// A result of a handler.
+/// A handler's return type that can describe itself in OpenAPI.
 pub(crate) trait Reply {
-    /// Adds what it answers.
+    /// Adds this type's responses to the operation's description.
     fn describe(_operation: &mut Operation<'_>) {}
 }
 
 impl<T> Argument for State<T> {}
 
-// These say nothing. A handler that reads or writes them itself is completed in the table of routes.
+// These raw types add nothing to the description. For a handler that uses them, the table of routes supplies the
+// details.
 impl Argument for Request {}
 impl Argument for HeaderMap {}
 impl Argument for Uri {}
@@ -44,9 +45,9 @@ impl<T: Reply, E> Reply for Result<T, E> {
     }
 }
 
-/// A handler whose arguments and result are described.
+/// A handler whose argument types and return type can all describe themselves in OpenAPI.
 pub(crate) trait Signature<Arguments> {
-    /// Adds all of them.
+    /// Adds the handler's arguments and return type to the operation's description.
     fn describe(operation: &mut Operation<'_>);
 }
 

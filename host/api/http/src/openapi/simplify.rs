@@ -1,6 +1,6 @@
 //! Rewrites the forms of JSON Schema that generators of clients refuse or get wrong.
 //!
-//! `tests/clients` runs the generators, and `tests/api` checks that the schemas stay true.
+//! `tests/clients` runs the client generators, and `tests/api` checks that the rewritten schemas still match the API.
 
 use serde_json::{Map, Value, json};
 
@@ -9,7 +9,7 @@ use super::unions;
 
 type Keywords = Map<String, Value>;
 
-/// The enums of answers that can never gain a value.
+/// The enums in responses that will never gain a value, and so stay closed in the OpenAPI document.
 const CLOSED: [&str; 1] = ["Family"];
 
 /// Rewrites all schemas of a description.
@@ -17,7 +17,8 @@ pub(super) fn simplify(document: &mut Value) {
     if let Value::Object(schemas) = &mut document["components"]["schemas"] {
         unions::name_variants(schemas);
         schemas.values_mut().for_each(rewrite);
-        // A setting has a new value only if somebody has chosen it, and a client must be able to send it back.
+        // Enums that also appear in requests stay closed. They are settings, which get a new value only when someone
+        // chooses it, and a client must be able to send them back.
         let settings = schemas.keys().filter_map(|name| name.strip_suffix(INPUT));
         let closed = Vec::from_iter(settings.chain(CLOSED).map(str::to_owned));
         for (name, schema) in schemas.iter_mut() {
@@ -29,7 +30,7 @@ pub(super) fn simplify(document: &mut Value) {
     rewrite_below(&mut document["paths"]);
 }
 
-/// Finds the schemas of parameters and bodies.
+/// Rewrites the schemas of all parameters and bodies below `value`.
 fn rewrite_below(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(rewrite_below),
@@ -46,7 +47,8 @@ fn rewrite(schema: &mut Value) {
     if *schema == true {
         *schema = json!({});
     }
-    // Generators ignore the fields beside a reference, which an enum with a tag adds to a struct.
+    // Move the `$ref` into an `allOf`: generators ignore properties beside a reference, such as the tag that a tagged
+    // enum adds to a struct.
     if schema["$ref"].is_string() && schema["properties"].is_object() {
         let reference = schema.as_object_mut().and_then(|it| it.remove("$ref"));
         *schema = json!({"allOf": [{"$ref": reference}, schema]});
@@ -61,7 +63,7 @@ fn rewrite(schema: &mut Value) {
         match (keyword.as_str(), value) {
             ("properties", Value::Object(fields)) => fields.values_mut().for_each(rewrite),
             ("allOf" | "anyOf" | "oneOf" | "prefixItems", Value::Array(parts)) => {
-                // As one of several choices, `null` is understood.
+                // Leave a `null` alternative as it is: generators understand it as one of several choices.
                 let parts = parts.iter_mut().filter(|it| it["type"] != "null");
                 parts.for_each(rewrite);
             }
@@ -77,7 +79,7 @@ fn enums(schema: &mut Keywords) {
         schema.insert("enum".into(), json!([constant]));
     }
     let is_constant = |it: &Value| it["const"].is_string() || it["enum"][0].is_string();
-    // An enum that keeps the words of later releases is an `anyOf`.
+    // An enum that also accepts unknown values from later releases is written as `anyOf` instead of `oneOf`.
     let keyword = if schema.contains_key("anyOf") { "anyOf" } else { "oneOf" };
     let Some(choices) = schema.get(keyword).and_then(Value::as_array) else {
         return;
@@ -101,7 +103,8 @@ fn enums(schema: &mut Keywords) {
     describe(schema, &meanings);
 }
 
-/// A client that validates an `enum` fails on a value of a later release. So it becomes a string that lists today's.
+/// Turns an `enum` into a string with `x-extensible-enum`, so that clients that validate responses accept values from
+/// later releases.
 fn open(schema: &mut Value) {
     if let Value::Object(schema) = schema
         && let Some(values) = schema.remove("enum")
@@ -111,7 +114,8 @@ fn open(schema: &mut Value) {
     }
 }
 
-/// Most languages have no type for `null` alone.
+/// Rewrites the type `null` as a nullable string that is always null, because most languages have no type for `null`
+/// alone.
 fn null(schema: &mut Keywords) {
     if schema.get("type").is_some_and(|it| it == "null") {
         schema.insert("type".into(), json!(["string", "null"]));
@@ -119,7 +123,8 @@ fn null(schema: &mut Keywords) {
     }
 }
 
-/// Generators understand `null` beside one other choice. Among more, it joins the choice that is a string.
+/// Merges a `null` alternative of a `oneOf` into its string alternative. Generators understand `null` only beside a
+/// single other choice.
 fn null_among_many(schema: &mut Keywords) {
     if let Some(Value::Array(choices)) = schema.get_mut("oneOf")
         && let [Some(text), Some(null)] =
@@ -130,7 +135,8 @@ fn null_among_many(schema: &mut Keywords) {
     }
 }
 
-/// An integer of a format that a generator does not know gets 32 bits, too few for a time in milliseconds.
+/// Maps integer formats to `int32` or `int64`. Generators use 32 bits for a format that they do not know, too few for a
+/// time in milliseconds.
 fn integers(schema: &mut Keywords) {
     let format = match schema.get("format").and_then(Value::as_str) {
         Some("int8" | "int16" | "uint8" | "uint16") => "int32",
@@ -140,13 +146,14 @@ fn integers(schema: &mut Keywords) {
     schema.insert("format".into(), format.into());
 }
 
-/// Generators take the values of a map from `additionalProperties` alone. Without it, TypeScript allows none.
+/// Gives every map an `additionalProperties`, the only keyword from which generators take the type of its values.
+/// Without it, the TypeScript client allows no values.
 fn maps(schema: &mut Keywords) {
     let is_object = |it: &Value| it == "object" || it[0] == "object";
     if !schema.get("type").is_some_and(is_object) || schema.contains_key("properties") {
         return;
     }
-    // The keys of such a map are numbers, and it has no other pattern.
+    // A map with `patternProperties` has numeric keys, and only this one pattern.
     if let Some(Value::Object(patterns)) = schema.remove("patternProperties") {
         for (pattern, values) in patterns {
             schema.insert("propertyNames".into(), json!({"pattern": pattern}));
@@ -156,7 +163,8 @@ fn maps(schema: &mut Keywords) {
     schema.entry("additionalProperties").or_insert(true.into());
 }
 
-/// TypeScript demands every field that has a `default`, so the description names it instead.
+/// Moves each field's `default` into its description, because the TypeScript generator makes fields with a `default`
+/// required.
 fn defaults(schema: &mut Keywords) {
     let fields = schema.get_mut("properties").and_then(Value::as_object_mut);
     let fields = fields.into_iter().flat_map(Map::values_mut);
@@ -167,7 +175,8 @@ fn defaults(schema: &mut Keywords) {
     }
 }
 
-/// `slotOnly` beside `slot_only` would be one name twice. As a pattern it is allowed, and gets no field.
+/// Moves aliases such as `slotOnly` for `slot_only` into `patternProperties`, so that they are allowed but generators
+/// do not emit the same field twice.
 fn second_spellings(schema: &mut Keywords) {
     let Some(Value::Object(fields)) = schema.get_mut("properties") else {
         return;

@@ -12,7 +12,8 @@ pub(super) fn name_variants(schemas: &mut Map<String, Value>) {
     let before = schemas.clone();
     let mut named = Map::new();
     for (name, schema) in schemas.iter_mut() {
-        // For an `anyOf`, TypeScript gets one type that demands the fields of all variants.
+        // Prefer `oneOf`: for an `anyOf`, the TypeScript generator emits one type that requires the fields of all
+        // variants.
         if are_exclusive(&schema["anyOf"], &before)
             && let Some(variants) = schema.as_object_mut().and_then(|it| it.remove("anyOf"))
         {
@@ -29,7 +30,7 @@ pub(super) fn name_variants(schemas: &mut Map<String, Value>) {
             let word = tag.map(|it| it.1).or(variant["required"][0].as_str());
             let name = name.clone() + &pascal_case(word.unwrap_or("other"));
             let reference = json!({"$ref": format!("{SCHEMAS}{name}")});
-            // Go needs this to tell apart variants that have the same fields.
+            // The Go generator needs a discriminator to tell apart variants that have the same fields.
             if let Some((field, value)) = tag {
                 discriminator["propertyName"] = json!(field);
                 discriminator["mapping"][value] = reference["$ref"].clone();
@@ -45,8 +46,8 @@ pub(super) fn name_variants(schemas: &mut Map<String, Value>) {
     schemas.append(&mut named);
 }
 
-/// A variant without fields of its own. The TypeScript of openapi-generator does not compile if a reference has a
-/// description or leads to an enum, and it sends a set as `{}`.
+/// Simplifies a variant that has no fields of its own. The TypeScript output of openapi-generator does not compile if a
+/// reference has a description or points to an enum, and it serializes a set as `{}`.
 fn bare(variant: &Value, schemas: &Map<String, Value>) -> Value {
     let mut target = resolve(variant, schemas).clone();
     let is_enum = target["enum"].is_array() || target["oneOf"][0]["const"].is_string();

@@ -112,7 +112,7 @@ pub(super) fn contract() -> Vec<Route> {
         route("/v1/status", Scope::Status)
             .get(v1::status, "Get the status page")
             .that_can_be_public(),
-        // Public, because their handlers check the secret in the request.
+        // These two routes need no token, because their handlers check the shared secret in the request.
         route("/v1/getClusterInfo", Scope::Public)
             .post(v1::get_cluster_info, "Get cluster info")
             .that_reads()

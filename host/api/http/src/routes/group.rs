@@ -27,7 +27,7 @@ pub(super) fn operations() -> Vec<Route> {
             .also(|it| it.answers_with("text/plain"))
             .also(metrics::describe_raft),
         route("/api/v1/status", Scope::Status).get(status::show, "Get the status"),
-        // Its handler leaves out what the client may not read.
+        // Any authenticated client may search: the handler leaves out results that the client may not read.
         route(portolan_api_types::search::PATH, Scope::Own).get(crate::search::run, "Search"),
         route("/api/v1/snapshot", Scope::Backup)
             .get(snapshot::show, "Download a backup")
@@ -71,7 +71,7 @@ pub(super) fn members() -> Vec<Route> {
         at("/invitations")
             .post(invitations::create, "Invite a member")
             .example(json!({"valid_ms": 3_600_000})),
-        // Public, because their handlers check the secret in the request.
+        // `join` and `welcome` need no token, because their handlers check the secret in the request.
         route("/api/v1/members/join", Scope::Public)
             .post(invitations::join, "Join by invitation")
             .also(|it| it.takes::<Application>()),

@@ -1,4 +1,4 @@
-//! The routes of webhooks, under their own path and, deprecated, under that of DNS.
+//! The routes of webhooks, at `/api/v1/webhooks` and at a deprecated path under `/api/v1/dns`.
 
 use portolan_api_types::resource::Resource as _;
 use portolan_api_types::webhooks::WebhookResource;

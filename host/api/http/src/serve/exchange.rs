@@ -1,4 +1,4 @@
-//! One request and its answer, as far as they keep their connection busy.
+//! Tracks when a request or its response keeps a connection busy, which protects the connection from eviction.
 
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
@@ -16,12 +16,12 @@ use portolan_listener::{Busy, Slot};
 
 use crate::ApiError;
 
-/// A request that has its connection. That is busy while the member works, and idle while it waits for the client's
-/// body.
+/// A request in progress on a connection. The connection counts as busy while the member works on it, and as idle while
+/// the member waits for the client's body.
 pub(super) struct Exchange(Arc<Mutex<Option<Busy>>>);
 
 impl Exchange {
-    /// Fails if the request may not keep a connection busy.
+    /// Marks the connection as busy for this request. Fails if too many connections are busy already.
     pub(super) fn begin(slot: Arc<Slot>, request: &mut Request) -> Result<Self, ApiError> {
         let busy = match request.uri().path() {
             PEER_PATH => {
@@ -42,8 +42,8 @@ impl Exchange {
         Ok(Self(busy))
     }
 
-    /// A response that is made while it is sent keeps the connection to its end. Only reads have such a response, so
-    /// it can still be refused.
+    /// Ends the request. A streamed response keeps the connection busy until it is complete, or is refused if
+    /// connections are scarce. Refusing is safe, because only reads stream.
     pub(super) fn end(self, response: Response) -> Result<Response, ApiError> {
         let is_complete = response.body().size_hint().exact().is_some();
         match self.0.lock().take().filter(|_| !is_complete) {

@@ -1,4 +1,5 @@
-//! Where a request goes: nowhere while the daemon starts, and then to the router, on one of two runtimes.
+//! Dispatches requests: refuses them while the daemon starts, and then passes them to the router on one of two
+//! runtimes.
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -25,13 +26,13 @@ use crate::router::Shortcuts;
 use crate::upload::Upload;
 use crate::{ApiError, ApiState, health};
 
-/// The gate that all requests pass. Until the daemon opens it, it answers that the daemon is starting.
+/// The gate that all requests pass. Until the daemon opens it, it answers 503 with the code `starting`.
 ///
-/// A member with much data takes seconds to load it. Meanwhile `/healthz` already answers.
+/// The gate lets `/healthz` answer during the seconds that a member with much data needs to load it.
 #[derive(Clone, Default)]
 pub struct StartupGate(Arc<GateState>);
 
-/// What is behind the gate.
+/// The targets of the startup gate, each set once as the daemon starts.
 #[derive(Default)]
 struct GateState {
     router: OnceLock<(Router, Handle)>,
@@ -45,18 +46,18 @@ impl StartupGate {
         Self::default()
     }
 
-    /// From now on requests reach `router`. Those that may compute for long run on the caller's runtime, not on the
-    /// listener's. A second call changes nothing.
+    /// Opens the gate, so that requests reach `router`. Requests that may compute for long run on the caller's runtime,
+    /// not on the listener's. A second call has no effect.
     pub fn open(&self, router: Router) {
         let _ = self.0.router.set((router, Handle::current()));
     }
 
-    /// From now on the most frequent requests go past the router. A second call changes nothing.
+    /// Enables the fast path that bypasses the router for the most frequent requests. A second call has no effect.
     pub fn add_shortcuts(&self, state: Arc<ApiState>) {
         let _ = self.0.shortcuts.set(Shortcuts::new(state));
     }
 
-    /// From now on other members reach `member` over TLS. A second call changes nothing.
+    /// Starts passing TLS connections from other members to `member`. A second call has no effect.
     pub fn admit_members(&self, member: Member) {
         let _ = self.0.member.set(member);
     }
@@ -65,8 +66,8 @@ impl StartupGate {
         self.0.member.get()
     }
 
-    /// Answers a request, and keeps its connection busy meanwhile. It is no `async fn`, whose future would have room
-    /// for several copies of the request.
+    /// Answers a request, and marks its connection as busy meanwhile. This is not an `async fn`, because that future
+    /// would hold several copies of the request.
     pub(super) fn pass(
         &self,
         request: Request<Incoming>,
@@ -117,8 +118,8 @@ impl StartupGate {
     }
 }
 
-/// Whether a request's work is short: it is bounded by the size of the request, and not by that of the store. Such a
-/// handler encodes long values elsewhere.
+/// Whether a request can run on the listener's runtime, because its work is bounded by the size of the request and not
+/// of the store. Such handlers encode long values on another thread.
 fn is_quick(request: &Request<Body>) -> bool {
     let path = request.uri().path();
     let is_of_keys = path.starts_with("/api/v1/kv/") && path != "/api/v1/kv/watch";

@@ -1,10 +1,10 @@
-//! HTTP/2 in turns of some dozen requests.
+//! Runs the requests of an HTTP/2 connection in batches, called turns.
 //!
-//! With a task for each request, the connection wakes after each answer, and sends it alone. So the requests of a
-//! connection run in its own task: all that are ready answer, and then it writes once.
+//! With one task per request, the connection would wake up and write once for each response. So a connection's requests
+//! run in the connection's own task, which collects all ready responses and writes them at once.
 //!
-//! If all that have arrived began at once, the client, this member and the followers would work one after the other. So
-//! a turn begins only some, and their round of Raft runs beside the next turns.
+//! A turn starts only some of the waiting requests, so that their Raft round overlaps with the next turns. Starting all
+//! at once would make the client, this member and the followers work one after the other.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -23,7 +23,7 @@ use tokio::task::{unconstrained, yield_now};
 
 use super::HTTP2_STREAMS;
 
-/// How many requests a turn begins.
+/// The number of waiting requests that one poll of a connection starts.
 const TURN: usize = 32;
 
 /// The requests that have arrived, and have not begun.
@@ -33,7 +33,8 @@ type Arrived = Mutex<VecDeque<BoxFuture<'static, ()>>>;
 #[derive(Default)]
 pub(super) struct Multiplexer(Arc<Arrived>);
 
-/// Takes requests from hyper. It is weak, because each of them holds a clone.
+/// The executor through which hyper submits requests. It holds a weak reference to avoid a cycle, because each request
+/// holds a clone of it.
 #[derive(Clone)]
 pub(super) struct Inbox(Weak<Arrived>);
 
@@ -50,22 +51,24 @@ impl Multiplexer {
         Inbox(Arc::downgrade(&self.0))
     }
 
-    /// Drives a connection and its requests. They end with it.
+    /// Drives a connection and its requests. Requests that still run when the connection ends are dropped.
     pub(super) async fn drive(self, connection: impl Future<Output = ()>) {
         let (mut connection, mut running) = (pin!(connection), FuturesUnordered::new());
         poll_fn(|cx| {
             {
                 let mut arrived = self.0.lock();
-                // A client that resets its streams can send more than their limit. Those must not pile up.
+                // Start any requests beyond the stream limit at once, so that they do not pile up. A client can exceed
+                // the limit by resetting its streams.
                 let excess = arrived.len().saturating_sub(HTTP2_STREAMS as usize);
                 let begun = arrived.len().min(TURN + excess);
                 running.extend(arrived.drain(..begun));
             }
-            // With Tokio's budget, the requests beyond it would be polled in vain.
+            // Poll without Tokio's cooperative budget, which would make the requests beyond it return `Pending` without
+            // progress.
             while let Poll::Ready(Some(())) = unconstrained(running.next()).poll_unpin(cx) {}
             let ended = connection.as_mut().poll(cx);
             if !self.0.lock().is_empty() {
-                // Asks for the next turn, after the other tasks of this thread.
+                // Schedule the next turn, after the other tasks of this thread have run.
                 let _ = pin!(yield_now()).poll(cx);
             }
             ended
@@ -74,7 +77,7 @@ impl Multiplexer {
     }
 }
 
-/// A stream without vectored writes. With them, `h2` makes a system call for each body of 256 bytes or more.
+/// Wraps a stream to disable vectored writes. With them, `h2` makes a system call for each body of 256 bytes or more.
 pub(super) struct Unvectored<S>(pub(super) S);
 
 impl<S: AsyncRead + Unpin> AsyncRead for Unvectored<S> {

@@ -1,8 +1,8 @@
 //! The answer to an HTTP/1 request whose URL or head is too long to be parsed.
 //!
-//! hyper answers these itself, with 414 or 431 and no body, and has no way to change that. The usual cause is an
-//! overlong key, which is to get the same error at any length. So this takes the connection back when hyper begins
-//! such an answer.
+//! hyper answers an overlong request itself, with 414 or 431 and no body, and cannot be configured otherwise. The usual
+//! cause is an overlong key, which should get the same error at any length. So this module takes the connection back
+//! when hyper starts such a response.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -22,18 +22,18 @@ use crate::ApiError;
 /// How long the rest of the request is drained. Closing earlier would reset the connection, and lose the answer.
 const DRAINED_FOR: Duration = Duration::from_secs(5);
 
-/// A connection as hyper sees it.
+/// A stream that is lent to hyper, and taken back when hyper starts to write its own 414 or 431 response.
 pub(super) struct GuardedStream<S> {
-    /// The stream, and the way back for it; none once it has gone back.
+    /// The stream, and the channel that returns it to the server. `None` once it has been returned.
     lent: Option<(S, oneshot::Sender<S>)>,
     slot: Arc<Slot>,
-    /// The idle period in which all answers were sent. What is written in the same one is hyper's own answer, and no
-    /// part of a value.
+    /// The connection's idle period at the last flush. Anything written later in the same idle period must be hyper's
+    /// own response, and not part of a handler's body.
     flushed_in: Option<u64>,
 }
 
 impl<S: Unpin> GuardedStream<S> {
-    /// The receiver gets the stream if a request was too long.
+    /// Wraps a stream. The returned receiver gets the stream back if a request is too long.
     pub(super) fn new(stream: S, slot: &Arc<Slot>) -> (Self, oneshot::Receiver<S>) {
         let (back, returned) = oneshot::channel();
         let lent = Self {
@@ -106,7 +106,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for GuardedStream<S> {
     }
 }
 
-/// Answers in place of hyper, and ends the connection.
+/// Sends the API's 413 error in place of hyper's response, and closes the connection.
 pub(super) async fn refuse(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
     let error = ApiError::new(
         StatusCode::PAYLOAD_TOO_LARGE,
@@ -125,6 +125,6 @@ pub(super) async fn refuse(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
         stream.shutdown().await?;
         tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
     };
-    // A client that is gone needs no answer.
+    // Ignore errors: they only mean that the client has disconnected.
     let _ = timeout(DRAINED_FOR, exchange).await;
 }

@@ -1,7 +1,7 @@
-//! Long bodies move in slices, and take turns.
+//! Transfers long bodies in slices that take turns, so that they cannot starve other tasks.
 //!
-//! Connections share their thread with Raft. If hundreds of them each sent a megabyte as soon as they could, a heartbeat
-//! would wait behind all of them. So only a few slices move before the thread's other tasks run again.
+//! Connections share their thread with Raft. If hundreds of them each sent a megabyte at once, a heartbeat would wait
+//! behind all of them. So only a few slices are transferred before the thread's other tasks run again.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -14,24 +14,25 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::memory::SHORT;
 
-/// The most bytes that move in one turn.
+/// The maximum number of bytes that a body transfers in one turn.
 const SLICE: usize = 256 << 10;
-/// How many turns are given before other tasks run.
+/// How many slices are granted before the pacer yields to other tasks.
 const TURNS: usize = 4;
 
-/// Gives turns, in the order in which they are asked for. Nothing is given back, so a client that stalls delays nobody.
+/// Grants long bodies their turns to transfer a slice, in FIFO order. A turn does not have to be returned, so a stalled
+/// client delays nobody.
 #[derive(Clone)]
 pub(super) struct Pacer(mpsc::UnboundedSender<oneshot::Sender<()>>);
 
 impl Pacer {
-    /// It runs on the caller's runtime, until the last clone is dropped.
+    /// Starts the pacer's task on the caller's runtime. It runs until the last clone is dropped.
     pub(super) fn start() -> Self {
         let (asked, mut inbox) = mpsc::unbounded_channel::<oneshot::Sender<()>>();
         tokio::spawn(async move {
             let mut waiting = Vec::new();
             while inbox.recv_many(&mut waiting, TURNS).await > 0 {
                 for turn in waiting.drain(..) {
-                    // A body that is gone needs none.
+                    // Sending fails only if the body was dropped, which then needs no turn.
                     let _ = turn.send(());
                 }
                 tokio::task::yield_now().await;
@@ -40,7 +41,7 @@ impl Pacer {
         Self(asked)
     }
 
-    /// The same body, paced unless it is known to be short.
+    /// Wraps a body so that it is paced, unless it is known to be short.
     pub(super) fn pace(&self, body: Body) -> Body {
         if is_short(&body) {
             return body;
@@ -56,9 +57,9 @@ pub(super) fn is_short(body: &Body) -> bool {
 struct Paced {
     body: Body,
     pacer: Pacer,
-    /// What is left of the last frame.
+    /// The part of the current frame that has not been passed on yet.
     rest: Bytes,
-    /// How many bytes have moved since the last turn.
+    /// The number of bytes transferred since the last turn.
     moved: usize,
     turn: Option<oneshot::Receiver<()>>,
 }
@@ -74,7 +75,7 @@ impl HttpBody for Paced {
         let mut has_turn = false;
         loop {
             if let Some(turn) = &mut self.turn {
-                // Without the pacer the daemon is stopping.
+                // An error means that the pacer is gone because the daemon is stopping. Continue without pacing.
                 let _ = ready!(turn.poll_unpin(cx));
                 (self.turn, self.moved, has_turn) = (None, 0, true);
             }

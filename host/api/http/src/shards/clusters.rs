@@ -132,7 +132,8 @@ pub(crate) async fn delete_cluster(
     Ok(done(state.shards.provisioner.delete_cluster(&namespace, &cluster).await?))
 }
 
-/// `POST /api/v1/namespaces/{namespace}/clusters/{cluster}/sync`
+/// `POST /api/v1/namespaces/{namespace}/clusters/{cluster}/sync`: pushes the stored topology to the nodes, or with
+/// `?adopt=true` adopts theirs.
 pub(crate) async fn sync(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,

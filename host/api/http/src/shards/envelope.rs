@@ -15,7 +15,7 @@ use crate::openapi::{Argument, Operation};
 use crate::replies::Created;
 use crate::{ApiError, ApiState};
 
-/// Larger than any body that may be left out.
+/// The size limit of an optional request body.
 const OPTIONAL_LIMIT: usize = 64 << 10;
 
 pub(super) type Shared = State<Arc<ApiState>>;
@@ -68,9 +68,9 @@ impl<T: JsonSchema> Argument for OptionalBody<T> {
     }
 }
 
-/// `{"data":…}`, 200.
+/// A 200 response of the form `{"data":…}`.
 pub(crate) type Data<T = &'static str> = Json<Envelope<T>>;
-/// `{"data":"created"}`, 201.
+/// A 201 response with the body `{"data":"created"}`.
 pub(super) type Made = Created<Envelope<&'static str>>;
 
 pub(crate) fn data<T>(data: T) -> Data<T> {

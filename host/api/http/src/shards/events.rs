@@ -11,8 +11,8 @@ use crate::json::Json;
 use crate::params::{Names, Params};
 use crate::sse::{self, Follow, Journal};
 
-/// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/events`; with `?watch=true` as server-sent events,
-/// starting after the one that `Last-Event-ID` names, or with the oldest that is kept.
+/// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/events`: lists a cluster's events. With `?watch=true`,
+/// streams them as server-sent events, starting after `Last-Event-ID` or with the oldest event kept.
 pub(crate) async fn events(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
@@ -29,7 +29,7 @@ pub(crate) async fn events(
     Ok(Journal::stream(events, sse::head))
 }
 
-/// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/lag`.
+/// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/lag`: the history of a cluster's replication lag.
 pub(crate) async fn lag(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,

@@ -1,4 +1,4 @@
-//! Takes a node out of service, and puts it back. `{id}` is its id or its address.
+//! The routes that drain, resume and adopt a node. `{id}` is the node's id or its address.
 
 use std::time::Duration;
 

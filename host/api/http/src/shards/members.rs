@@ -92,7 +92,7 @@ pub(crate) async fn delete_node(
     Ok(done(Some(pushed)))
 }
 
-/// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/nodes/{id}`: its address will do, too.
+/// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/nodes/{id}`: shows a node. `{id}` may also be its address.
 pub(crate) async fn node(
     State(state): Shared,
     Names((namespace, cluster, id)): Names<(String, String, String)>,

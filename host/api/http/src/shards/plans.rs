@@ -1,4 +1,4 @@
-//! Plans, which policies propose for a cluster, and their application.
+//! The routes for rebalancing: a policy proposes a plan of slot moves for a cluster, which can then be applied.
 
 use axum::extract::State;
 use portolan_api_types::clusters::{
@@ -74,7 +74,8 @@ pub(crate) async fn explain(
     Ok(data(Explained { explanation }))
 }
 
-/// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/automatic`: null where it is off.
+/// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/automatic`: the settings of automatic rebalancing, or null if
+/// it is off.
 pub(crate) async fn automatic(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
@@ -83,7 +84,7 @@ pub(crate) async fn automatic(
     Ok(data(Automation { automatic }))
 }
 
-/// `PUT /api/v1/namespaces/{namespace}/clusters/{cluster}/automatic`
+/// `PUT /api/v1/namespaces/{namespace}/clusters/{cluster}/automatic`: turns on automatic rebalancing.
 pub(crate) async fn put_automatic(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
@@ -94,7 +95,7 @@ pub(crate) async fn put_automatic(
     Ok(data(Automation { automatic }))
 }
 
-/// `DELETE /api/v1/namespaces/{namespace}/clusters/{cluster}/automatic`
+/// `DELETE /api/v1/namespaces/{namespace}/clusters/{cluster}/automatic`: turns off automatic rebalancing.
 pub(crate) async fn delete_automatic(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,

@@ -11,7 +11,7 @@ use super::envelope::{Body, Data, Shared, data, done};
 use crate::ApiError;
 use crate::params::{Names, Params};
 
-/// `?force=true` stores the change even if a node cannot be reached in the new way.
+/// `?force=true` stores the change even if a node cannot be reached with the new TLS settings.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct TlsQuery {
@@ -39,8 +39,8 @@ pub(crate) async fn put_settings(
     Ok(data(SettingsView { settings, effective }))
 }
 
-/// `PUT /api/v1/namespaces/{namespace}/clusters/{cluster}/password`: takes over a password that was changed
-/// on the nodes.
+/// `PUT /api/v1/namespaces/{namespace}/clusters/{cluster}/password`: stores a password that was already changed on the
+/// nodes.
 pub(crate) async fn put_password(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
@@ -62,7 +62,7 @@ pub(crate) async fn put_tls(
     Ok(done(None))
 }
 
-/// `DELETE /api/v1/namespaces/{namespace}/clusters/{cluster}/tls`: the nodes are addressed in clear.
+/// `DELETE /api/v1/namespaces/{namespace}/clusters/{cluster}/tls`: connects to the nodes without TLS from then on.
 pub(crate) async fn delete_tls(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
@@ -98,7 +98,7 @@ pub(crate) async fn change_shard(
     Ok(data(ChangedShard { shard: traits }))
 }
 
-/// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/mode`
+/// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/mode`: previews what taking over the cluster would do.
 pub(crate) async fn preview(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,

@@ -1,4 +1,4 @@
-//! Every route for every role, and how a client is refused.
+//! Tests which roles each route admits, and how a client is refused.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 use super::{Daemon, text};
 use crate::{RouteMethod, routes};
 
-/// Who may do what. A new route needs a line here: its method, its path, and the roles that it lets in, the
-/// least first. `-` stands for clients without a token.
+/// The expected access rules. Every route needs a line here with its method, its path and the roles that it admits,
+/// least privileged first. `-` stands for clients without a token.
 const TABLE: &str = "
 GET    /                                                      - metrics reader operator admin
 GET    /v1                                                    - metrics reader operator admin
@@ -261,7 +261,7 @@ POST   …/shards/{shard}/nodes                                 operator admin
 DELETE …/shards/{shard}/nodes/{id}                            operator admin
 ";
 
-/// What `…` stands for.
+/// The path prefix that `…` abbreviates in `TABLE`.
 const CLUSTER: &str = "/api/v1/namespaces/{namespace}/clusters/{cluster}";
 
 /// A value for each parameter of a path.
@@ -319,7 +319,7 @@ fn expected() -> BTreeMap<String, String> {
 }
 
 #[tokio::test]
-async fn every_route_lets_in_the_roles_of_the_table_and_no_other() {
+async fn every_route_admits_exactly_the_roles_in_the_table() {
     let daemon = Daemon::closed().await;
     let mut clients = vec![("-", String::new())];
     for role in BUILT_IN {
@@ -334,7 +334,7 @@ async fn every_route_lets_in_the_roles_of_the_table_and_no_other() {
         assert!(!path.contains('{'), "{template}: add its parameter to PARAMETERS");
         let mut let_in = Vec::new();
         for (role, token) in &clients {
-            // Without a body, no change gets far.
+            // Send no body, so that an admitted write fails before it changes much.
             let status = daemon.status(token, method.as_str(), &path, "").await;
             if !matches!(status, 401 | 403) {
                 let_in.push(*role);
@@ -352,7 +352,7 @@ async fn every_route_lets_in_the_roles_of_the_table_and_no_other() {
 }
 
 #[test]
-fn what_changes_something_is_a_write_and_the_rest_reads() {
+fn routes_that_change_state_are_writes_and_all_others_are_reads() {
     for RouteMethod { template, method, scope, verb } in routes() {
         let is_get = method == Method::GET && scope != Scope::Push;
         let reads = is_get
@@ -368,7 +368,7 @@ fn what_changes_something_is_a_write_and_the_rest_reads() {
 }
 
 #[tokio::test]
-async fn probes_learn_nothing_but_the_state_unless_the_status_is_public() {
+async fn probes_get_no_details_unless_the_status_is_public() {
     const TOKEN: &str = "a-token-of-the-administrator-in-a-file";
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, TOKEN).unwrap();
@@ -397,7 +397,7 @@ async fn probes_learn_nothing_but_the_state_unless_the_status_is_public() {
 }
 
 #[tokio::test]
-async fn who_has_no_token_is_told_how_to_show_one_in_the_form_of_the_route() {
+async fn a_request_without_a_token_gets_401_in_the_format_of_its_route() {
     let daemon = Daemon::closed().await;
     let stranger = daemon.with("", "GET", "/api/v1/status", "").await;
     assert_eq!(stranger.headers()["www-authenticate"], "Bearer");
@@ -422,7 +422,7 @@ async fn who_has_no_token_is_told_how_to_show_one_in_the_form_of_the_route() {
 }
 
 #[tokio::test]
-async fn a_role_with_patterns_reaches_what_they_name() {
+async fn a_role_with_patterns_reaches_only_matching_keys_zones_and_clusters() {
     let daemon = Daemon::closed().await;
     let admin = daemon.token("root", "admin").await;
     let role = json!({"description": "the shop", "rules": [
@@ -450,7 +450,7 @@ async fn a_role_with_patterns_reaches_what_they_name() {
 
     for (path, is_let_in) in [
         ("/api/v1/dns/zones/shop.example/records", true),
-        // The same zone in other words.
+        // Another spelling of the allowed zone.
         ("/api/v1/dns/zones/Shop.Example./records", true),
         ("/api/v1/dns/zones/other.example/records", false),
         ("/api/v1/dns/zones/shop.example%2F..%2Fother/records", false),
@@ -459,12 +459,12 @@ async fn a_role_with_patterns_reaches_what_they_name() {
         ("/api/v1/dns/plan", false),
         ("/api/v1/dns/verify?zone=shop.example", true),
         ("/api/v1/dns/verify?name=shop.example", false),
-        // This route has no such option, so it would answer with all zones.
+        // This route has no `zone` parameter, so it would answer with all zones.
         ("/api/v1/dns/history?zone=shop.example", false),
         ("/api/v1/namespaces/shop/clusters", true),
         ("/api/v1/namespaces/shopping/clusters", false),
         ("/api/v1/namespaces/shop/clusters/cart", true),
-        // Passwords need the right to change.
+        // Reading passwords needs write access.
         ("/api/v1/namespaces/shop/clusters/cart?secrets=true", false),
         ("/api/v1/namespaces/shop/clusters/cart?%73ecrets=true", false),
         ("/api/v1/namespaces", false),
@@ -507,7 +507,8 @@ async fn an_operator_sets_providers_but_grants_no_hosts() {
             assert!(body.contains(&format!("\"at\":\"{field}\"")), "{body}");
         }
     }
-    // Without hosts it gets as far as the plugin, which this member does not have.
+    // A provider without hosts passes the access check. The request then fails only because this member lacks the
+    // plugin.
     let account = json!({"plugin": "powerdns", "hosts": []}).to_string();
     let status = daemon.status(&operator, "PUT", path, &account).await;
     assert!(!matches!(status, 401 | 403), "{status}");
@@ -515,7 +516,7 @@ async fn an_operator_sets_providers_but_grants_no_hosts() {
 }
 
 #[tokio::test]
-async fn a_guess_at_a_probe_is_in_the_audit() {
+async fn a_wrong_token_sent_to_a_health_probe_is_audited() {
     let daemon = Daemon::closed().await;
     let reader = daemon.token("eve", "reader").await;
     assert_eq!(daemon.status("a-guess", "GET", "/readyz", "").await, 200);
@@ -581,7 +582,7 @@ async fn a_token_is_shown_once_and_every_change_is_in_the_audit() {
 }
 
 #[tokio::test]
-async fn a_client_has_so_many_streams_until_it_closes_one() {
+async fn a_client_at_its_stream_limit_is_refused_until_it_closes_a_stream() {
     let limits = LimitOptions { streams: 1, ..LimitOptions::default() };
     let daemon = Daemon::closed_within(limits).await;
     let (one, other) = (daemon.token("a", "reader").await, daemon.token("b", "reader").await);
@@ -607,7 +608,7 @@ async fn a_stream_ends_soon_after_its_token_is_revoked() {
     let stream = daemon.with(&token, "GET", path, "").await;
     assert_eq!(stream.status(), 200);
     daemon.access.revoke_token("a").await.unwrap();
-    // From here on, a minute takes a moment.
+    // Pause the clock, so that the timeout of a minute passes instantly.
     tokio::time::pause();
     let ended = tokio::time::timeout(Duration::from_secs(60), text(stream)).await;
     tokio::time::resume();
@@ -621,7 +622,7 @@ async fn an_open_member_needs_no_token_but_honours_one() {
     let (status, me) = daemon.call("GET", "/api/v1/access/me", "").await;
     assert_eq!(status, 200);
     assert!(me.contains("anonymous") && me.contains("admin"), "{me}");
-    // Nothing follows the store here, so no token is known yet.
+    // This test does not start the task that loads tokens from the store, so a request with a token gets 503.
     assert_eq!(daemon.status("ptl_x", "GET", "/metrics", "").await, 503);
     assert_eq!(daemon.status("ptl_x", "GET", "/healthz", "").await, 200);
     daemon.member.lifecycle().shutdown().await.unwrap();

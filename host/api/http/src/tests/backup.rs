@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::Daemon;
 
 #[tokio::test]
-async fn a_snapshot_is_a_backup_with_a_name() {
+async fn a_snapshot_is_a_backup_with_its_revision_in_the_file_name() {
     let daemon = Daemon::start().await;
     let body = r#"{"Put":{"key":"a","value":"b"}}"#;
     assert_eq!(daemon.call("POST", "/write", body).await.0, 200);

@@ -1,4 +1,4 @@
-//! The routes, as a client meets them.
+//! Tests of the routes from a client's point of view.
 
 use axum::body::Body;
 use http::Request;
@@ -99,7 +99,7 @@ async fn a_refused_read_is_err_with_the_reason() {
 }
 
 #[tokio::test]
-async fn a_membership_that_cannot_be_is_refused_with_its_reason() {
+async fn an_invalid_membership_change_is_refused_with_its_reason() {
     let daemon = Daemon::start().await;
     for (path, body, status, reason) in [
         ("/change-membership", "[]", 422, "at least one voter"),
@@ -122,7 +122,7 @@ async fn a_membership_that_cannot_be_is_refused_with_its_reason() {
 }
 
 #[tokio::test]
-async fn metrics_are_json_for_one_contract_and_text_for_the_other() {
+async fn metrics_are_json_for_the_kv_contract_and_text_for_prometheus() {
     let daemon = Daemon::start().await;
     let get = |accept: &str| {
         Request::get("/metrics").header("accept", accept).body(Body::empty()).unwrap()
@@ -137,7 +137,8 @@ async fn metrics_are_json_for_one_contract_and_text_for_the_other() {
     assert_eq!(answer["Ok"]["id"], 1);
     assert!(answer["replication"]["1"]["index"].is_u64(), "{answer}");
     assert_eq!(answer["replication"], answer["Ok"]["replication"], "beside Ok and inside it");
-    // Moments are told from a monotonic clock, so the two differ by some nanoseconds.
+    // The two heartbeat times are not compared: each is derived from a monotonic clock, so they differ by some
+    // nanoseconds.
     for beside_or_inside in [&answer, &answer["Ok"]] {
         assert!(beside_or_inside["heartbeat"]["1"].is_u64(), "{answer}");
     }
@@ -169,7 +170,7 @@ async fn requests_are_counted_by_route_and_never_by_path() {
 }
 
 #[tokio::test]
-async fn what_is_not_there_says_so_in_the_native_form() {
+async fn unknown_paths_and_methods_fail_in_the_native_format() {
     let daemon = Daemon::start().await;
     let (status, answer) = json_of(daemon.call("GET", "/api/v2/things?x=1", "").await);
     assert_eq!(status, 404);

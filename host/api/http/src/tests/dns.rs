@@ -1,4 +1,4 @@
-//! Sites, webhooks and their events, as a client meets them.
+//! Tests of sites, webhooks and their events from a client's point of view.
 
 use axum::body::{Body, BodyDataStream};
 use futures_util::StreamExt as _;
@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{Daemon, text};
 
-/// The documents of DNS steering that need no plugin: a path, a document and a changed one.
+/// DNS resources that need no plugin, each as its path, a document and a changed version of the document.
 const DOCUMENTS: [(&str, &str, &str); 2] = [
     (
         "/api/v1/dns/sites/sh",
@@ -80,7 +80,7 @@ async fn every_document_has_an_etag_that_guards_its_changes() {
 }
 
 #[tokio::test]
-async fn a_webhook_never_shows_its_url_and_a_patch_is_not_its_way() {
+async fn a_webhook_never_shows_its_url_and_does_not_support_patch() {
     let daemon = Daemon::start().await;
     let (path, document, _) = DOCUMENTS[1];
     let none = ("", "");
@@ -109,7 +109,7 @@ async fn next(stream: &mut BodyDataStream) -> (String, String, Value) {
 }
 
 #[tokio::test]
-async fn events_are_told_as_they_happen_from_the_one_that_the_client_has() {
+async fn events_are_streamed_live_and_resume_after_last_event_id() {
     let daemon = Daemon::start().await;
     let (path, document, _) = DOCUMENTS[0];
     daemon.ask("PUT", path, ("", ""), document).await;

@@ -12,7 +12,7 @@ async fn body(response: Response) -> Value {
 }
 
 #[tokio::test]
-async fn a_value_is_any_bytes_and_changes_only_under_its_condition() {
+async fn a_value_may_be_any_bytes_and_changes_only_if_its_precondition_holds() {
     const KEY: &str = "/api/v1/kv/a/b%20c";
     let daemon = Daemon::start().await;
     let change = async |method, condition, tag: &str, value: &'static [u8]| {

@@ -1,4 +1,4 @@
-//! An API over a member that is alone in its group, in a temporary directory.
+//! The test fixture: an API over a member that is alone in its group, with its data in a temporary directory.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,22 +53,22 @@ pub(super) struct Daemon {
 }
 
 impl Daemon {
-    /// A member that leads alone.
+    /// Starts a member that is the leader of a group of one.
     pub(super) async fn start() -> Self {
         Self::start_with(StartMode::Bootstrap, None).await
     }
 
-    /// A member to which other DNS nodes send the secret `contract`.
+    /// Starts a member that expects the secret `contract` from other DNS nodes.
     pub(super) async fn start_with(start: StartMode, contract: Option<&str>) -> Self {
         Self::start_in(start, contract, AccessOptions::default()).await
     }
 
-    /// A member that leads alone and requires credentials.
+    /// Starts a single-member group that requires credentials.
     pub(super) async fn closed() -> Self {
         Self::closed_within(LimitOptions::default()).await
     }
 
-    /// The same with these limits for each client.
+    /// Starts a single-member group that requires credentials and applies these limits to each client.
     pub(super) async fn closed_within(limits: LimitOptions) -> Self {
         let options = AccessOptions { required: true, limits, ..AccessOptions::default() };
         let daemon = Self::start_in(StartMode::Bootstrap, None, options).await;
@@ -200,7 +200,7 @@ impl Daemon {
         self.router.clone().oneshot(request).await.unwrap()
     }
 
-    /// Status and body of a request, which `curl -d` would have sent.
+    /// Sends a request as `curl -d` would, and returns the response's status and body.
     pub(super) async fn call(&self, method: &str, path: &str, body: &str) -> (u16, String) {
         let request = Request::builder()
             .method(method)

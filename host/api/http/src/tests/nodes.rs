@@ -1,4 +1,4 @@
-//! The contract `/v1`, as nodes, monitors and people meet it.
+//! Tests of the CocoaSyncer-compatible `/v1` routes, as other nodes, monitors and people use them.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ const RECORDED: &str = r#"{"cocoaSecret":"cocoa","cocoaBasic":{"apiPort":0,"node
 "cocoaManagedService":null,"cloudPlatformInfo":null,"timeout":0,"DataBaseType":"","Dsn":"",
 "createdAt":"0001-01-01T00:00:00Z","updatedAt":"0001-01-01T00:00:00Z","configImported":false}}"#;
 
-/// The request of its command line for a new node: a bare node, without an envelope.
+/// The request that CocoaSyncer's command line sends for a new node: a bare node, without an envelope.
 const RECORDED_NODE: &str = r#"{"nodeName":"","nodeCode":"","nodeAddress":"http://127.0.0.1:21001",
 "workMode":"","cocoaSecret":"cocoa","ISPs":null,"networkType":"","statusCode":0,
 "watchDog":"0001-01-01T00:00:00Z","cocoaManagedService":null}"#;
@@ -65,7 +65,7 @@ async fn a_group_of_one_waits_to_be_added_and_takes_pushes() {
 }
 
 #[tokio::test]
-async fn a_follower_that_knows_nobody_waits_to_be_told() {
+async fn a_follower_without_a_group_answers_that_it_waits_to_be_added() {
     let daemon = follower().await;
     for request in [RECORDED, RECORDED_NODE] {
         let (code, word, info) = post(&daemon, GET_INFO, request).await;
@@ -78,7 +78,7 @@ async fn a_follower_that_knows_nobody_waits_to_be_told() {
 }
 
 #[tokio::test]
-async fn who_does_not_show_the_secret_learns_nothing() {
+async fn a_request_without_the_secret_gets_no_information() {
     let daemon = follower().await;
     let nobody = "Unauthorized! You are not Cocoa!";
     for path in [GET_INFO, UPDATE] {
@@ -99,7 +99,7 @@ async fn who_does_not_show_the_secret_learns_nothing() {
 }
 
 #[tokio::test]
-async fn a_wrong_secret_is_in_the_audit_and_not_shown_there() {
+async fn a_wrong_secret_is_audited_without_its_value() {
     let daemon = leader().await;
     tokio::spawn(Arc::clone(&daemon.access).run(CancellationToken::new()));
     let guess = r#"{"cocoaSecret":"a-guess"}"#;
@@ -136,7 +136,7 @@ async fn without_a_secret_everybody_is_refused() {
 }
 
 #[tokio::test]
-async fn what_is_not_the_contracts_json_is_told_with_its_place() {
+async fn invalid_json_is_reported_with_its_position() {
     let daemon = follower().await;
     for (request, code, words) in [
         ("{\"cocoaSecret\":", 400, "malformed JSON"),
@@ -157,7 +157,7 @@ async fn what_is_not_the_contracts_json_is_told_with_its_place() {
 
 #[tokio::test]
 async fn a_push_that_cannot_be_stored_says_why() {
-    // It belongs to no group, so nothing can be replicated.
+    // This member belongs to no group, so it cannot replicate the push.
     let daemon = follower().await;
     let (code, word, _) = post(&daemon, UPDATE, RECORDED).await;
     assert!(code >= 500 && !word.is_empty(), "{code} {word}");
@@ -210,7 +210,7 @@ async fn badge_and_status_show_names_and_no_codes() {
 }
 
 #[tokio::test]
-async fn the_root_lives_in_both_places() {
+async fn the_front_page_is_served_at_the_root_and_at_v1() {
     let daemon = leader().await;
     for path in ["/", "/v1"] {
         assert_eq!(daemon.call("GET", path, "").await.0, 200, "{path}");

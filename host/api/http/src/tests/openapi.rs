@@ -1,4 +1,4 @@
-//! The description of the API. `tests/api` sends its examples, and checks answers against it.
+//! Tests of the OpenAPI document. `tests/api` also sends its examples, and checks responses against it.
 
 use std::collections::BTreeSet;
 use std::{env, fs};
@@ -19,8 +19,9 @@ fn the_copy_of_the_description_is_current() {
 }
 
 #[test]
-fn no_route_is_without_its_description() {
-    // Their bodies are a component, a file of networks or records, messages between members, or a proof of identity.
+fn every_route_has_an_openapi_description() {
+    // These operations have no example, because their bodies are a plugin, a file of networks or records, a message
+    // between members, or a proof of identity.
     const WITHOUT_EXAMPLE: [&str; 6] = [
         "sign_in",
         "import_networks",
@@ -48,14 +49,16 @@ fn no_route_is_without_its_description() {
             assert_eq!(body["example"] == Value::Null, WITHOUT_EXAMPLE.contains(&id), "{id}");
         }
     }
-    // A second type with the same name gets a number, which changes with the order of the routes.
+    // Schema names must have no number: a second type with the same name gets one, which changes with the order of the
+    // routes.
     let names = document["components"]["schemas"].as_object().unwrap().keys();
     let names = names.filter(|it| document["components"]["responses"][it].is_null());
     let numbered: Vec<_> = names.filter(|it| it.contains(char::is_numeric)).collect();
     assert!(numbered.is_empty(), "rename {numbered:?}");
 }
 
-/// What generators of clients refuse or get wrong in this schema itself. `place` is its JSON pointer.
+/// The constructs in this schema, not counting its subschemas, that client generators refuse or get wrong. `place` is
+/// its JSON pointer.
 fn flaws(place: &str, schema: &Value) -> Vec<&'static str> {
     let list = |keyword: &str| schema[keyword].as_array().into_iter().flatten();
     let fields = schema["properties"].as_object().into_iter().flatten();
@@ -64,7 +67,7 @@ fn flaws(place: &str, schema: &Value) -> Vec<&'static str> {
     let is_map = schema["type"] == "object" || schema["type"][0] == "object";
     let is_map = is_map && schema["properties"].is_null();
     let is_integer = schema["type"] == "integer" || schema["type"][0] == "integer";
-    // No generator makes a type for the data of events.
+    // `WatchEvent` is exempt, because no generator makes a type for the data of server-sent events.
     let is_union = schema["anyOf"].is_array() && !place.ends_with("/WatchEvent");
     #[rustfmt::skip]
     let checks = [

@@ -1,4 +1,4 @@
-//! A listener beyond loopback: TLS for clients, certificates for members.
+//! Tests of a listener beyond loopback, which requires TLS from clients and certificates from members.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use tokio_rustls::client::TlsStream;
 use super::Daemon;
 use super::server::Server;
 
-/// A daemon whose listener is not open, once its group has an authority.
+/// Starts a daemon with a TLS-only listener, and waits until its group has a certificate authority.
 async fn start() -> (Daemon, Server) {
     let daemon = Daemon::start().await;
     let founded = async {
@@ -34,7 +34,7 @@ async fn start() -> (Daemon, Server) {
     (daemon, server)
 }
 
-/// Connects with this protocol, and without a certificate.
+/// Connects over TLS with this ALPN protocol, and without a client certificate.
 async fn connect(daemon: &Daemon, server: &Server, protocol: &[u8]) -> TlsStream<TcpStream> {
     let certified = daemon.tls.certified().unwrap();
     let mut config = pinned(Fingerprint::of(&certified.cert[0])).unwrap();
@@ -49,7 +49,7 @@ fn get(uri: &str) -> Request<Body> {
 }
 
 #[tokio::test]
-async fn plain_http_gets_a_sentence_and_nothing_else() {
+async fn plain_http_gets_only_an_error_that_asks_for_tls() {
     let (daemon, server) = start().await;
     for path in ["/healthz", "/read-all", "/raft/peer"] {
         let request = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n");
@@ -71,7 +71,7 @@ async fn clients_speak_either_version_of_http_over_tls() {
     assert_eq!((response.status().as_u16(), response.version()), (200, Version::HTTP_11));
     response.into_body().collect().await.unwrap();
     sender.ready().await.unwrap();
-    // Whoever has shown no certificate does not get to the members' protocol by another way.
+    // A client without a certificate cannot reach the members' protocol through an HTTP upgrade either.
     let response = sender.send_request(get("/raft/peer")).await.unwrap();
     assert_eq!(response.status(), 403);
 
@@ -87,7 +87,7 @@ async fn clients_speak_either_version_of_http_over_tls() {
 }
 
 #[tokio::test]
-async fn without_a_certificate_no_frame_is_read() {
+async fn a_peer_without_a_certificate_is_refused_before_any_frame() {
     let (daemon, server) = start().await;
     let mut stream = connect(&daemon, &server, MEMBER_ALPN).await;
     // In TLS 1.3, the server's refusal arrives after the client's side of the handshake.

@@ -26,7 +26,7 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// One that also serves plain HTTP.
+    /// Starts a server that serves plain HTTP as well as TLS.
     async fn start() -> Self {
         Self::start_with(true, Tls::default()).await
     }
@@ -46,7 +46,7 @@ impl Server {
         Self { address, gate, stop, task }
     }
 
-    /// One request on a connection that stays open, and the part of its answer that has arrived.
+    /// Sends one request on a connection that stays open, and returns the part of the response that one read yields.
     pub(super) async fn exchange(&self, stream: &mut TcpStream, head: &str) -> String {
         stream.write_all(head.as_bytes()).await.unwrap();
         let mut buffer = vec![0; 4096];
@@ -75,7 +75,7 @@ fn slow(time: Duration) -> Router {
 }
 
 #[tokio::test]
-async fn a_closed_gate_is_alive_and_says_that_it_starts() {
+async fn a_starting_daemon_answers_healthz_and_refuses_other_requests() {
     let server = Server::start().await;
     let mut stream = server.connect().await;
     let answer = server.exchange(&mut stream, GET_HEALTH).await;
@@ -90,7 +90,7 @@ async fn a_closed_gate_is_alive_and_says_that_it_starts() {
 }
 
 #[tokio::test]
-async fn shutdown_finishes_what_runs_and_does_not_wait_for_idle_connections() {
+async fn shutdown_finishes_running_requests_and_closes_idle_connections() {
     let server = Server::start().await;
     server.gate.open(slow(Duration::from_millis(300)));
     let mut idle = server.connect().await;
@@ -111,7 +111,7 @@ async fn shutdown_finishes_what_runs_and_does_not_wait_for_idle_connections() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn shutdown_cuts_off_what_does_not_end_in_ten_seconds() {
+async fn shutdown_cuts_off_requests_after_ten_seconds() {
     let server = Server::start().await;
     server.gate.open(slow(Duration::from_secs(3600)));
     let mut running = server.connect().await;
@@ -127,7 +127,7 @@ async fn shutdown_cuts_off_what_does_not_end_in_ten_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_head_that_does_not_come_ends_its_connection() {
+async fn an_incomplete_request_head_times_out_and_closes_the_connection() {
     let server = Server::start().await;
     let mut stream = server.connect().await;
     stream.write_all(b"GET / HTT").await.unwrap();
@@ -137,7 +137,7 @@ async fn a_head_that_does_not_come_ends_its_connection() {
 }
 
 #[tokio::test]
-async fn a_request_that_is_no_peer_is_told_what_is_expected() {
+async fn a_peer_request_without_the_upgrade_header_gets_426() {
     let daemon = Daemon::start().await;
     let server = Server::start().await;
     server.gate.open(daemon.router.clone());
@@ -150,7 +150,7 @@ async fn a_request_that_is_no_peer_is_told_what_is_expected() {
 }
 
 #[tokio::test]
-async fn a_peer_leaves_http_and_does_not_hold_the_shutdown_up() {
+async fn an_upgraded_peer_connection_does_not_delay_shutdown() {
     let daemon = Daemon::start().await;
     let server = Server::start().await;
     server.gate.open(daemon.router.clone());
@@ -202,7 +202,7 @@ async fn the_listener_answers_to_its_address_and_its_names_alone() {
 }
 
 #[tokio::test]
-async fn who_sends_a_whole_body_first_sees_the_answer_and_not_a_broken_pipe() {
+async fn a_client_that_sends_its_whole_body_first_still_gets_the_error() {
     let daemon = Daemon::start().await;
     let server = Server::start().await;
     server.gate.open(daemon.router.clone());
@@ -234,7 +234,7 @@ async fn who_sends_a_whole_body_first_sees_the_answer_and_not_a_broken_pipe() {
 }
 
 #[tokio::test]
-async fn who_waits_for_leave_to_send_too_much_does_not_get_it() {
+async fn an_oversized_request_with_expect_continue_gets_413_at_once() {
     let daemon = Daemon::start().await;
     let server = Server::start().await;
     server.gate.open(daemon.router.clone());
@@ -247,7 +247,7 @@ async fn who_waits_for_leave_to_send_too_much_does_not_get_it() {
 }
 
 #[tokio::test]
-async fn a_closed_gate_speaks_as_each_contract_does() {
+async fn a_starting_daemon_refuses_in_the_error_format_of_each_route() {
     let server = Server::start().await;
     for (path, body) in [
         ("/write", "\"Err\""),
@@ -280,7 +280,7 @@ fn posted_over_http2(more_headers: &[u8], pieces: &[&str]) -> Vec<u8> {
     bytes
 }
 
-/// A body that is known to be short is answered on the listener's thread.
+/// The known length matters, because a request with a short body is handled on the listener's thread.
 #[tokio::test]
 async fn a_body_that_comes_whole_with_its_head_over_http2_has_a_known_length() {
     const LENGTH_6: &[u8] = b"\x0f\x0d\x016";

@@ -1,4 +1,4 @@
-//! Who may move sites.
+//! Tests of the access rights for moving sites.
 
 use portolan_access::{Access, AccessError, AccessOptions, Role};
 use portolan_consensus::{Member, Versions, testing};
@@ -25,7 +25,7 @@ async fn rights_on_zones_and_clusters_give_none_on_sites() {
     let exported: Value = serde_json::from_str(&exported).unwrap();
     assert!(exported["state"]["sites"].is_object() && exported["state"]["site_hooks"].is_null());
 
-    // A service that follows a cluster has a say in its failovers.
+    // A service that follows a cluster influences its failovers, so creating it needs write access to the cluster.
     for (namespace, is_refused) in [("bank", true), ("shop", false)] {
         let service = json!({"zone": "a.test", "record": "a", "follow": {"namespace": namespace, "cluster": "c"}});
         let state = json!({"state": {"services": {"a": service}}});
@@ -41,7 +41,7 @@ async fn rights_on_zones_and_clusters_give_none_on_sites() {
 }
 
 #[tokio::test]
-async fn no_role_gets_the_scope_while_a_member_could_not_read_it() {
+async fn the_sites_scope_cannot_be_granted_while_an_old_member_runs() {
     let data = tempfile::tempdir().unwrap();
     let first_release = Versions { features: 1, ..Versions::default() };
     let member = Member::start_as(testing::options(data.path()), first_release).await.unwrap();

@@ -1,4 +1,4 @@
-//! Pages of other sites, which a browser on an operator's machine shows.
+//! Tests that requests from foreign web pages in an operator's browser are refused.
 
 use axum::body::Body;
 use http::Request;
@@ -32,7 +32,7 @@ async fn asked(
 }
 
 #[tokio::test]
-async fn a_site_that_took_our_address_enters_nowhere_but_where_everybody_does() {
+async fn a_dns_rebinding_page_reaches_only_public_routes() {
     let daemon = Daemon::start().await;
     let rebound = [("host", "evil.example:8420"), ("origin", "http://evil.example:8420")];
     for (method, path) in GUARDED {
@@ -48,7 +48,7 @@ async fn a_site_that_took_our_address_enters_nowhere_but_where_everybody_does() 
 }
 
 #[tokio::test]
-async fn a_page_is_ours_where_it_was_served_under_the_name_that_it_asks() {
+async fn an_origin_is_accepted_if_it_matches_the_host_or_a_configured_name() {
     let daemon = Daemon::start().await;
     let enters = async |headers: &[(&str, &str)]| {
         asked(&daemon, "GET", "/api/v1/plugins", headers).await.0 == 200
@@ -57,7 +57,7 @@ async fn a_page_is_ours_where_it_was_served_under_the_name_that_it_asks() {
         &[("host", "localhost:8420"), ("origin", "http://localhost:8420")][..],
         &[("host", "LOCALHOST.")],
         &[("host", "[::1]:9"), ("origin", "http://[::1]:9")],
-        // A proxy that speaks TLS, and passes the name on or does not.
+        // Behind a TLS proxy that either passes on the original `Host` or rewrites it.
         &[("host", "portolan.example"), ("origin", "https://portolan.example")],
         &[("host", "127.0.0.1:8420"), ("origin", "https://portolan.example")],
         &[("host", "127.0.0.1:21001"), ("sec-fetch-site", "same-origin")],

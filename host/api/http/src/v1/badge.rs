@@ -3,14 +3,14 @@
 use super::escape::escape;
 
 const LABEL: &str = "Portolan";
-/// Pixels.
+/// The height of the badge and the margin around its texts, in pixels.
 const HEIGHT: u32 = 20;
 const MARGIN: u32 = 6;
-/// A letter's width at 11 pixels, on average, and that of a CJK character.
+/// The average width in pixels of an ASCII character and of a CJK character, at a font size of 11 pixels.
 const NARROW: u32 = 7;
 const WIDE: u32 = 12;
 
-/// No site is live, some are, all are.
+/// The badge's colours: red if no site is live, yellow if some are, and green if all are.
 const RED: &str = "#c0392b";
 const YELLOW: &str = "#b7850b";
 const GREEN: &str = "#2e8b57";
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_as_wide_as_its_texts() {
+    fn the_badge_is_as_wide_as_its_texts() {
         let short = draw("sh", 1, 2);
         let long = draw("Shanghai", 1, 2);
         assert_eq!(width(&long) - width(&short), 6 * NARROW);
@@ -76,13 +76,13 @@ mod tests {
     }
 
     #[test]
-    fn names_are_text() {
+    fn markup_in_a_name_is_escaped() {
         let svg = draw("<script>\"&", 0, 1);
         assert!(svg.contains("&lt;script&gt;&quot;&amp;") && !svg.contains("<script"));
     }
 
     #[test]
-    fn the_colour_says_how_many_live() {
+    fn the_colour_shows_how_many_sites_are_live() {
         for (live, total, colour) in [(0, 0, RED), (0, 2, RED), (1, 2, YELLOW), (2, 2, GREEN)] {
             assert!(draw("a", live, total).contains(colour), "{live}/{total}");
         }

@@ -1,4 +1,4 @@
-//! Text within HTML and SVG.
+//! Escapes text for HTML and SVG.
 
 /// Makes a text safe between tags and in quoted attributes. Control characters, which XML forbids, become
 /// U+FFFD.
@@ -23,7 +23,7 @@ mod tests {
     use super::escape;
 
     #[test]
-    fn nothing_of_a_text_is_markup() {
+    fn markup_and_control_characters_are_escaped() {
         assert_eq!(
             escape("<b title=\"x\" id='y'>&\u{1}上海"),
             "&lt;b title=&quot;x&quot; id=&#39;y&#39;&gt;&amp;\u{fffd}上海"

@@ -4,7 +4,8 @@ use portolan_cocoa::{PublicOverview, ServiceOverview, SiteOverview};
 
 use super::escape::escape;
 
-/// Each colour has a contrast of more than 4.5 to its background, in both schemes.
+/// The status page's CSS. Each colour has a contrast ratio above 4.5 to its background, in both the light and the dark
+/// scheme.
 const STYLE: &str = "html{color-scheme:light dark;background:#fff;color:#16202e}\
     body{font:15px/1.5 system-ui,sans-serif;margin:2rem auto;max-width:60rem;padding:0 1rem;overflow-wrap:anywhere}\
     table{border-collapse:collapse;width:100%;margin-bottom:2rem}\
@@ -12,7 +13,7 @@ const STYLE: &str = "html{color-scheme:light dark;background:#fff;color:#16202e}
     .live{color:#11693f}.lost{color:#b3222c}\
     @media(prefers-color-scheme:dark){html{background:#0d131c;color:#e3e9f2}.live{color:#62d29a}.lost{color:#ff9494}}";
 
-/// `part` is this member's role in its group.
+/// Renders the status page. `part` is this member's role in its group: leader or follower.
 pub(super) fn write(overview: &PublicOverview, part: &str) -> String {
     let name = escape(&overview.name);
     let sites: String = overview.sites.iter().map(site).collect();
@@ -75,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_shows_who_serves_what_and_nothing_as_markup() {
+    fn the_page_shows_sites_and_services_with_markup_escaped() {
         let overview = PublicOverview {
             name: "Shanghai <1>".into(),
             sites: vec![SiteOverview {

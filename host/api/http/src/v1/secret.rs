@@ -1,4 +1,4 @@
-//! The secret that other nodes send to this member.
+//! The shared secret with which other DNS nodes authenticate on the `/v1` routes.
 
 use std::fmt;
 
@@ -20,8 +20,8 @@ impl ContractSecret {
         self.0.is_some()
     }
 
-    /// Whether `shown` is the secret. The time that the comparison takes reveals nothing, not even the
-    /// length.
+    /// Whether `shown` is the secret. The comparison takes constant time, and does not reveal the secret's length
+    /// either.
     pub(crate) fn admits(&self, shown: &str) -> bool {
         let shown = digest(shown);
         self.0.is_some_and(|secret| secret.ct_eq(&shown).into())
@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn where_none_is_set_nothing_is_admitted() {
+    fn without_a_configured_secret_nothing_is_admitted() {
         for none in [ContractSecret::new(None), ContractSecret::new(Some(""))] {
             assert!(!none.admits("") && !none.is_set());
         }

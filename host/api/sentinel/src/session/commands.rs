@@ -3,7 +3,8 @@
 use super::keyword;
 use crate::reply::Reply;
 
-/// Each command with its arity as Redis counts it: with its name, and negative for a least number.
+/// Each command with its arity as Redis defines it: the count includes the command name, and a negative number is a
+/// minimum.
 const COMMANDS: [(&str, i64); 13] = [
     ("auth", -2),
     ("client", -2),
@@ -27,7 +28,7 @@ pub(super) fn execute(arguments: &[&[u8]], reply: &mut Reply) -> Result<(), Stri
     match (subcommand.as_str(), names) {
         ("count", []) => reply.integer(COMMANDS.len() as u64),
         ("list", []) => reply.strings(&COMMANDS.map(|(name, _)| name)),
-        // `redis-cli` then uses its own.
+        // An empty reply to `COMMAND DOCS` makes `redis-cli` use its built-in help.
         ("docs", _) => reply.map(0),
         ("info", []) => COMMANDS.iter().fold(reply.array(COMMANDS.len()), describe),
         ("info", names) => {
@@ -47,7 +48,7 @@ pub(super) fn execute(arguments: &[&[u8]], reply: &mut Reply) -> Result<(), Stri
     Ok(())
 }
 
-/// The ten fields of Redis 7. No command has keys, and none has flags that a client needs.
+/// Writes the ten fields of a `COMMAND INFO` entry, as in Redis 7. No command has keys, or flags that a client needs.
 fn describe<'a>(reply: &'a mut Reply, (name, arity): &(&str, i64)) -> &'a mut Reply {
     reply.array(10).string(name).integer(*arity).array(0);
     reply.integer(0).integer(0).integer(0);

@@ -1,4 +1,4 @@
-//! `INFO` and `ROLE`.
+//! The Sentinel commands `INFO` and `ROLE`.
 
 use portolan_access::Identity;
 

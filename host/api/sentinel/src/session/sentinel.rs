@@ -1,8 +1,8 @@
 //! The subcommands of `SENTINEL`.
 //!
-//! For a master that it cannot vouch for without the quorum, each gives the reply that sends its clients on to the next sentinel. For `MASTERS` that is an
-//! empty list, since valkey-py gives up at an error; for `MASTER` it is an error, since node-redis stays with a sentinel
-//! that answers.
+//! When a master cannot be confirmed without the quorum, each subcommand gives the reply that makes clients try the
+//! next sentinel. For `MASTERS` that is an empty list, because valkey-py gives up on an error. For `MASTER` it is an
+//! error, because node-redis stays with a sentinel that answers.
 
 use portolan_access::Identity;
 

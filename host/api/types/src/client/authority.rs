@@ -1,4 +1,4 @@
-//! Trusts one certificate authority: that of a Portolan group, which no operating system knows.
+//! Makes the client trust the private certificate authority of a Portolan group.
 
 use std::error::Error;
 use std::io;
@@ -13,7 +13,7 @@ use rustls::{CertificateError, ClientConfig, Error as TlsError, RootCertStore};
 
 use crate::client::error::SetupError;
 
-/// How a fingerprint begins.
+/// The prefix of a certificate fingerprint.
 const SHA256: &str = "sha256:";
 
 /// The authority that a server's certificate must come from.
@@ -40,7 +40,7 @@ impl Authority {
         }
     }
 
-    /// TLS that trusts nobody else.
+    /// A TLS configuration that trusts only this authority.
     pub(crate) fn tls(&self) -> Result<ClientConfig, SetupError> {
         let failed = |error: &dyn Error| SetupError::Failed(format!("cannot set up TLS: {error}"));
         let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -79,7 +79,7 @@ fn roots(file: &Path) -> Result<RootCertStore, SetupError> {
     }
 }
 
-/// What to do about a server whose certificate is not trusted.
+/// The error text, with a remedy, for a server whose certificate is not trusted.
 pub(crate) fn distrust(has_authority: bool) -> String {
     let reason = match has_authority {
         true => "its certificate was not issued by the authority that --ca (PORTOLAN_CA) names",
@@ -93,7 +93,7 @@ pub(crate) fn distrust(has_authority: bool) -> String {
     )
 }
 
-/// Whether a connection failed because nobody that the client trusts has issued the server's certificate.
+/// Whether a connection failed because the server's certificate has an unknown issuer.
 pub(crate) fn is_untrusted(error: &(dyn Error + 'static)) -> bool {
     let mut next = Some(error);
     while let Some(error) = next {
@@ -101,7 +101,7 @@ pub(crate) fn is_untrusted(error: &(dyn Error + 'static)) -> bool {
             let unknown = CertificateError::UnknownIssuer;
             return *error == TlsError::InvalidCertificate(unknown);
         }
-        // The source of an I/O error is that of the error in it, which itself would be skipped.
+        // Unwrap I/O errors with `get_ref`: their `source` skips the wrapped error itself.
         let inner = error.downcast_ref::<io::Error>();
         next = match inner.and_then(io::Error::get_ref) {
             Some(inner) => Some(inner as &(dyn Error + 'static)),

@@ -1,4 +1,4 @@
-//! The calls of the API as requests, and their answers.
+//! Sends calls of the API as HTTP requests, and reads their responses.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,17 +20,19 @@ use crate::{Call, Precondition, SUBJECT_HEADER, Via};
 
 /// The header with a file's signature, in base64.
 const SIGNATURE: &str = "portolan-signature";
-/// More addresses than a group has members.
+/// The maximum number of server addresses. It exceeds the size of any group.
 const MAX_SERVERS: usize = 32;
-/// A longer subject is left out, so that it cannot make the headers too large. Bytes.
+/// The maximum length of a call's subject in bytes. A longer one is not sent, so that it cannot make the headers too
+/// large.
 const MAX_SUBJECT: usize = 256;
 
-/// How the refusals end that say that a member is still preparing something, such as a plugin. They have no code of their own.
+/// The ending of an error message which says that a member is still preparing something, such as compiling a plugin.
+/// These errors have no code of their own.
 const PREPARING: &str = "; try again soon";
-/// How often such a request is sent again, and after which pause.
+/// The number of retries, and the pause between them, while a member is still preparing something.
 const REPEATS: (u32, Duration) = (600, Duration::from_millis(500));
 
-/// The API of a group.
+/// A client of a group's HTTP API.
 #[derive(Debug, Clone)]
 pub struct Client {
     members: Arc<Members>,
@@ -49,7 +51,7 @@ impl Client {
         Ok(Self { members, on_wait: None })
     }
 
-    /// The same, which waits for a plugin that is being compiled. `notify` gets the reason once for each request.
+    /// Makes the client wait and retry while a plugin is being compiled. `notify` gets the reason once per request.
     #[must_use]
     pub fn waiting(self, notify: fn(&str)) -> Self {
         Self { on_wait: Some(notify), ..self }
@@ -60,7 +62,7 @@ impl Client {
         self.reply(outgoing(call.untyped())).await.map(Reply::cast)
     }
 
-    /// Sends a file as the body of a request, and with it the text of its signature file.
+    /// Sends a file as the body of a request, with the text of its signature file in a header.
     pub async fn upload<A>(
         &self,
         call: Call<A>,
@@ -74,12 +76,12 @@ impl Client {
         self.reply(request).await.map(Reply::cast)
     }
 
-    /// Reads something that is not JSON.
+    /// Sends a `GET` and returns the raw headers and body, for responses that are not JSON.
     pub async fn bytes(&self, path: &str) -> Result<(HeaderMap, Vec<u8>), CallError> {
         self.exchange(get(path, false)).await
     }
 
-    /// Opens a download, which may take any time.
+    /// Starts a download, without a time limit.
     pub async fn download(&self, path: &str) -> Result<Response, CallError> {
         Ok(self.members.send(&get(path, true)).await?.1)
     }
@@ -94,12 +96,13 @@ impl Client {
         Ok(EventStream { members: Arc::clone(&self.members), member, response })
     }
 
-    /// The failure of a download that broke.
+    /// Converts an error during a download into a `CallError` that names the member.
     pub fn unreachable(&self, error: &reqwest::Error) -> CallError {
         self.members.link(self.members.current()).unreachable(error)
     }
 
-    /// Boxed, because each of the hundreds of callers would otherwise hold the whole future of a request in its own.
+    /// Sends a request and parses its reply. The future is boxed, because each of hundreds of callers would otherwise
+    /// embed all of it.
     fn reply(&self, request: Outgoing) -> BoxFuture<'_, Result<Reply<()>, CallError>> {
         Box::pin(async move {
             let (headers, body) = self.exchange(request).await?;

@@ -23,15 +23,15 @@ pub enum CallError {
     Refused {
         /// The HTTP status.
         status: u16,
-        /// The word for programs, if the answer is one of the API.
+        /// The machine-readable error code, if the response came from the API.
         code: Option<String>,
         /// The server's message, on one line.
         message: String,
     },
-    /// No answer came. The request may have taken effect.
+    /// No response arrived. The request may still have taken effect.
     #[error("cannot reach {server}: {reason}")]
     Unreachable {
-        /// The server as it was given.
+        /// The server's address, as the user gave it.
         server: String,
         /// Why no answer came.
         reason: String,
@@ -50,7 +50,7 @@ impl CallError {
         }
     }
 
-    /// The server's word for the refusal, such as `not_found`.
+    /// The server's error code, such as `not_found`.
     pub fn code(&self) -> Option<&str> {
         match self {
             Self::Refused { code, .. } => code.as_deref(),
@@ -58,12 +58,12 @@ impl CallError {
         }
     }
 
-    /// Whether the same request may succeed in a moment: an election, a member that restarts.
+    /// Whether the same request may succeed shortly, as after an election or a member's restart.
     pub fn is_transient(&self) -> bool {
         matches!(self, Self::Unreachable { .. }) || matches!(self.status(), Some(503 | 504))
     }
 
-    /// Whether the answer has a state, a kind or another word that only a later release knows.
+    /// Whether the response failed to parse because of an enum value that only a later release knows.
     pub fn is_of_later_release(&self) -> bool {
         matches!(self, Self::Unreadable(error) if error.to_string().contains("unknown variant `"))
     }
@@ -79,7 +79,8 @@ impl CallError {
         Self::Refused {
             status: status.as_u16(),
             code,
-            // As JSON spells them, so that a message cannot pass for several lines of the client's own.
+            // Escape line breaks and tabs as JSON does, so that a server's message cannot pass for further lines of the
+            // client's output.
             message: message.replace('\n', "\\n").replace('\t', "\\t"),
         }
     }
@@ -90,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_is_its_sentence_and_place() {
+    fn an_error_shows_its_message_and_position() {
         let message = |body| CallError::refused(StatusCode::CONFLICT, body).to_string();
         let body = r#"{"error":{"code":"invalid","message":"no","at":"nodes[0]"}}"#;
         assert_eq!(message(body), "no (at nodes[0])");

@@ -18,7 +18,7 @@ use crate::client::server::is_readable_on_the_way;
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(5);
 /// How often a server that has not answered yet is asked whether it is alive.
 const LIVENESS_INTERVAL: Duration = Duration::from_secs(2);
-/// The time limit of a question to [`LIVENESS_PATH`] or [`READINESS_PATH`].
+/// The timeout of a request to [`LIVENESS_PATH`] or [`READINESS_PATH`].
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The path that every server answers at once.
 const LIVENESS_PATH: &str = "/healthz";
@@ -27,37 +27,37 @@ const READINESS_PATH: &str = "/readyz";
 /// The time limit of a whole request: longer than the server's own of 90 s, so that its answer arrives.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(100);
 
-/// The longest answer that is no stream, and the longest error.
+/// The size limits in MiB of a response that is not a stream, and of an error response.
 const MAX_ANSWER_MIB: usize = 512;
 const MAX_ERROR_MIB: usize = 1;
 
 const UNKNOWN_OUTCOME: &str = "whether the request took effect is not known";
 
-/// A request that any member can be sent.
+/// A prepared request, which can be sent to any member.
 pub(crate) struct Outgoing {
     pub(crate) method: Method,
     pub(crate) path: String,
     pub(crate) headers: Vec<(&'static str, String)>,
     pub(crate) body: Option<Bytes>,
-    /// Whether the body of the answer may take any time, and is left to the caller.
+    /// Whether the response body is a stream, which has no time limit and is read by the caller.
     pub(crate) is_stream: bool,
 }
 
 /// A request that has failed at one member.
 pub(crate) struct Failure {
     pub(crate) error: CallError,
-    /// False if no connection came about.
+    /// Whether the request may have reached the member. False if no connection was established.
     pub(crate) was_sent: bool,
 }
 
-/// The way to one member.
+/// The HTTP client for one member.
 #[derive(Debug, Clone)]
 pub(crate) struct Link {
-    /// Its URL, without a slash at the end.
+    /// The member's URL, without a trailing slash.
     pub(crate) base: String,
     http: reqwest::Client,
     token: Option<HeaderValue>,
-    /// Whether only one authority is trusted.
+    /// Whether the user has named a certificate authority, which replaces the system's.
     has_authority: bool,
 }
 
@@ -72,7 +72,7 @@ impl Link {
             // A control plane is in the operator's own network, which a web proxy does not reach.
             .no_proxy();
         if server.scheme() == "http" {
-            // So that it works on a system without certificates.
+            // Load no root certificates for plain HTTP, so that the client works on a system that has none.
             builder = builder.tls_certs_only([]);
         } else if let Some(authority) = &login.authority {
             builder = builder.tls_backend_preconfigured(authority.tls()?);
@@ -113,7 +113,7 @@ impl Link {
         }
     }
 
-    /// The failure of an exchange that broke.
+    /// Converts a failed HTTP exchange into an `Unreachable` error with a helpful reason.
     pub(crate) fn unreachable(&self, error: &reqwest::Error) -> CallError {
         let reason = if error.is_timeout() && !error.is_connect() {
             format!("no answer in time; {UNKNOWN_OUTCOME}")
@@ -183,13 +183,14 @@ impl Link {
         }
     }
 
-    /// Without the token: a wrong one would count as one more guess, and slow the answer down.
+    /// Builds a health probe. It carries no token, because a wrong one would count as another failed login and delay
+    /// the response.
     fn probe(&self, path: &str) -> RequestBuilder {
         let url = format!("{}{path}", self.base);
         self.http.get(url).timeout(PROBE_TIMEOUT)
     }
 
-    /// Returns when the server does not even answer [`LIVENESS_PATH`].
+    /// Completes once the server stops answering [`LIVENESS_PATH`].
     async fn until_unresponsive(&self) {
         loop {
             sleep(LIVENESS_INTERVAL).await;
@@ -200,9 +201,9 @@ impl Link {
     }
 }
 
-/// None if it is longer than the limit.
+/// Reads a response's body. Returns `None` if it exceeds the limit.
 async fn body_of(response: &mut Response, limit_mib: usize) -> reqwest::Result<Option<Vec<u8>>> {
-    // A buffer that grows would take twice the limit.
+    // Collect the pieces separately: a growing buffer could take twice the limit.
     let (mut pieces, mut length) = (Vec::new(), 0);
     while let Some(piece) = response.chunk().await? {
         length += piece.len();
@@ -214,7 +215,8 @@ async fn body_of(response: &mut Response, limit_mib: usize) -> reqwest::Result<O
     Ok(Some(pieces.concat()))
 }
 
-/// Follows a proxy's redirects, but none that takes a request, and the secrets in it, to another place in clear.
+/// A redirect policy that follows a proxy's redirects, except to another origin over plain HTTP, which would expose the
+/// request's secrets.
 fn redirects() -> Policy {
     Policy::custom(|attempt| {
         let asked = attempt.previous().first().map(Url::origin);

@@ -1,4 +1,4 @@
-//! What a client shows to a server, and whom it trusts.
+//! A client's token, and the certificate authority that it trusts.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -12,15 +12,15 @@ use crate::client::authority::Authority;
 use crate::client::error::SetupError;
 use crate::client::server::{Server, check_secret};
 
-/// The variable that gives the token itself.
+/// The environment variable that holds the token itself.
 pub const TOKEN_VARIABLE: &str = "PORTOLAN_TOKEN";
-/// The variable that names the token's file.
+/// The environment variable that names the token's file.
 pub const TOKEN_FILE_VARIABLE: &str = "PORTOLAN_TOKEN_FILE";
-/// The variable that names the authority to trust.
+/// The environment variable that names the certificate authority to trust.
 pub const CA_VARIABLE: &str = "PORTOLAN_CA";
 
-/// What a client shows, and whom it trusts. By default it shows nothing, and trusts whom the operating system
-/// trusts.
+/// A client's token and trusted certificate authority. By default it has no token, and trusts the operating system's
+/// authorities.
 #[derive(Debug, Default)]
 pub struct Login {
     /// The client's token.
@@ -29,12 +29,12 @@ pub struct Login {
     pub(crate) authority: Option<Authority>,
 }
 
-/// Where a token is.
+/// Where the client's token is read from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TokenSource {
-    /// In this file.
+    /// The token is in this file.
     File(PathBuf),
-    /// In [`TOKEN_VARIABLE`].
+    /// The token is in the environment variable [`TOKEN_VARIABLE`].
     Variable,
 }
 
@@ -55,8 +55,8 @@ impl Login {
         Ok(Self { token, authority: authority.map(Authority::parse).transpose()? })
     }
 
-    /// The URL of a server for this login. Unless `in_clear` allows it, a token does not go where the network can
-    /// read it.
+    /// The URL of a server for this login. Fails if the token would cross the network unencrypted, unless `in_clear`
+    /// allows that.
     pub fn url(&self, server: Server, in_clear: bool) -> Result<Url, SetupError> {
         let url = server.url(self.authority.is_some());
         if self.token.is_some() {
@@ -67,9 +67,9 @@ impl Login {
 }
 
 impl Token {
-    /// None if the text is empty.
+    /// Trims the text and wraps it as a token. Returns `None` if it is empty.
     fn new(text: &str) -> Option<Self> {
-        // A variable that was filled from a file has the file's byte order mark.
+        // Strip a byte order mark, which a variable has if it was filled from a file with one.
         let text = text.trim_start_matches('\u{feff}').trim();
         (!text.is_empty()).then(|| Self(text.into()))
     }

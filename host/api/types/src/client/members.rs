@@ -1,7 +1,7 @@
-//! Which of several members gets a request, and when the next one gets it again.
+//! Chooses the member that gets a request, and decides when to retry the request at the next member.
 //!
-//! A change that was sent to a member that hangs cannot be sent to another one: it may still take effect. So members are
-//! first asked whether they are ready, which is safe to ask anybody.
+//! A write that was sent to a hanging member cannot be retried at another, because it may still take effect. So members
+//! are first probed for readiness, which is always safe to repeat.
 
 use std::time::Duration;
 
@@ -13,12 +13,13 @@ use tokio::time::{Instant, sleep_until, timeout};
 use crate::client::error::CallError;
 use crate::client::link::{Failure, Link, Outgoing};
 
-/// How long a member is asked alone whether it is ready, before the next one is asked too.
+/// How long a readiness probe of one member may take before the next member is probed too.
 const HEAD_START: Duration = Duration::from_millis(500);
-/// How long a member that was ready gets requests without being asked again.
+/// How long a member that was ready gets requests without another readiness probe.
 const READY_FOR: Duration = Duration::from_secs(2);
 
-/// The codes with which a member says that it has not begun a request, for a reason that others need not have.
+/// The error codes which mean that a member has not started the request, for a reason that may not apply to other
+/// members.
 const NOT_BEGUN: [&str; 9] = [
     "no_leader",
     "not_initialised",
@@ -42,11 +43,11 @@ pub(crate) struct Members {
 #[derive(Debug, Clone, Copy)]
 struct Chosen {
     index: usize,
-    /// From then on, members are asked again.
+    /// The time after which the members are probed for readiness again.
     until: Instant,
 }
 
-/// The members that did not answer, each with the reason.
+/// The indexes of the members that have failed, each with its error.
 type Silent = Vec<(usize, CallError)>;
 
 impl Members {
@@ -60,13 +61,13 @@ impl Members {
         &self.links[index]
     }
 
-    /// The member that has answered last.
+    /// The index of the member that answered last.
     pub(crate) fn current(&self) -> usize {
         self.chosen.lock().index
     }
 
-    /// Sends a request to one member after the other, until one answers or may have carried it out. Returns which one
-    /// has answered, and the answer.
+    /// Tries the members in turn, until one answers or may have executed the request. Returns the index of that member
+    /// and its response.
     pub(crate) async fn send(
         &self,
         request: &Outgoing,
@@ -83,7 +84,8 @@ impl Members {
                     return Ok((index, response, body));
                 }
                 Err(failure) => {
-                    // Also after a failure that ends this request: the next one is to avoid the member.
+                    // Probe again before the next request, so that it avoids this member even if the current request is
+                    // not retried.
                     if may_repeat(&Method::GET, &failure) {
                         self.chosen.lock().until = Instant::now();
                     }
@@ -101,7 +103,7 @@ impl Members {
         )))
     }
 
-    /// Returns when this member is not ready, and another one is.
+    /// Completes once the member at `index` is not ready and another member is.
     pub(crate) async fn until_replaced(&self, index: usize) {
         if self.links.len() == 1 {
             return std::future::pending().await;
@@ -117,8 +119,8 @@ impl Members {
         }
     }
 
-    /// A member that has not failed: one that is ready, or else one that answers, since the status and stale reads need
-    /// no leader. Those that turn out not to answer are added to `failed`.
+    /// Chooses a member that has not failed yet: a ready one, or else any that answers, because the status and stale
+    /// reads need no leader. Members that do not answer are added to `failed`.
     async fn choose(&self, failed: &mut Silent) -> Option<usize> {
         let Chosen { index, until } = *self.chosen.lock();
         if failed.is_empty() && Instant::now() < until {
@@ -127,8 +129,8 @@ impl Members {
         self.find_ready(index, failed).await.map_or_else(|alive| alive, Some)
     }
 
-    /// Asks the members in turn, from `first` on, and chooses the one that first says that it is ready. The error has the
-    /// first one that has answered at all.
+    /// Probes the members in turn, starting at `first`, and chooses the first that is ready. If none is, the error
+    /// holds the first member that answered at all.
     async fn find_ready(&self, first: usize, failed: &mut Silent) -> Result<usize, Option<usize>> {
         let in_turn = (first..self.links.len()).chain(0..first);
         let in_turn = in_turn.filter(|index| failed.iter().all(|(it, _)| it != index));
@@ -154,15 +156,16 @@ impl Members {
     }
 }
 
-/// Whether another member may get the request: it may do better, and nothing can happen twice.
+/// Whether a failed request may be retried at another member: the retry could succeed, and cannot apply a change twice.
 fn may_repeat(method: &Method, Failure { error, was_sent }: &Failure) -> bool {
     let is_not_begun = error.code().is_some_and(|code| NOT_BEGUN.contains(&code));
-    // Without a code, it is the answer of a proxy before a member that is down.
+    // A 502 without an error code comes from a proxy in front of a member that is down.
     let is_of_proxy = error.status() == Some(502) && error.code().is_none();
     !was_sent || is_not_begun || method == Method::GET && (error.is_transient() || is_of_proxy)
 }
 
-/// One error that names each address with its cause. If a member has answered, it has the status of that answer.
+/// Combines the members' errors into one that lists each address with its cause. If any member answered, the error has
+/// that response's status.
 fn of_all(failed: Vec<(&str, CallError)>) -> CallError {
     let causes = failed.iter().map(|(address, error)| match error {
         CallError::Unreachable { reason, .. } => format!("{address} ({reason})"),

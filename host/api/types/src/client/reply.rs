@@ -35,7 +35,7 @@ impl Reply<()> {
 }
 
 impl<A> Reply<A> {
-    /// The same JSON as the answer of another call.
+    /// Changes the type that the JSON is read as.
     pub(crate) fn cast<B>(self) -> Reply<B> {
         Reply { json: self.json, tag: self.tag, warning: self.warning, answer: PhantomData }
     }
@@ -50,12 +50,12 @@ impl<A> Reply<A> {
         self.tag.as_deref()
     }
 
-    /// Why the change that was stored cannot work yet.
+    /// The server's warning about why a stored change cannot work yet, if any.
     pub fn warning(&self) -> Option<&str> {
         self.warning.as_deref()
     }
 
-    /// The same answer with other JSON, such as the same texts made safe for a terminal.
+    /// A copy of the reply with transformed JSON, for example with its texts escaped for a terminal.
     #[must_use]
     pub fn map(&self, change: impl FnOnce(&Value) -> Value) -> Self {
         let tag = self.tag.clone();
@@ -64,15 +64,15 @@ impl<A> Reply<A> {
 }
 
 impl<A> From<Value> for Reply<A> {
-    /// An answer without an `ETag`.
+    /// Wraps JSON as a reply without an `ETag`.
     fn from(json: Value) -> Self {
         Self { json, tag: None, warning: None, answer: PhantomData }
     }
 }
 
 impl<A: DeserializeOwned> Reply<A> {
-    /// The answer. Fields of a later release are left out, even by types that refuse unknown fields in requests. So
-    /// a document that is to be changed and sent back must be taken from [`Self::json`].
+    /// Deserializes the answer. Fields from a later release are ignored, even by types that refuse unknown fields. So a
+    /// document that is to be edited and sent back must be taken from [`Self::json`].
     pub fn read(&self) -> Result<A, CallError> {
         read(&self.json)
     }
@@ -104,8 +104,8 @@ fn leave_out_unknown(json: &mut Value, error: Error<serde_json::Error>) -> Resul
     }
 }
 
-/// Removes the unknown `field` at the end of serde's path, which ends early at a flattened struct. In a list, the later
-/// items of the same shape lose it too, or a long list would be read once for each.
+/// Removes the unknown `field` at serde's error path, which may end early at a flattened struct. In a list, later items
+/// of the same shape lose the field too, so that the list is not parsed again for each item.
 fn remove_at(json: &mut Value, path: &[&Segment], field: &str) -> bool {
     match (path, json) {
         ([], json) => remove(json, field),
@@ -135,7 +135,8 @@ fn have_one_shape(one: &Value, other: &Value) -> bool {
     }
 }
 
-/// Removes the first field with this name, from the value itself if it has one. False if there is none.
+/// Removes the first field with this name, searching the value itself and then its children. Returns false if there is
+/// none.
 fn remove(json: &mut Value, field: &str) -> bool {
     match json {
         Value::Object(fields) => {
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn the_items_of_one_shape_lose_a_field_together() {
+    fn an_unknown_field_is_removed_from_all_list_items_of_the_same_shape() {
         let item = |kind| serde_json::json!({"check": {"port": 1, "type": kind}});
         let mut json = Value::from_iter(["a", "b", "a"].map(item));
         let error = from_json::<Vec<Site>>(&json).unwrap_err();

@@ -7,7 +7,7 @@ use reqwest::Url;
 
 use crate::client::error::SetupError;
 
-/// The variable that allows a token in clear.
+/// The environment variable that allows sending a token without TLS.
 pub const TOKEN_IN_CLEAR_VARIABLE: &str = "PORTOLAN_TOKEN_IN_CLEAR";
 
 /// Where `portolan serve` listens by default.
@@ -16,13 +16,13 @@ pub const DEFAULT_ADDRESS: &str = "127.0.0.1:8420";
 /// A server as the operator has named it.
 #[derive(Debug, Clone)]
 pub enum Server {
-    /// With its scheme.
+    /// A URL with an explicit scheme.
     Url(Url),
-    /// As `host:port`, which is kept as a URL for each scheme: they differ in their default port.
+    /// An address given as `host:port`. It is parsed once for each scheme, because their default ports differ.
     Address {
-        /// With `http`.
+        /// The address as an `http` URL.
         plain: Box<Url>,
-        /// With `https`.
+        /// The address as an `https` URL.
         secure: Box<Url>,
     },
 }
@@ -50,7 +50,8 @@ impl FromStr for Server {
 }
 
 impl Server {
-    /// An address means plain HTTP only on loopback, and only if no authority is there to be checked.
+    /// The server's URL. A bare address uses plain HTTP only if it is loopback and no certificate authority is given,
+    /// and HTTPS otherwise.
     pub fn url(self, has_authority: bool) -> Url {
         match self {
             Self::Url(url) => url,

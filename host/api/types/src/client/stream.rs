@@ -8,18 +8,18 @@ use reqwest::Response;
 use crate::client::error::CallError;
 use crate::client::members::Members;
 
-/// The body of a stream, piece by piece.
+/// The body of a stream of server-sent events, read in chunks.
 #[derive(Debug)]
 pub struct EventStream {
     pub(crate) members: Arc<Members>,
-    /// The member that sends it.
+    /// The index of the member that sends the stream.
     pub(crate) member: usize,
     pub(crate) response: Response,
 }
 
 impl EventStream {
-    /// The next bytes; none when the member has ended the stream. A member that hangs or has lost its leader sends no
-    /// events, so the stream breaks as soon as another one is ready in its place.
+    /// The next chunk, or `None` at the end of the stream. A member that hangs or has lost its leader sends no events,
+    /// so this fails as soon as that member is not ready and another one is.
     pub async fn next_piece(&mut self) -> Result<Option<Bytes>, CallError> {
         let link = self.members.link(self.member);
         tokio::select! {

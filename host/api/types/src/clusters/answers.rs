@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct Envelope<T = String> {
-    /// What was asked for; `ok` or `created` if that is nothing.
+    /// The requested data, or `ok` or `created` if the request returns none.
     pub data: T,
-    /// After a change of the topology: which nodes have it.
+    /// After a change of the topology, the nodes that have received it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pushed: Option<PushReport>,
 }
@@ -50,7 +50,7 @@ wrapped! {
 /// The result of a failover.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct NewMaster {
-    /// The node that has taken over.
+    /// The id of the new master.
     pub new_master_id: NodeId,
 }
 
@@ -76,7 +76,7 @@ pub struct Planned {
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Settings")]
 pub struct SettingsView<S = ClusterSettings, O = ShardsOptions> {
-    /// Those in which it differs from the daemon's options.
+    /// The cluster's own settings, which override the daemon's options.
     pub settings: S,
     /// The cluster's settings, completed by the daemon's options.
     pub effective: O,

@@ -15,14 +15,14 @@ use crate::resource::segment;
 
 const NAMESPACES: &str = "/api/v1/namespaces";
 
-/// A request for the path `below` that of a cluster.
+/// Builds a request whose path is the cluster's path followed by `below`.
 fn call<A>(method: Method, cluster: &ClusterRef, below: impl Display) -> Call<A> {
     let ClusterRef { namespace, cluster } = cluster;
     let path = format!("{NAMESPACES}/{namespace}/clusters/{cluster}{below}");
     Call::new(method, path)
 }
 
-/// Reads a node with its figures and its events, by its id or its address.
+/// Reads a node with its statistics and its events, by its id or its address.
 pub fn node(cluster: &ClusterRef, id_or_address: &str) -> Call<Envelope<OneNode>> {
     let node = segment(id_or_address);
     call(Method::GET, cluster, format!("/nodes/{node}"))
@@ -65,12 +65,13 @@ pub fn cluster(cluster: &ClusterRef, secrets: bool, status: bool) -> Call<Envelo
     call(Method::GET, cluster, query)
 }
 
-/// Forgets a cluster.
+/// Removes a cluster from Portolan.
 pub fn delete_cluster(cluster: &ClusterRef) -> Call<Envelope> {
     call(Method::DELETE, cluster, "")
 }
 
-/// Pushes the topology again, with `force` whatever version a node has; `adopt` takes over that of the nodes instead.
+/// Pushes the topology to the nodes again. `force` overwrites a node's topology whatever its version; `adopt` stores
+/// the nodes' topology instead.
 pub fn sync(cluster: &ClusterRef, force: bool, adopt: bool) -> Call<Envelope> {
     let path = format!("/sync?force={force}&adopt={adopt}");
     call(Method::POST, cluster, path)
@@ -91,7 +92,8 @@ pub fn put_password(cluster: &ClusterRef, body: &PasswordBody) -> Call<Envelope>
     call(Method::PUT, cluster, "/password").with(body)
 }
 
-/// Replaces how the nodes are reached: with this TLS, or in clear. Without `force`, they must accept the new way.
+/// Sets the TLS settings for a cluster's nodes, or turns TLS off. Without `force`, the nodes must be reachable with the
+/// new settings.
 pub fn set_tls(cluster: &ClusterRef, tls: Option<&TlsSettings>, force: bool) -> Call<Envelope> {
     let path = format!("/tls?force={force}");
     match tls {
@@ -100,10 +102,11 @@ pub fn set_tls(cluster: &ClusterRef, tls: Option<&TlsSettings>, force: bool) -> 
     }
 }
 
-/// Settings by their names. A client that changes one must send back those that it does not know.
+/// Settings as untyped JSON, by name. A client that changes one setting must send back the others, including those that
+/// it does not know.
 pub type SettingsByName = Map<String, Value>;
 
-/// The settings of a cluster, as a daemon of any version has them.
+/// A cluster's settings as untyped JSON, so that they can be read from a daemon of any version.
 pub type AnySettings = SettingsView<SettingsByName, SettingsByName>;
 
 /// Reads the settings of a cluster.
@@ -136,7 +139,7 @@ pub fn shard(cluster: &ClusterRef, shard: usize) -> Call<Envelope<OneShard>> {
     call(Method::GET, cluster, format!("/shards/{shard}"))
 }
 
-/// Changes what policies know of a shard, or accepts its loss.
+/// Changes a shard's traits for rebalancing policies, such as its weight, or accepts that it has lost writes.
 pub fn change_shard(
     cluster: &ClusterRef,
     shard: usize,
@@ -246,12 +249,12 @@ pub fn automatic(cluster: &ClusterRef) -> Call<Envelope<Automation>> {
     call(Method::GET, cluster, "/automatic")
 }
 
-/// Has a cluster balance itself.
+/// Turns on automatic rebalancing for a cluster.
 pub fn put_automatic(cluster: &ClusterRef, body: &Automatic) -> Call<Envelope<Automation>> {
     call(Method::PUT, cluster, "/automatic").with(body)
 }
 
-/// Stops a cluster from balancing itself.
+/// Turns off automatic rebalancing for a cluster.
 pub fn delete_automatic(cluster: &ClusterRef) -> Call<Envelope> {
     call(Method::DELETE, cluster, "/automatic")
 }

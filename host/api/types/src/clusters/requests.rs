@@ -1,6 +1,6 @@
 //! The bodies of requests about clusters.
 //!
-//! A daemon refuses fields that it does not know. So a client leaves out those that 0.1.0 lacks, unless they are set.
+//! A daemon refuses unknown fields, so a client omits the fields added after release 0.1.0 unless they are set.
 
 use std::collections::BTreeMap;
 use std::ops::Not;
@@ -31,20 +31,21 @@ pub struct ClusterBody {
     #[serde(default, skip_serializing)]
     #[schemars(!skip_serializing)]
     pub replica: usize,
-    /// If left out, the default user.
+    /// The user name for the nodes. If omitted, the default user is used.
     #[serde(default)]
     pub username: String,
     #[serde(default)]
     #[schemars(with = "String")]
     pub password: Zeroizing<String>,
-    /// If left out, it is detected from the nodes.
+    /// The kind of database server. If omitted, it is detected from the nodes.
     #[serde(default)]
     pub engine: Option<EngineKind>,
-    /// In a replica set, all nodes form one shard, and the first is its master.
+    /// Whether the cluster is sharded or a replica set. In a replica set, all nodes form one shard, and the first is
+    /// its master.
     #[serde(default, skip_serializing_if = "ClusterMode::is_sharded")]
     #[schemars(!skip_serializing_if)]
     pub mode: ClusterMode,
-    /// If left out, the nodes are addressed in clear.
+    /// The TLS settings for the nodes. If omitted, the nodes are reached without TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(!skip_serializing_if)]
     pub tls: Option<TlsSettings>,
@@ -61,17 +62,17 @@ pub struct ClusterBody {
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ImportBody {
-    /// kvctl repeats the cluster's name here. The path says which cluster it is.
+    /// Ignored, because the path names the cluster. kvctl repeats the cluster's name here.
     #[serde(skip_serializing)]
     #[schemars(!skip_serializing)]
     pub name: String,
-    /// One or more of its nodes. With `sentinel`, none is needed.
+    /// The addresses of one or more of the cluster's nodes. Not needed with `sentinel`.
     pub nodes: Vec<String>,
-    /// If left out, the default user.
+    /// The user name for the nodes. If omitted, the default user is used.
     pub username: String,
     #[schemars(with = "String")]
     pub password: Zeroizing<String>,
-    /// If left out, the nodes are addressed in clear.
+    /// The TLS settings for the nodes. If omitted, the nodes are reached without TLS.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(!skip_serializing_if)]
     pub tls: Option<TlsSettings>,
@@ -79,11 +80,11 @@ pub struct ImportBody {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(!skip_serializing_if)]
     pub placement: BTreeMap<String, Placement>,
-    /// A Sentinel that knows the nodes.
+    /// A Redis Sentinel from which the cluster's nodes are discovered.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(!skip_serializing_if)]
     pub sentinel: Option<SentinelSource>,
-    /// If left out, Portolan manages the cluster.
+    /// Whether Portolan manages the cluster or only watches it. By default it manages it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(!skip_serializing_if)]
     pub mode: Option<Mode>,
@@ -108,12 +109,12 @@ impl From<ImportBody> for ImportRequest {
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NodesBody {
-    /// kvctl repeats the cluster's name here. The path says which cluster it is, and shards have no names.
+    /// Ignored, because the path names the cluster and shards have no names. kvctl repeats the cluster's name here.
     #[serde(default, skip_serializing)]
     #[schemars(!skip_serializing)]
     pub name: String,
     pub nodes: Vec<String>,
-    /// If left out, the default user.
+    /// The user name for the nodes. If omitted, the default user is used.
     #[serde(default)]
     pub username: String,
     #[serde(default)]
@@ -142,7 +143,7 @@ pub struct NodeBody {
     pub addr: String,
     #[serde(default = "slave")]
     pub role: Role,
-    /// If left out, the default user.
+    /// The user name for the node. If omitted, the default user is used.
     #[serde(default)]
     pub username: String,
     #[serde(default)]
@@ -151,7 +152,8 @@ pub struct NodeBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(!skip_serializing_if)]
     pub site: Option<String>,
-    /// A lower one is preferred in a failover, and 0 is never promoted. Without one, the server's own counts.
+    /// The node's failover priority. A lower value is preferred, and 0 is never promoted. Without one, the priority
+    /// configured on the server applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(!skip_serializing_if)]
     pub priority: Option<u32>,
@@ -161,7 +163,7 @@ fn slave() -> Role {
     Role::Slave
 }
 
-/// Fields that are left out stay the same; `null` removes the site or the priority.
+/// A change of a node. Omitted fields stay the same; `null` removes the site or the priority.
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schemars(rename = "AddressBody")]
@@ -173,7 +175,8 @@ pub struct NodeChangeBody {
     #[serde(deserialize_with = "given", skip_serializing_if = "Option::is_none")]
     #[schemars(!skip_serializing_if)]
     pub site: Option<Option<String>>,
-    /// A lower one is preferred in a failover, and 0 is never promoted. Without one, the server's own counts.
+    /// The node's failover priority. A lower value is preferred, and 0 is never promoted. Without one, the priority
+    /// configured on the server applies.
     #[serde(deserialize_with = "given", skip_serializing_if = "Option::is_none")]
     #[schemars(!skip_serializing_if)]
     pub priority: Option<Option<u32>>,
@@ -182,7 +185,7 @@ pub struct NodeChangeBody {
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct DrainNodeBody {
-    /// Drains a master even if it cannot hand over.
+    /// Drains a master even if it cannot hand over to a replica.
     pub force: bool,
 }
 
@@ -194,14 +197,14 @@ pub const MAX_RESUME_TIMEOUT_MS: u64 = 60_000;
 pub struct ResumeNodeBody {
     /// How long to wait for the node to catch up: at most 60000.
     pub timeout_ms: u64,
-    /// Resumes it even if it has not caught up.
+    /// Resumes the node even if it has not caught up.
     pub force: bool,
 }
 
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct FailoverBody {
-    /// Empty for the replica with the most recent data.
+    /// The id of the replica to promote. If empty, the replica with the most recent data is chosen.
     pub preferred_node_id: String,
     pub force: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -209,15 +212,17 @@ pub struct FailoverBody {
     pub options: Option<FailoverOptions>,
 }
 
-/// The options of kvrocks-controller.
+/// The failover options, as kvrocks-controller defines them.
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct FailoverOptions {
-    /// Gives up the writes that the replica has not got after `sync_timeout_ms`, instead of changing nothing.
+    /// Fails over even if the replica has not caught up within `sync_timeout_ms`, which loses the missing writes.
+    /// Otherwise nothing is changed.
     pub force_on_timeout: bool,
-    /// How long the replica may take to catch up: at most 60000, and 0 for 1000.
+    /// How long the replica may take to catch up: at most 60000. 0 selects the default of 1000.
     pub sync_timeout_ms: u64,
-    /// How long a Kvrocks master that can pause lets its clients wait: at most 60000, and 0 for 5000.
+    /// How long a Kvrocks master that supports pausing keeps its clients paused: at most 60000. 0 selects the default
+    /// of 5000.
     pub pause_timeout_ms: u64,
 }
 
@@ -226,12 +231,12 @@ pub struct FailoverOptions {
 pub struct PasswordBody {
     #[schemars(with = "String")]
     pub password: Zeroizing<String>,
-    /// If left out, the user stays the same.
+    /// The new user name. If omitted, the user stays the same.
     #[serde(default)]
     pub username: Option<String>,
 }
 
-/// Fields that are left out stay the same; `"zone": null` removes the zone.
+/// A change of a shard's traits. Omitted fields stay the same; `"zone": null` removes the zone.
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct TraitsBody {
@@ -241,7 +246,8 @@ pub struct TraitsBody {
     pub zone: Option<Option<String>>,
     pub labels: Option<BTreeMap<String, String>>,
     pub draining: Option<bool>,
-    /// Accepts that the shard has lost writes: it is no longer trouble, and its replicas copy its master as it is.
+    /// Accepts that the shard has lost writes. This clears the trouble, and its replicas copy the master's data as it
+    /// is.
     #[serde(skip_serializing_if = "Not::not")]
     #[schemars(!skip_serializing_if)]
     pub accept_loss: bool,
@@ -254,7 +260,8 @@ fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     Option::deserialize(field).map(Some)
 }
 
-/// `"slot"`: 123, "123", "1-9" or "1-9,12". `"slot_only"`: a bool or its text.
+/// A request to migrate slots. `slot` is a number or a text such as `"123"`, `"1-9"` or `"1-9,12"`. `slot_only` is a
+/// boolean, or a boolean as text.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MigrateBody {
@@ -266,7 +273,7 @@ pub struct MigrateBody {
     #[serde(default, rename = "slotOnly", skip_serializing)]
     #[schemars(!skip_serializing)]
     pub slot_only_of_kvctl: BoolOrText,
-    /// Migrates although no replica of the target follows its master.
+    /// Migrates even if no replica of the target shard is replicating from its master.
     #[serde(default, skip_serializing_if = "Not::not")]
     #[schemars(!skip_serializing_if)]
     pub force: bool,
@@ -294,7 +301,7 @@ pub enum Truth {
 }
 
 impl BoolOrText {
-    /// The value, however it was written.
+    /// Whether the value is true, written as a boolean or as text.
     pub fn is_true(&self) -> bool {
         matches!(self, Self::Bool(true) | Self::Text(Truth::True))
     }
@@ -306,7 +313,7 @@ impl Default for BoolOrText {
     }
 }
 
-/// More moves than in any plan that a person reads.
+/// The maximum number of moves in a plan. It exceeds what a person would review.
 pub const MAX_MOVES: u32 = 256;
 
 #[derive(Serialize, Deserialize, JsonSchema)]

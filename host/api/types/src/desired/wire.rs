@@ -5,17 +5,18 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// A desired state to compare or to apply. It has no `Debug`, because secrets are in it.
+/// A desired state to compare or to apply. It contains secrets, so it does not implement `Debug`.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StateRequest {
-    /// Its sections, as `portolan schema` describes them. In place of a reference, a secret is its value, or the word
-    /// `set` to keep the stored one.
+    /// The sections of the desired state, as `portolan schema` describes them. A secret is given as its value instead
+    /// of a reference, or as the word `set` to keep the stored secret.
     pub state: Map<String, Value>,
-    /// Whether to delete what the given sections, and the given lists of records, leave out.
+    /// Whether to delete the entries and record sets that are missing from the given sections and lists of records.
     #[serde(default)]
     pub prune: bool,
-    /// The `fingerprint` of an earlier diff. The request is refused with 412 if its own diff has another.
+    /// The `fingerprint` of an earlier diff. The request is refused with 412 if its own diff has a different
+    /// fingerprint.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect: Option<String>,
 }
@@ -23,41 +24,45 @@ pub struct StateRequest {
 /// The desired state of the group.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct StateExport {
-    /// Its sections. The word `set` stands for each secret.
+    /// The sections of the desired state. Each secret is replaced by the word `set`.
     pub state: Map<String, Value>,
     /// The sections that the client may not read.
     pub left_out: Vec<String>,
-    /// Zones whose record sets are left out because no provider serves them, so that no apply would take them.
+    /// Zones whose record sets are not exported because no provider serves them. An apply would refuse those record
+    /// sets.
     pub unserved: Vec<String>,
 }
 
 /// How a desired state differs from the group's.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct StateDiff {
-    /// What is wrong with the state; at most 1,000 of them. If there is anything, the other fields are empty.
+    /// The errors in the desired state, at most 1,000. If there are any, the other fields are empty.
     pub problems: Vec<StateProblem>,
-    /// Why this request could not be applied, though the state may be right: a missing right, or a missing secret.
+    /// Why this request could not be applied even if the state is valid: a missing right or a missing secret.
     pub obstacles: Vec<StateProblem>,
-    /// What was not compared or not checked.
+    /// Remarks about anything that was not compared or not checked.
     pub notes: Vec<String>,
-    /// What differs.
+    /// The entries and record sets that differ.
     pub changes: Vec<StateChange>,
-    /// What the group has and the state leaves out. With `prune`, it is among the changes too.
+    /// The entries and record sets that the group has and the desired state leaves out. With `prune`, they also appear
+    /// in `changes`.
     pub unlisted: Vec<UnlistedEntries>,
-    /// Identifies the changes, and all that stays as it is in the given sections and zones.
+    /// A hash of the changes and of everything that stays unchanged in the given sections and zones. Pass it as
+    /// `expect` to apply exactly this diff.
     pub fingerprint: String,
-    /// Identifies what those sections and zones have afterwards. It stays the same while the changes are made.
+    /// A hash of the contents of the given sections and zones after the apply. It stays the same while the changes are
+    /// being made.
     pub outcome: String,
 }
 
-/// Something wrong at one place of a desired state.
+/// An error at one position in a desired state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StateProblem {
-    /// The keys and indexes that lead there: `["sites", "a", "lines", "0"]`.
+    /// The keys and indexes that lead to the error's position, such as `["sites", "a", "lines", "0"]`.
     pub path: Vec<String>,
     /// What is wrong, and what to do.
     pub message: Message,
-    /// The path of the other one, if something is there twice.
+    /// The path of the first definition, if something is defined twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other: Option<Vec<String>>,
     /// Whether the client lacks a right.
@@ -66,7 +71,8 @@ pub struct StateProblem {
 }
 
 impl StateProblem {
-    /// A problem below `path`. `at` is the path of a field as the domains write it: `check.status[1]`.
+    /// Creates a problem at the field `at` below `path`. `at` is written as in validation errors, such as
+    /// `check.status[1]`.
     pub fn new(path: &[String], at: &str, message: impl Into<Message>) -> Self {
         let steps = at.split(['.', '[', ']']).filter(|step| !step.is_empty());
         Self {
@@ -89,15 +95,15 @@ impl StateProblem {
 /// One entry or record set that differs.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct StateChange {
-    /// What it is: `site`, `line source`, `record set`.
+    /// The kind of the changed item, such as `site`, `line source` or `record set`.
     pub kind: String,
-    /// Which one.
+    /// The name of the changed item.
     pub name: String,
-    /// Its fields now. None if it is created.
+    /// The item's current fields. Null if it is created.
     pub before: Option<Map<String, Value>>,
-    /// Its fields afterwards. None if it is deleted.
+    /// The item's fields after the change. Null if it is deleted.
     pub after: Option<Map<String, Value>>,
-    /// The fields whose secrets change: `credentials.key`.
+    /// The fields whose secrets change, such as `credentials.key`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<String>,
 }
@@ -105,16 +111,16 @@ pub struct StateChange {
 /// The entries of one section, or the record sets of one zone, that a desired state leaves out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct UnlistedEntries {
-    /// What they are: `site`, `record set`.
+    /// The kind of the unlisted items, such as `site` or `record set`.
     pub kind: String,
-    /// The zone of record sets.
+    /// The zone, if the unlisted items are record sets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// How many they are.
+    /// The number of unlisted items.
     pub count: usize,
-    /// How many the group has there in all.
+    /// The total number of items that the group has in this section or zone.
     pub total: usize,
-    /// The names of the first five.
+    /// The names of the first five unlisted items.
     pub first: Vec<String>,
 }
 

@@ -12,14 +12,14 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Family {
-    /// Addresses of A records.
+    /// IPv4, whose addresses are in A records.
     Ipv4,
-    /// Addresses of AAAA records.
+    /// IPv6, whose addresses are in AAAA records.
     Ipv6,
 }
 
 impl Family {
-    /// Both.
+    /// Both address families.
     pub const ALL: [Self; 2] = [Self::Ipv4, Self::Ipv6];
 
     /// The family of an address.

@@ -6,8 +6,8 @@
 //! | [`keeping_ids`]: the store, and answers to other members | `{"$message": text, "id": …, "args": …}` |
 //! | [`for_clients`]: the API | its text, with the id and the arguments beside a field that asks for them |
 //!
-//! All forms are read. serde gives a `Serialize` no argument, so the form is noted for the thread while a closure runs. That
-//! closure cannot wait, and so no other work sees the note.
+//! Deserializing accepts every form of a message. serde cannot pass an argument to `Serialize`, so the form to write is
+//! kept in a thread-local while a closure runs. The closure is synchronous, so no other task sees that setting.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -23,19 +23,21 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Argument, Meaning, Message};
 
-/// How a message with its id begins. Within a string of JSON, the quotes would be escaped.
+/// The bytes that begin a message that is serialized with its id. They cannot occur inside a JSON string, where the
+/// quotes would be escaped.
 const MARK: &[u8] = br#"{"$message":"#;
 
 enum Form {
     Text,
     WithIds,
-    /// With the messages that were written so far.
+    /// The form for API responses. It collects the messages that have been written so far.
     ForClients(Vec<Message>),
 }
 
 thread_local! {
     static FORM: RefCell<Form> = const { RefCell::new(Form::Text) };
-    /// The last message with which a type has refused to be read. serde keeps only its text.
+    /// The last message with which a type failed to deserialize. serde's error keeps only the text, so the id is
+    /// recovered from here.
     static REFUSAL: RefCell<Option<Message>> = const { RefCell::new(None) };
 }
 
@@ -48,7 +50,7 @@ struct WithId<'a> {
     args: Cow<'a, BTreeMap<Cow<'static, str>, Argument>>,
 }
 
-/// Puts the former form back, also after a panic.
+/// A guard that restores the thread's previous serialization form, even after a panic.
 struct Restore(Form);
 
 impl Drop for Restore {
@@ -57,23 +59,25 @@ impl Drop for Restore {
     }
 }
 
-/// Has `write` keep the ids and the arguments of messages.
+/// Runs `write` so that messages are serialized with their ids and arguments.
 pub fn keeping_ids<T>(write: impl FnOnce() -> T) -> T {
     let _restore = Restore(FORM.replace(Form::WithIds));
     write()
 }
 
-/// An answer to another member. It is empty if the value is no JSON.
+/// Serializes an answer to another member, keeping the ids of messages. The result is empty if serialization fails.
 pub fn answer(value: &impl Serialize) -> Vec<u8> {
     keeping_ids(|| serde_json::to_vec(value)).unwrap_or_default()
 }
 
-/// The messages with ids that an answer of the API has in its JSON. The answer carries them as an extension, for the console.
+/// The translatable messages in the JSON of an API response. The response carries them as an extension, for the
+/// console.
 #[derive(Clone, Default)]
 pub struct Written(Arc<Mutex<Vec<Message>>>);
 
 impl Written {
-    /// Adds those of a further piece, unless nobody has kept a clone to take them.
+    /// Adds the messages of a further chunk of a streamed response. Does nothing if no clone exists that could take
+    /// them.
     pub fn add(&self, messages: Vec<Message>) {
         if Arc::strong_count(&self.0) > 1 {
             self.0.lock().unwrap_or_else(PoisonError::into_inner).extend(messages);
@@ -91,7 +95,7 @@ impl From<Vec<Message>> for Written {
     }
 }
 
-/// Has `write` make an answer of the API. Also returns its messages that have an id.
+/// Runs `write` so that messages are serialized for an API response. Also returns the written messages that have an id.
 pub fn for_clients<T>(write: impl FnOnce() -> T) -> (T, Vec<Message>) {
     let _restore = Restore(FORM.replace(Form::ForClients(Vec::new())));
     let written = write();
@@ -101,7 +105,8 @@ pub fn for_clients<T>(write: impl FnOnce() -> T) -> (T, Vec<Message>) {
     }
 }
 
-/// JSON as earlier releases read it, with only the texts of its messages. None if it is that already.
+/// Replaces each message in the JSON by its plain text, which is the form that earlier releases read. Returns `None` if
+/// there is nothing to replace.
 pub fn without_ids(json: &[u8]) -> Option<Vec<u8>> {
     let (mut plain, mut copied) = (Vec::new(), 0);
     for start in memchr::memmem::find_iter(json, MARK) {
@@ -115,7 +120,7 @@ pub fn without_ids(json: &[u8]) -> Option<Vec<u8>> {
     (copied > 0).then(|| [&plain, &json[copied..]].concat())
 }
 
-/// Notes the message with which a type refuses to be read, so that serde's error can be given its id.
+/// Records the message with which a type failed to deserialize, so that serde's error can be given its id.
 pub(crate) fn note_refusal(message: &Message) {
     REFUSAL.set(Some(message.clone()));
 }
@@ -191,8 +196,8 @@ impl JsonSchema for Message {
     }
 }
 
-/// Declares a module for `#[serde(flatten, with = …)]` and its `Fields` for `#[schemars(with = …)]`. They give a field of
-/// this name its id and its arguments in the API.
+/// Declares a module for `#[serde(flatten, with = …)]`, and its `Fields` for `#[schemars(with = …)]`. In API responses,
+/// they add `message_id` and `message_args` beside the message field of this name.
 macro_rules! with_id {
     ($($module:ident: $field:ident),*) => {$(
         pub mod $module {
@@ -200,12 +205,12 @@ macro_rules! with_id {
 
             #[derive(Deserialize, JsonSchema)]
             pub struct Fields {
-                /// The sentence, in English. Its wording may change.
+                /// The message in English. Its wording may change.
                 $field: Message,
-                /// Which sentence it is. A text from outside or from an earlier release has no id.
+                /// The stable id of the message. A text from outside or from an earlier release has no id.
                 #[serde(default, skip_serializing_if = "Option::is_none")]
                 message_id: Option<String>,
-                /// The arguments of that sentence: texts, numbers, lists, other sentences as `{"id", "args"}`, and prose
+                /// The message's arguments: texts, numbers, lists, nested messages as `{"id", "args"}`, and prose
                 /// without an id as `{"text"}`.
                 #[serde(default, skip_serializing_if = "Option::is_none")]
                 message_args: Option<serde_json::Map<String, serde_json::Value>>,

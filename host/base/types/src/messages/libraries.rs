@@ -1,4 +1,4 @@
-//! Ids for the errors of the system and of libraries that operators meet most.
+//! Message ids for the most common errors of the operating system and of libraries, so that they can be translated.
 
 use std::io::{self, ErrorKind};
 use std::net::AddrParseError;
@@ -35,7 +35,7 @@ impl ToMessage for AddrParseError {
     }
 }
 
-/// serde has only texts for its errors.
+/// serde's errors have only a text, so the id and the arguments are parsed out of it.
 impl ToMessage for serde_json::Error {
     fn to_message(&self) -> Message {
         let text = self.to_string();

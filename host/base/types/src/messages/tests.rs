@@ -34,7 +34,7 @@ fn a_message_has_its_english_and_typed_arguments() {
 }
 
 #[test]
-fn an_error_says_the_same_as_its_message() {
+fn an_error_has_the_same_text_as_its_message() {
     let within =
         Failure::Within { at: "a".into(), cause: Box::new(Failure::Has { keys: vec![1] }) };
     let parts = json!(["a", ": ", {"id": "has", "args": {"count": 1}}]);
@@ -48,7 +48,7 @@ fn an_error_says_the_same_as_its_message() {
 }
 
 #[test]
-fn each_reader_gets_its_form() {
+fn a_message_is_serialized_differently_for_files_members_and_clients() {
     let trouble = Trouble::new(TroubleKind::SiteDown, "sh", down());
     let plain = serde_json::to_vec(&trouble).unwrap();
     let released = json!({"kind": "site-down", "subject": "sh", "message": down().as_str()});
@@ -73,7 +73,7 @@ fn a_text_that_looks_like_a_stored_message_stays_a_text() {
 }
 
 #[test]
-fn a_message_of_level_3_is_read_whole() {
+fn a_message_stored_at_feature_level_3_round_trips() {
     let fixture = include_str!("level_3.json");
     let read: Message = serde_json::from_str(fixture).unwrap();
     assert_eq!(read, "sh is down for 5 s at a, b: timeout; it says no");

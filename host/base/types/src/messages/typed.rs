@@ -1,5 +1,6 @@
-//! How `message!` finds the type of an argument. It calls `(&&&&Given(value)).argument()`, and the compiler takes the first
-//! of these traits that fits, because each needs one reference less.
+//! Lets `message!` choose an argument's kind by autoref specialization. The macro calls
+//! `(&&&&Given(value)).argument()`, and the compiler picks the first of these traits that applies, because each needs
+//! one reference less.
 
 use std::fmt::Display;
 

@@ -6,14 +6,14 @@ use serde_json::Value;
 
 use crate::text::SecretText;
 
-/// A JSON document with secrets in its fields. It has no `Debug`.
+/// A JSON document with secrets in its fields. It deliberately does not implement `Debug`.
 pub struct SecretFields(Value);
 
 impl SecretFields {
     /// Parses the text of a file.
     ///
     /// # Errors
-    /// Where it stops being JSON.
+    /// If the text is not JSON. The error gives the position.
     pub fn parse(text: &SecretText) -> io::Result<Self> {
         let parsed = serde_json::from_str(text.expose());
         parsed.map(Self).map_err(|error| match error.is_eof() {
@@ -26,7 +26,7 @@ impl SecretFields {
         })
     }
 
-    /// The text in a field: one at the top by its name, or any by a pointer (RFC 6901), which begins with `/`.
+    /// The string in a field, which is either a top-level name or a JSON pointer (RFC 6901) that begins with `/`.
     ///
     /// # Errors
     /// If there is no such field, or it has no text.
@@ -50,7 +50,8 @@ impl SecretFields {
     }
 }
 
-/// The pointer to a field with this name in any case, at any depth. The parser has limited that depth.
+/// Finds the JSON pointer to a field with this name, ignoring case, at any depth. The JSON parser's depth limit bounds
+/// the recursion.
 fn pointer_to(value: &Value, name: &str) -> Option<String> {
     value.as_object()?.iter().find_map(|(key, inner)| {
         let below = match key.eq_ignore_ascii_case(name) {

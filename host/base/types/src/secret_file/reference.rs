@@ -1,4 +1,4 @@
-//! `FILE` or `FILE#FIELD`.
+//! Reads a secret from a reference of the form `FILE` or `FILE#FIELD`.
 
 use std::io;
 use std::path::Path;
@@ -6,8 +6,9 @@ use std::path::Path;
 use crate::secret_file::SecretFields;
 use crate::text::SecretText;
 
-/// Reads the secret that is a whole file, or with `FILE#FIELD` one field of a JSON file (see [`SecretFields::get`]).
-/// A file that exists under the whole name comes first, so names may have a `#`.
+/// Reads a secret that is either a whole file or, with `FILE#FIELD`, one field of a JSON file (see
+/// [`SecretFields::get`]). If a file exists under the whole reference it takes precedence, so file names may contain
+/// `#`.
 ///
 /// # Errors
 /// The system's error, or what is wrong with the file or the field.
@@ -60,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_with_the_whole_name_comes_first() {
+    fn a_file_named_like_the_whole_reference_takes_precedence() {
         let files = [("a", &br#"{"b": "field"}"#[..]), ("a#b", b"whole\n")];
         assert_eq!(read(&files, "a#b").unwrap(), "whole");
         assert_eq!(read(&files, "c#b").unwrap_err().kind(), ErrorKind::NotFound);

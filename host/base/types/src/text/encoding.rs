@@ -1,4 +1,4 @@
-//! From bytes to Unicode. An encoding is guessed only where a wrong guess cannot pass for data.
+//! Decodes bytes to Unicode. An encoding is guessed only where a wrong guess could not be mistaken for valid data.
 
 use std::io::{self, ErrorKind};
 
@@ -11,13 +11,14 @@ use crate::{Message, message};
 /// The byte order mark.
 pub(crate) const BOM: char = '\u{feff}';
 
-/// The text, with its marks and line ends as they are.
+/// Decodes bytes to a string. Byte order marks and line endings are left as they are.
 pub(crate) fn to_unicode(bytes: Vec<u8>, kind: Kind) -> io::Result<String> {
     match bytes[..] {
-        // Without a mark, UTF-16 shows in the zero bytes of its first two characters.
+        // Without a byte order mark, UTF-16 is recognized by the zero bytes in its first two characters.
         [0xff, 0xfe, ..] | [1..=0x7f, 0, 1..=0x7f, 0, ..] => from_utf16(bytes, u16::from_le_bytes),
         [0xfe, 0xff, ..] | [0, 1..=0x7f, 0, 1..=0x7f, ..] => from_utf16(bytes, u16::from_be_bytes),
-        // A table may begin in Chinese. Its delimiters and digits have their zero bytes all on one side.
+        // A table may begin with Chinese text, so look further: in UTF-16, its delimiters and digits have their zero
+        // bytes all at odd or all at even offsets.
         _ if kind == Kind::Table && zeros(&bytes, 1) > 2 * zeros(&bytes, 0) + 2 => {
             from_utf16(bytes, u16::from_le_bytes)
         }
@@ -29,13 +30,13 @@ pub(crate) fn to_unicode(bytes: Vec<u8>, kind: Kind) -> io::Result<String> {
     }
 }
 
-/// The zero bytes near the beginning, at even places (`side` 0) or at odd ones (1).
+/// Counts the zero bytes near the beginning, at even offsets (`side` 0) or at odd offsets (`side` 1).
 fn zeros(bytes: &[u8], side: usize) -> usize {
     let units = bytes.as_chunks::<2>().0.iter().take(512);
     units.filter(|unit| unit[side] == 0).count()
 }
 
-/// No text has a NUL. It comes from a binary file, or from UTF-16 that was appended to UTF-8.
+/// Refuses a text with a NUL character, which comes from a binary file or from UTF-16 that was appended to UTF-8.
 pub(crate) fn refuse_nul(text: &str) -> io::Result<()> {
     match text.split_once('\0') {
         Some((before, _)) => Err(not_text(
@@ -64,8 +65,8 @@ fn from_utf16(bytes: Vec<u8>, unit: fn([u8; 2]) -> u16) -> io::Result<String> {
     }
 }
 
-/// Text that is not all UTF-8. GBK and Latin-1 use the bytes of line ends, quotation marks, `#` and `;` for nothing
-/// else, so lines and comments are found before the encoding is known.
+/// Decodes text that is not entirely UTF-8. GBK and Latin-1 use the bytes of line endings, quotation marks, `#` and `;`
+/// for nothing else, so lines and comments can be found before the encoding is known.
 fn from_legacy(bytes: &[u8], kind: Kind) -> io::Result<String> {
     let gbk = |bytes| GB18030.decode_without_bom_handling(bytes).0;
     let mut comments = match kind {
@@ -94,10 +95,10 @@ fn from_legacy(bytes: &[u8], kind: Kind) -> io::Result<String> {
     Ok(text)
 }
 
-/// Finds comments, line after line. A marker within quotation marks starts none.
+/// Finds comments line by line. A comment marker inside quotation marks does not start one.
 struct Comments {
     markers: &'static [u8],
-    /// Longer ones first. Those of three characters span lines.
+    /// The quotation marks of the syntax, longest first. Triple quotes can span lines.
     quotes: &'static [&'static str],
     open: Option<&'static str>,
 }
@@ -107,7 +108,7 @@ impl Comments {
         Self { markers, quotes, open: None }
     }
 
-    /// Where the comment of the line starts; its length if it has none.
+    /// The offset at which the line's comment starts, or the line's length if it has none.
     fn start(&mut self, line: &[u8]) -> usize {
         self.open = self.open.filter(|quote| quote.len() > 1);
         let mut at = 0;
@@ -128,7 +129,7 @@ impl Comments {
     }
 }
 
-/// An error about the line in which `before` ends.
+/// Builds an encoding error for the line at which the text `before` ends.
 fn not_text(before: &str, cause: &Message) -> io::Error {
     let line = 1 + before.matches(['\r', '\n']).count() - before.matches("\r\n").count();
     let reason = message!("text-line-save-utf", "line {line} {cause}; save it as UTF-8");

@@ -1,41 +1,45 @@
-//! How much memory a JSON text takes once it is parsed, before it is parsed.
+//! Estimates, without parsing it, how much memory a JSON text will take once it is parsed.
 
-/// What a member lets one request build by default, and the command line one file, in bytes.
+/// The default limit in bytes on the memory that one parsed request may take on a member, or one parsed file in the
+/// command line.
 pub const MAX_TREE_BYTES: usize = 512 << 20;
 
-/// The first node of an object's B-tree, how many fields it holds, and what each further field takes.
+/// The memory cost of a JSON object: the bytes of its first B-tree node, the number of fields that this node holds, and
+/// the bytes of each further field.
 const OBJECT: (usize, usize, usize) = (640, 11, 128);
-/// The same for a list, whose room doubles.
+/// The memory cost of a JSON array: the bytes of its first allocation, the number of items that this holds, and the
+/// bytes of each further item, allowing for doubling.
 const LIST: (usize, usize, usize) = (128, 4, 48);
-/// What the allocator adds to a string.
+/// The allocator's overhead for a string, in bytes.
 const STRING: usize = 8;
-/// `serde_json` reads no deeper.
+/// The maximum nesting depth that `serde_json` parses.
 const MAX_DEPTH: usize = 128;
 
-/// What the objects and lists of one document, or of one field in it, may take. That is about 12,000 objects, which no
-/// settings of 64 KiB reach.
+/// The memory limit for the objects and arrays of one document, or of one field in it. It allows about 12,000 objects,
+/// more than settings of 64 KiB can contain.
 pub const MAX_FIELD_BYTES: usize = 8 << 20;
-/// A collection of documents may take this many times its text. Record sets and sites take 20 to 40 times.
+/// The maximum ratio of a collection's parsed size to the size of its text. Record sets and sites have a ratio of 20 to
+/// 40.
 const MAX_DENSITY: usize = 48;
 
-/// An object or a list that has begun.
+/// A JSON object or array whose end has not been reached yet.
 struct Open<'a> {
-    /// How many more items fit, and what one takes after those.
+    /// How many more items fit into the first allocation, and the bytes that each item after those takes.
     room: (usize, usize),
-    /// The length of the text from its beginning on, and the weight before it.
+    /// At the start of this object or array: the length of the remaining text, and the bytes counted so far.
     start: (usize, usize),
-    /// The name of the present field, with its quotes. It is empty in a list.
+    /// The name of the current field, with its quotes. Empty in an array.
     field: &'a [u8],
 }
 
-/// About the size of the text's `serde_json::Value`, in bytes. That can be a hundred times the size of the text. For
-/// what is not JSON, it covers the part that a parser would read.
+/// Estimates the size in bytes of the `serde_json::Value` for a text, which can be a hundred times the size of the
+/// text. For invalid JSON, the estimate covers the part that a parser would read.
 pub fn tree_bytes(json: &[u8]) -> usize {
     weigh(json, |_, _| true).unwrap_or(usize::MAX)
 }
 
-/// Like [`tree_bytes`], but refuses an object or a list beyond [`MAX_FIELD_BYTES`]. Those at the paths of `collections`, and
-/// above them, may be larger. There, `*` stands for any name.
+/// Like [`tree_bytes`], but refuses an object or array that exceeds [`MAX_FIELD_BYTES`]. The values at the paths in
+/// `collections`, and their ancestors, may be larger. In those paths, `*` matches any name.
 ///
 /// # Errors
 /// The path of the field with too many values.
@@ -49,7 +53,8 @@ pub fn bounded_tree_bytes(json: &[u8], collections: &[&[&str]]) -> Result<usize,
     })
 }
 
-/// `may_be_large` gets the path of each large object or list, and whether it exceeds [`MAX_DENSITY`].
+/// Estimates the parsed size of a JSON text. `may_be_large` decides about each oversized object or array, given its
+/// path and whether it exceeds [`MAX_DENSITY`].
 fn weigh(
     json: &[u8],
     may_be_large: impl Fn(&[String], bool) -> bool,
@@ -135,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn objects_weigh_most_and_marks_within_strings_nothing() {
+    fn objects_cost_most_and_brackets_inside_strings_are_not_counted() {
         assert_eq!(each("0"), 48);
         assert_eq!(each("{}"), 48);
         assert_eq!(each(r#"{"":0}"#), 48 + 640 + 9);

@@ -1,6 +1,6 @@
 //! The kinds of text, and what is particular to each.
 
-/// What a text is. It sets the size limit, and says where bytes may stand that are not Unicode.
+/// The kind of a text file. It determines the size limit, and where bytes that are not Unicode are tolerated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// TOML, up to 1 MiB. Comments may be in any encoding.
@@ -22,7 +22,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The largest size, in bytes as they are stored.
+    /// The size limit of a file of this kind, in bytes before decoding.
     pub const fn limit(self) -> u64 {
         let mebibytes = match self {
             Self::Configuration | Self::Secret => 1,

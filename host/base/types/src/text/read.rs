@@ -1,4 +1,4 @@
-//! From a file or a stream to text.
+//! Reads files and streams as text, within size limits.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
@@ -31,12 +31,12 @@ pub fn read_component(path: &Path) -> io::Result<Vec<u8>> {
     read_at_most(File::open(path)?, 256 << 20, "a component")
 }
 
-/// Reads at most `limit` bytes of anything. `name` says what it is, with its article.
+/// Reads a stream of at most `limit` bytes. `name` describes the content in the error, with its article: `a zone file`.
 ///
 /// # Errors
 /// As [`read_bytes`].
 pub fn read_at_most(stream: impl Read, limit: u64, name: &str) -> io::Result<Vec<u8>> {
-    // A buffer that grows leaves copies behind. Secrets and keys fit into this one.
+    // Preallocate enough for secrets and keys, because a buffer that grows leaves copies in freed memory.
     let mut bytes = Vec::with_capacity(8192);
     stream.take(limit + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > limit {
@@ -47,7 +47,8 @@ pub fn read_at_most(stream: impl Read, limit: u64, name: &str) -> io::Result<Vec
     Ok(bytes)
 }
 
-/// The text, without byte order marks, and with a line feed for each CRLF and CR. Lines keep their numbers.
+/// Decodes bytes to text without byte order marks, converting each CRLF and CR to a line feed. Line numbers are
+/// preserved.
 ///
 /// # Errors
 /// [`ErrorKind::InvalidData`], with the first line that is not text.
@@ -57,12 +58,12 @@ pub fn decode(bytes: Vec<u8>, kind: Kind) -> io::Result<String> {
     if text.contains('\r') {
         text = text.replace("\r\n", "\n").replace('\r', "\n");
     }
-    // Files that were joined have a mark where each of them began.
+    // Concatenated files have a byte order mark where each of them began.
     if text.contains(BOM) {
         let lines = text.split_inclusive('\n');
         text = lines.map(|line| line.trim_start_matches(BOM)).collect();
     }
-    // Windows' `copy` ends joined files with Ctrl-Z.
+    // Windows' `copy` appends Ctrl-Z when it concatenates files.
     text.truncate(text.trim_end_matches('\u{1a}').len());
     Ok(text)
 }

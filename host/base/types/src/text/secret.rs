@@ -11,10 +11,10 @@ use crate::text::{Kind, read_bytes};
 
 const LINE_ENDS: [char; 2] = ['\r', '\n'];
 
-/// A secret as a person saved it. It has no `Debug`, and is wiped when it is dropped.
+/// A secret read from a file. It does not implement `Debug`, and is wiped when it is dropped.
 pub struct SecretText {
     text: Zeroizing<String>,
-    /// The bytes themselves, a mark included, if they are UTF-8.
+    /// The file's exact content, including any byte order mark, if it is valid UTF-8.
     verbatim: Option<Zeroizing<String>>,
 }
 
@@ -37,7 +37,7 @@ impl SecretText {
         let verbatim = verbatim.map(|text| Zeroizing::new(text.to_owned()));
         let text = match (to_unicode(bytes, Kind::Secret), &verbatim) {
             (Ok(text), _) => Zeroizing::new(text),
-            // It only began like UTF-16.
+            // The content looked like UTF-16 at its start, but is valid UTF-8.
             (Err(_), Some(verbatim)) => verbatim.clone(),
             (Err(error), None) => return Err(error),
         };
@@ -47,19 +47,20 @@ impl SecretText {
         Ok(Self { text, verbatim })
     }
 
-    /// The secret, without a byte order mark and without the line ends after it. Spaces are part of it.
+    /// The secret, without a byte order mark and without trailing line endings. Spaces are kept.
     pub fn expose(&self) -> &str {
         let text = self.text.trim_start_matches(BOM);
         text.trim_end_matches(LINE_ENDS)
     }
 
-    /// Whether white space stands before or after it, which is rarely meant.
+    /// Whether the secret has leading or trailing white space, which is rarely intended.
     pub fn is_padded(&self) -> bool {
         self.expose() != self.expose().trim()
     }
 
-    /// What to try where trying is harmless, each once: the secret, the secret without white space around it,
-    /// and the bytes of the file, mark and all, with which data may have been encrypted.
+    /// The distinct variants of the secret to try where a wrong attempt is harmless: the secret, the secret without
+    /// surrounding white space, and the file's exact content with its byte order mark, with which data may have been
+    /// encrypted.
     pub fn spellings(&self) -> Vec<&str> {
         let secret = self.expose();
         let mut spellings = vec![secret, secret.trim_end(), secret.trim()];

@@ -11,7 +11,7 @@ fn decoded(bytes: &[u8], kind: Kind) -> String {
 }
 
 #[test]
-fn every_way_to_save_a_text_reads_the_same() {
+fn every_encoding_and_line_ending_decodes_to_the_same_text() {
     let text = "a = \"上海 🌏\"\n\nb = 2\n";
     for end in ["\n", "\r\n", "\r"] {
         for mark in ["", "\u{feff}"] {
@@ -63,7 +63,7 @@ fn an_endless_stream_is_refused_at_the_limit() {
 }
 
 #[test]
-fn a_secret_loses_its_mark_and_its_last_line_ends_and_nothing_else() {
+fn a_secret_loses_only_its_byte_order_mark_and_trailing_line_endings() {
     let saved = "\u{feff}a\r\nb \r\n\n";
     for bytes in [saved.as_bytes(), &utf16(saved, u16::to_le_bytes)] {
         let secret = SecretText::read_from(bytes).unwrap();

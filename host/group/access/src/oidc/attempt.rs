@@ -1,4 +1,4 @@
-//! The part of the code flow that the console and the command line share.
+//! The client's side of the authorization code flow, shared by the console and the command line.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,8 @@ use url::Url;
 
 use super::{AuthorizationCode, SignIn};
 
-/// What a client keeps while its user is at the identity provider. One secret gives the state, the nonce and the PKCE challenge.
+/// The state that a client keeps while its user is at the identity provider. The `state`, the nonce and the PKCE
+/// challenge all derive from one secret.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct SignInAttempt {
     verifier: String,
@@ -19,18 +20,19 @@ pub struct SignInAttempt {
     pub redirect_uri: String,
 }
 
-/// The method `S256` of RFC 7636.
+/// The PKCE challenge for a verifier, by the method `S256` of RFC 7636.
 pub(super) fn challenge(verifier: &str) -> String {
     URL_SAFE_NO_PAD.encode(Sha256::digest(verifier))
 }
 
 impl SignInAttempt {
-    /// Draws a new secret.
+    /// Starts a sign-in attempt with a new random secret.
     pub fn new(redirect_uri: String) -> Self {
         Self { verifier: URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>()), redirect_uri }
     }
 
-    /// Completes the URL that a member has named.
+    /// Adds this attempt's redirect URI, challenge, state and nonce to the authorization URL that a member has
+    /// returned.
     pub fn url(&self, mut authorization_url: Url) -> Url {
         let challenge = challenge(&self.verifier);
         authorization_url
@@ -41,7 +43,8 @@ impl SignInAttempt {
         authorization_url
     }
 
-    /// Reads the query of the redirect: the proof, or the provider's refusal. None if the query answers another attempt.
+    /// Reads the query of the provider's redirect, and returns the proof or the provider's refusal. Returns `None` if
+    /// the query belongs to another attempt.
     pub fn finish(&self, query: &BTreeMap<String, String>) -> Option<Result<SignIn, Message>> {
         query.get("state").filter(|it| **it == challenge(&self.verifier))?;
         let Some(code) = query.get("code").cloned() else {

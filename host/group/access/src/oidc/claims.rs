@@ -1,4 +1,4 @@
-//! What an issuer says about a subject.
+//! The claims that an identity provider makes about a subject.
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -25,7 +25,7 @@ impl Claims {
         self.get(name)?.as_str().filter(|it| !it.is_empty())
     }
 
-    /// Whether a claim is this value, or a list with this value.
+    /// Whether a claim equals this value, or is a list that contains it.
     pub(super) fn has(&self, name: &str, wanted: &str) -> bool {
         match self.get(name) {
             Some(Value::Array(items)) => items.iter().any(|it| it == wanted),
@@ -38,7 +38,7 @@ impl Claims {
         self.text("sub").unwrap_or_default()
     }
 
-    /// The name by which colleagues know a person.
+    /// A person's display name: the verified e-mail address, or else the preferred user name, or else the subject.
     pub(super) fn person(&self) -> &str {
         self.text("email").or(self.text("preferred_username")).unwrap_or(self.subject())
     }
@@ -48,7 +48,7 @@ impl Claims {
         if user_info.subject() != self.subject() {
             return;
         }
-        // An address and its verification come from one source.
+        // Take `email` and `email_verified` from the same source, so that one source cannot verify the other's address.
         let unused = if user_info.get("email").is_some() { &mut *self } else { &mut user_info };
         unused.0.retain(|name, _| name != "email" && name != "email_verified");
         for (name, value) in user_info.0 {
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn user_info_verifies_only_its_own_address_of_the_same_subject() {
+    fn user_info_verifies_only_its_own_email_for_the_same_subject() {
         for (user_info, person) in [
             (json!({"sub": "1", "email_verified": true}), "1"),
             (json!({"sub": "2", "email": "ann@a.example", "email_verified": true}), "1"),

@@ -8,10 +8,10 @@ use portolan_types::message;
 use super::claims::Claims;
 use super::{SignInError, signatures};
 
-/// How far the issuer's clock may be from the group's. Seconds.
+/// The tolerated difference between the issuer's clock and the group's, in seconds.
 const LEEWAY_S: f64 = 60.0;
 
-/// The issuer that a token names, which only serves to choose among the configured ones.
+/// Reads a token's issuer without verifying the token. Use it only to choose among the configured issuers.
 pub(super) fn unverified_issuer(token: &str) -> Result<String, SignInError> {
     let claims: Claims = dangerous::insecure_decode_claims(token).map_err(refusal)?;
     claims.text("iss").map(str::to_owned).ok_or_else(|| wrong_claim("iss"))
@@ -30,7 +30,7 @@ pub(super) fn verify(
     validation.set_required_spec_claims(&["iss", "sub", "aud", "exp"]);
     validation.set_issuer(&[issuer]);
     validation.set_audience(audiences);
-    // The library would go by this machine's clock, and not by the group's.
+    // Check the expiry below instead: the library would use this machine's clock rather than the group's.
     validation.validate_exp = false;
     let keys = keys.iter().filter(|it| header.kid.is_none() || it.common.key_id == header.kid);
     let mut tried =
@@ -102,7 +102,8 @@ mod tests {
         Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap()
     }
 
-    /// Why a token with one changed claim is refused by a member that knows the key 1; empty if it is accepted.
+    /// Verifies a token with one changed claim against the key with seed 1. Returns the reason for its refusal, or an
+    /// empty string if it is accepted.
     fn verdict<S: AsRef<[u8]>>(
         algorithm: &str,
         (claim, value): (&str, Value),
@@ -137,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_private_key_of_the_issuer_signs() {
+    fn only_a_signature_by_the_issuers_private_key_is_accepted() {
         let same = || ("sub", json!("1"));
         let published = hmac::Key::new(hmac::HMAC_SHA256, pair(1).public_key().as_ref());
         assert!(verdict("EdDSA", same(), |it| pair(2).sign(it)).contains("no current key"));

@@ -24,11 +24,12 @@ use crate::OptionError;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_ANSWER_BYTES: usize = 1 << 20;
-/// Anybody can begin a sign-in, so the load on the provider is bounded: by a pause between two readings of its metadata, and by
-/// the number of requests at a time.
+/// The minimum pause between two reads of the provider's metadata, and the maximum number of concurrent requests to it.
+/// Anybody can begin a sign-in, so the load on the provider must be bounded.
 const PAUSE: Duration = Duration::from_millis(250);
 const MAX_REQUESTS: usize = 8;
-/// The errors of RFC 6749, 5.2. Other words of the token endpoint are not repeated, because they may quote the client's secret.
+/// The error codes of RFC 6749, 5.2. No other text from the token endpoint is passed on, because it may quote the
+/// client secret.
 const TOKEN_ERRORS: [&str; 6] = [
     "invalid_request",
     "invalid_client",
@@ -50,7 +51,7 @@ struct Reading {
     metadata: Option<Result<Arc<Metadata>, Message>>,
 }
 
-/// The discovery document, and the keys that it leads to. The issuer of a CI system has no endpoints.
+/// An issuer's discovery document and signing keys. The issuer of a CI system has no authorization or token endpoint.
 #[derive(Deserialize)]
 pub(super) struct Metadata {
     issuer: String,
@@ -76,7 +77,7 @@ pub(super) struct Tokens {
     pub(super) access_token: Zeroizing<String>,
 }
 
-/// Parses a URL whose traffic nobody on the way can read or change.
+/// Parses a URL, and requires HTTPS unless its host is loopback.
 pub(super) fn secure_url(text: &str) -> Result<Url, Message> {
     let is_loopback = |url: &Url| match url.host() {
         Some(Host::Ipv4(ip)) => ip.is_loopback(),
@@ -99,7 +100,7 @@ impl Issuer {
             .redirect(Policy::none())
             .pool_max_idle_per_host(0)
             .timeout(TIMEOUT);
-        // A proxy would read clear text, which is only allowed on loopback.
+        // Use no proxy for a plain HTTP issuer, which is allowed only on loopback: the proxy could read the traffic.
         let client = if name.starts_with("https:") { client } else { client.no_proxy() };
         Ok(Self {
             name: name.to_owned(),
@@ -109,7 +110,8 @@ impl Issuer {
         })
     }
 
-    /// Metadata that was read after this call began, so a new key counts at once, and a withdrawn key never.
+    /// Returns metadata that was fetched after this call began, so that a new key is accepted at once and a withdrawn
+    /// key never is.
     pub(super) async fn metadata(&self) -> Result<Arc<Metadata>, SignInError> {
         let asked = Instant::now();
         let mut last = self.last.lock().await;
@@ -137,7 +139,7 @@ impl Issuer {
         }
         let set: KeySet =
             parse("JWKS", self.send(self.client.get(secure_url(&metadata.jwks_uri)?)).await?)?;
-        // A key of an unknown kind does not spoil the others.
+        // Skip keys of an unknown type, so that they do not make the other keys unusable.
         let keys = set.keys.into_iter().flat_map(serde_json::from_value::<Jwk>);
         metadata.keys =
             keys.filter(|it| it.common.public_key_use != Some(PublicKeyUse::Encryption)).collect();
@@ -184,7 +186,8 @@ impl Issuer {
         }
     }
 
-    /// Empty if the provider does not open its UserInfo endpoint to this token.
+    /// Fetches the claims from the UserInfo endpoint. They are empty if the provider has no such endpoint or refuses
+    /// the token.
     pub(super) async fn user_info(
         &self,
         metadata: &Metadata,
@@ -199,7 +202,8 @@ impl Issuer {
         }
     }
 
-    /// The body is null unless it is JSON within the limit.
+    /// Sends a request, and returns its status and JSON body. The body is null if it is not JSON or exceeds the size
+    /// limit.
     async fn send(&self, request: RequestBuilder) -> Result<(StatusCode, Value), Message> {
         let _turn = self.requests.acquire().await;
         let mut answer = request

@@ -14,7 +14,7 @@ pub(super) fn install() {
         verifier_factory: |algorithm, key| Ok(Box::new(RingVerifier(*algorithm, key.clone()))),
         key_utils: KeyUtils::new_unimplemented(),
     };
-    // Every call but the first fails.
+    // Ignore the error: it means that the provider is installed already.
     let _ = RING.install_default();
 }
 

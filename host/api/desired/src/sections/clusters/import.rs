@@ -1,4 +1,4 @@
-//! The field `import` of a cluster: where a group that lacks it finds it.
+//! The field `import` of a cluster: the nodes from which a missing cluster is imported.
 
 use portolan_access::{Scope, Target, Verb};
 use portolan_dns::InvalidField;
@@ -15,16 +15,17 @@ use crate::fields::Fields;
 use crate::section::{EntryChange, SectionEntry};
 use crate::state::Context;
 
-/// The path of its secret.
+/// The path of the import password in a cluster's entry.
 pub(super) const PASSWORD: &str = "import.password";
-/// The most nodes that an import is tried at. Each that is gone costs a timeout.
+/// The maximum number of seed nodes for an import. Each unreachable node costs a timeout.
 const MOST_SEEDS: usize = 16;
 
 /// The running nodes of a cluster.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Seeds {
-    /// Some or all of them, as `host:port`. They only count while the group lacks the cluster.
+    /// Some or all of the cluster's nodes, as `host:port`. They are used only if the group does not have the cluster
+    /// yet.
     nodes: Vec<String>,
     /// The user name, if it is not the default user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -41,7 +42,7 @@ impl From<NewNodes> for Seeds {
     }
 }
 
-/// A cluster that exists has the nodes that it has, and keeps the credentials that a file leaves out.
+/// For an existing cluster, ignores the file's `nodes` and keeps the stored credentials that the file omits.
 pub(super) fn inherit(wanted: &mut Fields, stored: &Fields) {
     let mut seeds = stored.get("import").and_then(Value::as_object).cloned().unwrap_or_default();
     if let Some(Value::Object(mut given)) = wanted.remove("import") {
@@ -57,8 +58,8 @@ fn password(entry: &SectionEntry) -> Option<&str> {
     entry.secrets.get(PASSWORD).map(|it| it.expose_secret())
 }
 
-/// Whether the nodes may be asked. A review has no secrets, and a client that may not import must not make the daemon
-/// connect to addresses of its choice.
+/// Whether the seed nodes may be contacted. Not if secrets are missing, as in a diff for review, and not for a client
+/// that may not import: it could make the daemon connect to any address.
 pub(super) fn may_ask(context: &Context<'_>, change: &EntryChange) -> bool {
     change.missing_secrets().is_empty()
         && context.may(Scope::Shards, Verb::Write, Target::One(&change.name))
@@ -110,7 +111,7 @@ pub(super) async fn run(
     })
 }
 
-/// Stores other credentials for a cluster that exists, if its nodes accept them. A rehearsal does not ask them.
+/// Stores new credentials for an existing cluster, if its nodes accept them. Does nothing in a rehearsal.
 pub(super) async fn set_login(
     context: &Context<'_>,
     (namespace, name): (&str, &str),

@@ -10,10 +10,10 @@ use serde_json::json;
 use crate::error::DesiredError;
 use crate::fields::{Fields, without};
 
-/// By the addresses of nodes.
+/// The site and priority of nodes, keyed by node address.
 pub(super) type Placements = BTreeMap<String, Placement>;
 
-/// Those of all nodes, even if they are empty.
+/// The placements of all nodes of a cluster, including empty placements.
 fn of_all(cluster: &ClusterView) -> Placements {
     let nodes = cluster.shards.iter().flat_map(|shard| &shard.nodes);
     let placements = nodes.map(|node| {
@@ -23,7 +23,7 @@ fn of_all(cluster: &ClusterView) -> Placements {
     placements.collect()
 }
 
-/// Those of the nodes that have a site or a priority.
+/// The placements of the nodes that have a site or a priority.
 pub(super) fn of(cluster: &ClusterView) -> Placements {
     let mut placements = of_all(cluster);
     placements.retain(|_, it| *it != Placement::default());
@@ -38,7 +38,7 @@ pub(super) fn normal(placements: &Placements) -> Fields {
         .collect()
 }
 
-/// Gives each node of a cluster its wanted placement, or none.
+/// Sets the placement of each node of a cluster, and clears it for nodes that are not in `wanted`.
 pub(super) async fn write(
     shards: &Shards,
     namespace: &str,

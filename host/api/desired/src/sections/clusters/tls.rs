@@ -12,7 +12,7 @@ use crate::fields::{parse, without};
 use crate::schema::{entry_schema, secret};
 use crate::section::SectionEntry;
 
-/// The path of its secret.
+/// The path of the TLS private key in a cluster's entry.
 pub(crate) const TLS_KEY: &str = "tls.key";
 
 pub(super) fn schema(generator: &mut SchemaGenerator) -> Value {
@@ -25,8 +25,8 @@ pub(super) fn schema(generator: &mut SchemaGenerator) -> Value {
     })
 }
 
-/// `false`, or the fields that are set. Of a text in PEM only the certificates are left: a diff shows these fields,
-/// and a key may stand beside them.
+/// Normalizes `tls` to `false` or to an object of the fields that are set. PEM texts are reduced to their certificates,
+/// because a diff shows them and they may also contain a private key.
 pub(super) fn normal(given: &Value) -> Result<Value, InvalidField> {
     let mut tls: TlsSettings = match given {
         Value::Bool(false) => return Ok(false.into()),
@@ -58,7 +58,8 @@ pub(super) fn wanted(
     };
     let mut tls: TlsSettings = parse(fields)?;
     if tls.key.is_some() {
-        // A review has no secrets, and the stored key need not fit its new certificate.
+        // A rehearsal does not fall back to the stored key: a diff for review has no secrets, and the stored key may
+        // not match the new certificate.
         let stored = before.secrets.get(TLS_KEY).filter(|_| !is_rehearsal);
         let key = after.secrets.get(TLS_KEY).or(stored);
         tls.key = key.map(|key| key.expose_secret().to_owned().into());
