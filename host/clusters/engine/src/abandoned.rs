@@ -1,4 +1,5 @@
-//! Lifts restraints from a server that no group manages any more. Each restraint carries what is needed to undo it.
+//! Lifts Portolan's restraints (holds, fences, withheld full copies) from a server that no group manages any more. Each
+//! restraint carries what is needed to undo it.
 
 use portolan_types::message;
 
@@ -14,11 +15,11 @@ use crate::standalone::Standalone;
 
 const CLIENT_NAME: &str = "portolan-release";
 
-/// Lifts a server's hold, fence and withholding of copies, and removes its tag. A server without them is not changed. A held
-/// Kvrocks replica does not know its `master`.
+/// Lifts a server's hold, fence and withholding of full copies, and removes Portolan's tag. A server that has none of
+/// these is not changed. A held Kvrocks replica does not know its master, so the caller must pass `master`.
 ///
 /// # Errors
-/// The server's, and [`NodeError::Unsupported`] if `master` is needed and is none.
+/// Any error of the server, and [`NodeError::Unsupported`] if `master` is needed and is `None`.
 pub async fn release_abandoned(
     node: &NodeAccess,
     master: Option<&NodeAddr>,
@@ -67,7 +68,8 @@ async fn release_kvrocks(
     remove_mark(&engine, node, is_held).await
 }
 
-/// This also rewrites the configuration file, into which a Sentinel may have written a restraint.
+/// Resets a standalone node that is tagged or was restrained. The reset also rewrites the node's configuration file,
+/// into which a Sentinel may have written a restraint.
 async fn remove_mark(
     engine: &Standalone,
     node: &NodeAccess,

@@ -1,6 +1,6 @@
-//! What an engine does at nodes that get their whole topology pushed, as with Kvrocks' `CLUSTERX SETNODES`. The engine
-//! for Kvrocks and the twin share it, so the simulation runs the same requests as a real cluster. Replica sets of
-//! Kvrocks share its pushes.
+//! Engine operations for nodes that get their whole topology pushed, as with Kvrocks' `CLUSTERX SETNODES`. The Kvrocks
+//! engine and its in-memory twin share this code, so the simulation runs the same requests as a real cluster. Kvrocks
+//! replica sets use the same push logic.
 
 use std::time::Duration;
 
@@ -15,21 +15,22 @@ use crate::node::{ClusterState, NodeAccess, NodeError, Probe};
 use crate::strays::{beyond, refine};
 use crate::topology::{Pushed, ReplicaHistory, Role, StrayWrites, Topology};
 
-/// How long the logs of a node and its master may take to be compared. The node may be taking writes meanwhile.
+/// Timeout for comparing a node's log with its master's. It is short because the node may be taking writes meanwhile.
 const COMPARE: Duration = Duration::from_millis(500);
-/// The same for a node that takes no writes any more, where a comparison that fails makes the reported loss wrong.
+/// Timeout for comparing the logs once the node takes no more writes. It is longer, because a failed comparison makes
+/// the reported loss wrong.
 const COMPARE_AFTERWARDS: Duration = Duration::from_secs(2);
 
-/// How a node gets a topology.
+/// Options for pushing a topology to a node.
 #[derive(Clone, Copy)]
 pub(crate) struct PushMode {
-    /// Whether the topology replaces one of any version.
+    /// Whether the pushed topology replaces the node's current one regardless of version.
     pub(crate) force: bool,
-    /// Whether the node is kept from its master, if it is a replica in the topology.
+    /// Whether the node is kept from connecting to its master, if it is a replica in the topology.
     pub(crate) is_held: bool,
 }
 
-/// The replication of a node right after it has applied a topology.
+/// The replication state of a node right after it has applied a topology.
 pub(crate) struct Applied {
     /// Whether the node may have been a replica just before. Another push can demote a node after its probe.
     pub(crate) was_replica: bool,
@@ -37,7 +38,7 @@ pub(crate) struct Applied {
     pub(crate) sequence: u64,
 }
 
-/// Two ways to send a topology, and the operations of an [`Engine`] that consist of them.
+/// Two primitives that send a topology to a node, and the [`Engine`] operations that are built on them.
 #[async_trait]
 pub(crate) trait Clusterx: Engine {
     /// Gives a node its id and a topology, and reads its replication in the same request.
@@ -58,15 +59,15 @@ pub(crate) trait Clusterx: Engine {
         is_held: bool,
     ) -> Result<(), NodeError>;
 
-    /// How many writes a master has taken since a restart in which it forgot its topology, at most. In cluster mode,
-    /// such a node takes none.
+    /// An upper bound on the writes that a master has taken since a restart in which it forgot its topology. In cluster
+    /// mode, such a node takes no writes.
     async fn taken_outside(&self, _: &NodeAccess, _: &Probe) -> u64 {
         0
     }
 
-    /// The only path by which a node gets a new version and stays in its cluster. A node that becomes a replica
-    /// continues from its own sequence number. So that number is checked before the node gets the topology,
-    /// and again in the same pipeline: until then, a master accepts writes.
+    /// Pushes a topology. This is the only path by which a node gets a new version and stays in its cluster. A node
+    /// that becomes a replica continues from its own sequence number, so that number is checked before the push. It is
+    /// checked again in the push's pipeline, because a master accepts writes until the push applies.
     async fn push_topology(
         &self,
         node: &NodeAccess,
@@ -105,7 +106,8 @@ pub(crate) trait Clusterx: Engine {
         let mode = PushMode { force, is_held: before.is_held || is_last_copy };
         let applied = self.set_nodes(node, id, topology, mode).await;
         let after = match applied {
-            // If only the answer was lost, no later push would look at the node's last writes.
+            // The push may have applied with only its reply lost. Probe the node to find out, because no later push
+            // would check its last writes.
             Err(error @ NodeError::Unreachable(_)) if limit.is_some() => {
                 let now = timeout(COMPARE, self.probe(node)).await.ok().and_then(Result::ok);
                 let now = now
@@ -115,7 +117,8 @@ pub(crate) trait Clusterx: Engine {
             }
             after => after?,
         };
-        // A node that is linked already has writes of its master beyond the limit, and only the logs show others among them.
+        // A node that is already linked has its master's writes beyond the limit too. Only a log comparison finds stray
+        // writes among them.
         if let Some(from) =
             limit.filter(|it| after.is_linked && !is_recorded && after.sequence > *it)
             && let Some(LogComparison::Diverged { missing, .. }) =
@@ -127,7 +130,7 @@ pub(crate) trait Clusterx: Engine {
                 has_topology: true,
             }));
         }
-        // One that is noted adds to its own only as a master.
+        // A node whose stray writes are already recorded can have gained more only if it was a master.
         let limit =
             limit.filter(|_| !after.is_linked && (!is_recorded || before.role == Role::Master));
         // A replica may have got the new master's writes through the old one.
@@ -149,9 +152,10 @@ pub(crate) trait Clusterx: Engine {
         })
     }
 
-    /// Whether a node is about to turn to a master that has lost data since it took over; none if that master has ended
-    /// and may return without data, or is silent while a former master waits to be compared with it. In these cases
-    /// the node is held until the rounds have checked that master.
+    /// Whether a node is about to follow a master that has lost data since it took over. `None` if that master's
+    /// process has ended and may return without data, or if it does not answer while the node, a former master, waits
+    /// to be compared with it. For `Some(true)` and `None`, the node is held until the controller's rounds have checked
+    /// that master.
     async fn would_lose_by_following(
         &self,
         node: &NodeAccess,
@@ -185,7 +189,8 @@ pub(crate) trait Clusterx: Engine {
         let (mut limit, mut taken) = (history.limit(probe)?, 0);
         if history.is_in_doubt(probe, limit) {
             let from = limit.min(probe.sequence);
-            // A master whose writes are recorded has been fenced, and this is the last look at its log.
+            // A master whose stray writes are recorded has been fenced, and this is the last comparison of its log, so
+            // allow more time.
             let within = if history.is_recorded { COMPARE_AFTERWARDS } else { COMPARE };
             let compared =
                 self.compare_with_master(node, &history.id, topology, from, within).await;
@@ -194,7 +199,7 @@ pub(crate) trait Clusterx: Engine {
                 taken = self.taken_outside(node, probe).await;
             }
         }
-        // What a master takes from now on is its own, too, however far behind it is.
+        // Every write that a master takes after this probe is a stray write too, however far behind the master is.
         if probe.role == Role::Master {
             limit = limit.min(probe.sequence.saturating_sub(taken));
         }
@@ -256,7 +261,7 @@ pub(crate) trait Clusterx: Engine {
     }
 }
 
-/// The id of a node, if it has the version of this topology.
+/// The id of a probed node, or an error unless the node has the version of `topology`.
 pub(crate) fn id_at<'a>(probe: &'a Probe, topology: &Topology) -> Result<&'a NodeId, NodeError> {
     let has_topology = probe.cluster_state == ClusterState::At(topology.version);
     let id = probe.id.as_ref().filter(|_| has_topology);

@@ -1,4 +1,4 @@
-//! The part of the port that changes nodes.
+//! The `EngineCommands` trait: the engine operations that change nodes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,8 @@ use crate::node::{NodeAccess, NodeError};
 use crate::standing::StandingConnection;
 use crate::topology::{Pushed, Topology};
 
-/// The operations that change a server. An engine does not judge whether it may: its caller does, in one place.
+/// The operations that change a server. An engine does not check whether a change is permitted: its caller does, in one
+/// place.
 #[async_trait]
 pub trait EngineCommands: Engine {
     /// Keeps a replica from connecting to its master, which may return with less data than the replica has. The
@@ -26,13 +27,15 @@ pub trait EngineCommands: Engine {
         Ok(())
     }
 
-    /// Sets whether a replica stays out of the elections that nodes hold among themselves, until it restarts.
+    /// Sets whether a replica stays out of the failover elections that nodes hold among themselves. The setting lasts
+    /// until the replica restarts.
     async fn bar(&self, _: &NodeAccess, _is_barred: bool) -> Result<(), NodeError> {
         Ok(())
     }
 
-    /// Pauses the master `id` for a while if its process is no longer `process`, even while it loads its data. The next push
-    /// ends the pause. A server without the node's tag is [`NodeError::Stranger`], unless the access names its process.
+    /// Temporarily pauses the master `id` if it has restarted (its process differs from `process`), even while it loads
+    /// its data. The next push ends the pause. Fails with [`NodeError::Stranger`] for a server without the node's tag,
+    /// unless the `NodeAccess` names that server's process.
     async fn fence_restarted(
         &self,
         _: &NodeAccess,
@@ -42,13 +45,13 @@ pub trait EngineCommands: Engine {
         Ok(())
     }
 
-    /// Sets whether a master whose probe has a lineage lets replicas wait for their full copy. That protects those which
-    /// could not be held because they were down. Idempotent.
+    /// Sets whether a master delays the full copies that its replicas request. This protects replicas that could not be
+    /// held because they were down. Only for masters whose probe has a `lineage` (Redis, Valkey). Idempotent.
     async fn withhold(&self, _: &NodeAccess, _withholds: bool) -> Result<(), NodeError> {
         Ok(())
     }
 
-    /// Lets a held replica follow its master again. It must have this topology already. Idempotent.
+    /// Lets a held replica follow its master again. The replica must already have `topology`. Idempotent.
     async fn release(&self, node: &NodeAccess, topology: &Topology) -> Result<(), NodeError>;
 
     /// Makes a replica that has this topology replace its data with a full copy of its master's. Returns a mark
@@ -62,26 +65,27 @@ pub trait EngineCommands: Engine {
         Ok(0)
     }
 
-    /// Makes a replica the master without its master's consent, if its kind of server would ask for that.
+    /// Promotes a replica without its master's consent, on kinds of server that would otherwise ask for that consent.
     async fn take_over(&self, _: &NodeAccess, _: &Topology) -> Result<(), NodeError> {
         Ok(())
     }
 
-    /// Has a replica take over from its master without a loss, if their kind of server needs no topology for that.
-    /// It may be called for many shards of a cluster at once, but for none that takes part in a migration.
+    /// Promotes a replica in place of its master without losing a write, on kinds of server that need no topology push
+    /// for that. May be called for many shards of a cluster at once, but not for a shard that takes part in a
+    /// migration.
     async fn switch_roles(&self, _replica: &NodeAccess, _master: &NodeAccess) -> RoleSwitch {
         RoleSwitch::default()
     }
 
-    /// Changes [`Engine::persists_topology`] until the node restarts.
+    /// Sets whether a node keeps its topology on disk (see [`Engine::persists_topology`]). The setting lasts until the
+    /// node restarts.
     async fn persist_topology(&self, _: &NodeAccess, _persist: bool) -> Result<(), NodeError> {
         Ok(())
     }
 
-    /// Makes a node apply a topology, in which it has the id `id`. A node that knows better (a higher
-    /// version, or slots that were assigned outside Portolan) refuses, unless `force` is set. A node with
-    /// writes that its shard does not have gets no topology, forced or not, until those writes are noted: see
-    /// [`StrayWrites`](crate::StrayWrites).
+    /// Makes a node apply a topology, in which it has the id `id`. Unless `force` is set, the node refuses if it has a
+    /// higher version, or slots that were assigned outside Portolan. A node with writes that its shard does not have
+    /// gets no topology, forced or not, until those writes are recorded: see [`StrayWrites`](crate::StrayWrites).
     async fn push(
         &self,
         node: &NodeAccess,
@@ -97,9 +101,10 @@ pub trait EngineCommands: Engine {
     /// not move keys on their own, this call moves some of them.
     async fn poll_migration(&self, transfer: &Transfer) -> Result<Option<Migration>, NodeError>;
 
-    /// Has both ends of a slot that is half moved know one another again, after its source was replaced. Returns how
-    /// many keys that had moved were written anew at the source meanwhile. The moved ones keep their names, and the
-    /// others get a hash tag and [`CONFLICT_PREFIX`](crate::CONFLICT_PREFIX) before theirs.
+    /// Restores the migration state of a half-moved slot at its source and its target, after the source was replaced.
+    /// Returns how many already moved keys were written again at the source meanwhile. The moved copies keep their
+    /// names, and the source's copies are renamed with a hash tag and [`CONFLICT_PREFIX`](crate::CONFLICT_PREFIX) in
+    /// front.
     async fn reopen(&self, _: &Transfer) -> Result<u64, NodeError> {
         Ok(0)
     }
@@ -127,17 +132,18 @@ pub trait EngineCommands: Engine {
         self.reset(node).await
     }
 
-    /// Closes those half-moved slots of a transfer of which the target has no key.
+    /// Ends the migration state of each half-moved slot of the transfer that has no key at the target yet.
     async fn close_untouched(&self, _: &Transfer) -> Result<(), NodeError> {
         Ok(())
     }
 
-    /// Opens the connection on which a master can be fenced while it does not answer. None if the engine has no such fence.
+    /// Opens a standing connection over which a master can later be fenced while it does not answer. `None` if the
+    /// engine has no such fence.
     async fn stand_by(&self, _: &NodeAccess) -> Result<Option<StandingConnection>, NodeError> {
         Ok(None)
     }
 
-    /// Gives settings the values that [`Engine::original_settings`] has returned.
+    /// Restores a node's settings to the values that [`Engine::original_settings`] returned.
     async fn restore_settings(
         &self,
         _: &NodeAccess,
@@ -151,7 +157,8 @@ pub trait EngineCommands: Engine {
         Ok(())
     }
 
-    /// Finds out whether the disk of a replica has room. A small Redis or Valkey writes its next snapshot early for that.
+    /// Finds out whether the disk of a replica has room. A Redis or Valkey replica with little data is tested by
+    /// writing a snapshot.
     async fn try_disk(&self, _: &NodeAccess) -> Result<DiskRoom, NodeError> {
         Ok(DiskRoom::Unknown)
     }

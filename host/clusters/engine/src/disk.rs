@@ -7,12 +7,12 @@ use crate::info::{field, number};
 use crate::link::{NodeConnections, command};
 use crate::node::{NodeAccess, NodeError};
 
-/// `SAVE` blocks the replica, so it is sent only up to this much memory.
+/// The most memory that a replica may use and still be tested with `SAVE`, which blocks it.
 const SMALL_BYTES: u64 = 32 << 20;
-/// Kvrocks writes this much at once, by default.
+/// The size of a memtable flush with the default settings of Kvrocks.
 const MEMTABLE_BYTES: u64 = 64 << 20;
 
-/// Whether a node can store its data.
+/// Whether a node's disk has room for its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DiskRoom {
     Enough,
@@ -20,7 +20,7 @@ pub enum DiskRoom {
     Lacking,
     /// The node keeps its data only in memory.
     Unneeded,
-    /// No harmless trial can tell.
+    /// The free space cannot be tested without harming the node.
     Unknown,
 }
 
@@ -54,7 +54,7 @@ pub(crate) async fn try_out(
             DiskRoom::Unknown
         });
     }
-    // A replica without a link may have less data than its last snapshot.
+    // Do not save on a replica whose link is down: it may have less data than its last snapshot.
     if field(&info, "master_link_status") != Some("up")
         || size("used_memory").is_none_or(|it| it > SMALL_BYTES)
     {
@@ -62,7 +62,7 @@ pub(crate) async fn try_out(
     }
     match links.ask(node, &command(&["SAVE"])).await {
         Ok(()) => Ok(DiskRoom::Enough),
-        // All other refusals give a reason.
+        // A bare `ERR` means that the snapshot could not be written. All other refusals of `SAVE` give a reason.
         Err(NodeError::Refused(reason)) if reason.trim_end() == "ERR" => Ok(DiskRoom::Lacking),
         Err(error) => Err(error),
     }

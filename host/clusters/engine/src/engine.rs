@@ -1,4 +1,4 @@
-//! The part of the port that reads nodes.
+//! The `Engine` trait: the operations that read nodes.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,8 @@ use crate::sample::{KeyComparison, KeySample, SampleMatch};
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::Topology;
 
-/// What Portolan asks one kind of server. [`EngineCommands`](crate::EngineCommands) has the operations that change it.
+/// The read-only operations on one kind of database server. [`EngineCommands`](crate::EngineCommands) has the
+/// operations that change a server.
 #[async_trait]
 pub trait Engine: Send + Sync {
     /// Checks whether a node is a server of this kind, and whether it can join a cluster.
@@ -27,7 +28,8 @@ pub trait Engine: Send + Sync {
     /// Reads the current state of a node.
     async fn probe(&self, node: &NodeAccess) -> Result<Probe, NodeError>;
 
-    /// The process of a server that is loading its data, if it shows meanwhile that it is the node `id`.
+    /// The process identifier of a server that is loading its data, if the server can show while loading that it is the
+    /// node `id`.
     async fn identify_loading(
         &self,
         _: &NodeAccess,
@@ -45,7 +47,8 @@ pub trait Engine: Send + Sync {
         self.logs_agree(candidate, witness).await
     }
 
-    /// Some keys by which the data of a node can be recognised later; none for servers that have a better proof.
+    /// Samples some keys by which a node's data can be recognised later. `None` for servers that can prove the origin
+    /// of their data in a better way.
     async fn sample_keys(&self, _: &NodeAccess) -> Result<Option<KeySample>, NodeError> {
         Ok(None)
     }
@@ -62,7 +65,8 @@ pub trait Engine: Send + Sync {
         witness: &NodeAccess,
     ) -> Result<Option<bool>, NodeError> {
         let (ours, theirs) = (self.probe(candidate).await?, self.probe(witness).await?);
-        // The last entries may be those that the candidate has logged as it started, which no other log has.
+        // Start a little before the end: the candidate may have logged its last entries at startup, and no other log
+        // has those.
         let from = ours.sequence.min(theirs.sequence).saturating_sub(16).max(1);
         let compared = self.compare(witness, candidate, from);
         Ok(compared.await?.map(LogComparison::is_exact))
@@ -74,8 +78,8 @@ pub trait Engine: Send + Sync {
         Ok(None)
     }
 
-    /// The values of settings, without those that the node does not show, and those that are Portolan's own.
-    /// With `may_be_replaced`, values that a push would have set count as Portolan's, too.
+    /// Reads a node's values of the named settings, except for settings that the node does not show and values that
+    /// Portolan set. With `may_be_replaced`, a value that a push would have set also counts as set by Portolan.
     async fn original_settings(
         &self,
         _: &NodeAccess,
@@ -85,12 +89,14 @@ pub trait Engine: Send + Sync {
         Ok(BTreeMap::new())
     }
 
-    /// The code of each library of functions that a node has loaded, by its name. Empty if the node does not show them.
+    /// The code of each function library that a node has loaded, by library name. Empty if the node does not list its
+    /// libraries.
     async fn functions(&self, _: &NodeAccess) -> Result<BTreeMap<String, String>, NodeError> {
         Ok(BTreeMap::new())
     }
 
-    /// Whether this process has had a node send or receive keys, and the time that their size allows is not up yet.
+    /// Whether a node may still be busy moving keys: this process told it to send or receive keys, and the time allowed
+    /// for their size has not run out.
     fn is_moving_keys(&self, _: &NodeAddr) -> bool {
         false
     }
@@ -100,12 +106,13 @@ pub trait Engine: Send + Sync {
         link::has_ended(addr).await
     }
 
-    /// Whether an address accepts no connection. That of a busy server does.
+    /// Whether connecting to an address fails or times out. A server that is merely busy still accepts connections.
     async fn is_silent(&self, addr: &NodeAddr) -> bool {
         link::is_silent(addr).await
     }
 
-    /// Whether a node answers on a new connection. After lost packets, that is sooner than on an open one.
+    /// Whether a node answers on a new connection. After packet loss, a new connection gets an answer sooner than an
+    /// open one.
     async fn answers_anew(&self, node: &NodeAccess) -> bool {
         link::answers_anew(node).await
     }
@@ -115,28 +122,31 @@ pub trait Engine: Send + Sync {
         link::wait_for_close(node).await;
     }
 
-    /// The settings of a node that invite the loss of data, each as the end of a sentence about the node.
+    /// Warnings about the settings of a node that risk data loss. Each is worded as the end of a sentence about the
+    /// node.
     async fn risks(&self, _: &NodeAccess) -> Result<Vec<Message>, NodeError> {
         Ok(vec![])
     }
 
-    /// [`NodeError::Unsupported`] if a master cannot be kept from taking writes.
+    /// Checks that a master can be fenced (kept from taking writes). Fails with [`NodeError::Unsupported`] if it
+    /// cannot.
     async fn check_fence(&self, _: &NodeAccess) -> Result<(), NodeError> {
         Ok(())
     }
 
-    /// Whether a node whose probe has a lineage is held, and whether it withholds copies. Its probe shows a restraint only
-    /// while that has an effect.
+    /// Whether a node is held, and whether it withholds full copies. A probe shows such a restraint only while the
+    /// restraint has an effect. Only for nodes whose probe has a `lineage` (Redis, Valkey).
     async fn dormant_restraints(&self, _: &NodeAccess) -> Result<(bool, bool), NodeError> {
         Ok((false, false))
     }
 
-    /// What a node whose probe has a lineage has done since its start.
+    /// Reads a node's activity since its process started. Only for nodes whose probe has a `lineage` (Redis, Valkey).
     async fn since_start(&self, _: &NodeAccess) -> Result<SinceStart, NodeError> {
         Ok(SinceStart::default())
     }
 
-    /// Looks for the keys of a replica at its master, for a limited time. Both probes have a lineage.
+    /// Checks until the deadline which keys of a replica its master also has. Only for nodes whose probes have a
+    /// `lineage` (Redis, Valkey).
     async fn compare_keys(
         &self,
         _master: &NodeAccess,
@@ -146,8 +156,8 @@ pub trait Engine: Send + Sync {
         KeyComparison::default()
     }
 
-    /// Checks on a new connection that a node takes all commands of a failover; [`NodeError::Unsupported`] says what
-    /// to change. Returns the login with which it would follow a master, if it shows that.
+    /// Checks on a new connection that a node accepts all commands of a failover; [`NodeError::Unsupported`] says what
+    /// to change. Returns the login that the node would use to follow a master, if the node shows that login.
     async fn rehearse(&self, _: &NodeAccess) -> Result<Option<NodeAccess>, NodeError> {
         Ok(None)
     }
@@ -157,7 +167,7 @@ pub trait Engine: Send + Sync {
         Ok(())
     }
 
-    /// How a node is set up.
+    /// Reads a profile of a node's configuration.
     async fn profile(&self, _: &NodeAccess) -> Result<Profile, NodeError> {
         Err(NodeError::Unsupported(message!(
             "node-not-show-settings",
@@ -202,7 +212,7 @@ pub trait Engine: Send + Sync {
     /// The topology that a node knows; none if it belongs to no cluster.
     async fn topology(&self, node: &NodeAccess) -> Result<Option<Topology>, NodeError>;
 
-    /// Whether a replica that replaces this master would not know which of its slots are half moved.
+    /// Whether a replica that replaces this master would not know which of the master's slots are half moved.
     async fn forgets_open_slots(&self, _: &NodeAccess) -> Result<bool, NodeError> {
         Ok(false)
     }
@@ -218,8 +228,8 @@ pub trait Engine: Send + Sync {
         Ok(false)
     }
 
-    /// The slots to which a master forbids writes although it serves `slots`, because it once sent them away
-    /// together with others. None if it accepts writes.
+    /// The range of slots to which a master refuses writes although it serves `slots`, because it once migrated that
+    /// range away. `None` if the master accepts writes.
     async fn write_forbidden_slots(
         &self,
         _: &NodeAccess,
@@ -232,7 +242,7 @@ pub trait Engine: Send + Sync {
     async fn statistics(&self, node: &NodeAccess, slots: &SlotSet)
     -> Result<Statistics, NodeError>;
 
-    /// What a node counts about itself.
+    /// Reads a node's own statistics, such as memory, keys and clients, for display.
     async fn figures(&self, _: &NodeAccess) -> Result<NodeFigures, NodeError> {
         Ok(NodeFigures::default())
     }

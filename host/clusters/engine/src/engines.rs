@@ -1,4 +1,4 @@
-//! The engines for all kinds of servers.
+//! Selects the engine for each kind of server.
 
 use std::sync::Arc;
 

@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use crate::node::NodeError;
 
-/// The settings of a node that decide how a failover ends, and that its probe does not show.
+/// The settings of a node that affect the outcome of a failover and are not part of its probe.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct FailoverSettings {
-    /// `min-replicas-to-write`.
+    /// The node's `min-replicas-to-write` setting.
     pub min_replicas: u32,
-    /// `cluster-node-timeout`; 0 for nodes that do not watch one another.
+    /// The node's `cluster-node-timeout` setting; 0 for nodes that do not watch one another.
     pub node_timeout_ms: u32,
-    /// `cluster-replica-no-failover`.
+    /// Whether the node has `cluster-replica-no-failover` set, and so never starts a failover by itself.
     pub abstains: bool,
-    /// `cluster-require-full-coverage`.
+    /// Whether the node has `cluster-require-full-coverage` set, and so stops serving while any slot has no master.
     pub needs_all_slots: bool,
-    /// Whether nothing can keep it from taking writes as a master.
+    /// Whether Portolan has no way to stop the node from taking writes as a master.
     pub cannot_be_fenced: bool,
 }
 

@@ -1,38 +1,38 @@
-//! The figures of a node, for people.
+//! A node's statistics, for display to users.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::info::{field, keyspace, number};
 
-/// What a server counts about itself. A figure that its kind does not have is null.
+/// The statistics that a server reports about itself. A figure is null if this kind of server does not report it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct NodeFigures {
     /// The release of the server.
     pub version: Option<String>,
-    /// Seconds since it started.
+    /// Seconds since the server started.
     pub uptime_s: Option<u64>,
-    /// The memory that it uses. For Kvrocks, that of its process.
+    /// The memory that the server uses. For Kvrocks, the resident memory of its process.
     pub memory_bytes: Option<u64>,
-    /// The memory that it may use: `maxmemory`.
+    /// The server's memory limit (`maxmemory`).
     pub memory_limit_bytes: Option<u64>,
-    /// The size of its files, for Kvrocks.
+    /// The size of the server's data files. Only for Kvrocks.
     pub data_bytes: Option<u64>,
-    /// The number of its keys.
+    /// The number of keys on the server.
     pub keys: Option<u64>,
-    /// Whether that number is RocksDB's estimate. Kvrocks would have to read all keys to count them.
+    /// Whether `keys` is RocksDB's estimate. Kvrocks would have to read all keys to count them.
     pub keys_are_estimated: bool,
-    /// The keys that it has deleted for lack of memory, since it started.
+    /// The number of keys evicted for lack of memory since the server started.
     pub evicted_keys: Option<u64>,
-    /// Its connections, including Portolan's.
+    /// The number of client connections, including Portolan's.
     pub clients: Option<u64>,
-    /// Commands per second, just now.
+    /// The current rate of commands per second.
     pub operations_per_second: Option<u64>,
-    /// Commands since it started.
+    /// The number of commands processed since the server started.
     pub operations: Option<u64>,
-    /// Reads that found their key, since it started.
+    /// The number of reads that found their key since the server started.
     pub hits: Option<u64>,
-    /// Reads that did not.
+    /// The number of reads that did not find their key since the server started.
     pub misses: Option<u64>,
 }
 
@@ -40,7 +40,7 @@ impl NodeFigures {
     /// Reads the `INFO` of Redis, Valkey or Kvrocks.
     pub(crate) fn of(info: &str) -> Self {
         let count = |name: &str| number::<u64>(info, name);
-        // The others also have a `redis_version`: the release that they imitate.
+        // Kvrocks and Valkey also report a `redis_version`, the release that they imitate, so that field comes last.
         let versions = ["kvrocks_version", "valkey_version", "redis_version"];
         let version = versions.into_iter().find_map(|name| field(info, name));
         let is_kvrocks = field(info, "kvrocks_version").is_some();

@@ -1,11 +1,11 @@
 //! The points at which a shard's replication history forked.
 //!
 //! A Kvrocks node that becomes a replica continues from its own sequence number, unless it compares histories
-//! (`use-rsid-psync`). If its last writes are not those of its new master, it keeps them, misses the master's
-//! writes under the same numbers, and reports that all is well. So each change of the master is recorded
-//! together with the sequence number of the new master. A node that has not heard of that change and whose
-//! data goes further has writes that the shard does not have. This holds whether the node was a master or a
-//! replica, and however many masters there have been since.
+//! (`use-rsid-psync`). If its last writes are not those of its new master, it keeps them, misses the master's writes
+//! under the same numbers, and reports no error. So each change of master is recorded together with the sequence number
+//! of the new master. A node that has not heard of that change and has a higher sequence number has writes that the
+//! shard does not have. This holds whether the node was a master or a replica, and however many masters there have been
+//! since.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,8 +19,8 @@ struct Fork {
     sequence: u64,
 }
 
-/// The forks of a shard; the first one is its beginning. Both numbers grow from one fork to the next: a fork
-/// is dropped when a later one goes back behind it.
+/// The forks of a shard's replication history; the first one marks its beginning. Version and sequence number both grow
+/// from one fork to the next: a fork is dropped when a later fork has the same or a lower sequence number.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Forks(Vec<Fork>);
@@ -31,7 +31,8 @@ impl Forks {
         self.0.retain(|fork| fork.sequence < sequence);
         self.0.push(Fork { version, sequence });
         if self.0.len() > KEPT {
-            // A node that knows only the oldest fork may then be suspected wrongly, but is never missed.
+            // After this merge, a node that knows only the oldest fork may be wrongly suspected of stray writes, but
+            // real stray writes are never missed.
             let oldest = self.0.remove(0);
             self.0[0].sequence = oldest.sequence;
         }
@@ -65,15 +66,16 @@ pub enum LogComparison {
     Contained,
     /// The replica has writes that the master lacks.
     Diverged {
-        /// Both have the same writes up to this sequence number; none if their logs do not go back that far.
+        /// The sequence number up to which replica and master have the same writes; `None` if their logs do not go back
+        /// that far.
         shared: Option<u64>,
-        /// How many the master lacks, at least.
+        /// A lower bound on the number of the replica's writes that the master lacks.
         missing: u64,
     },
 }
 
 impl LogComparison {
-    /// Whether the logs have shown all that the replica has of its own.
+    /// Whether the logs went back far enough to show every write that only the replica has.
     pub(crate) fn is_exact(self) -> bool {
         !matches!(self, Self::Diverged { shared: None, .. })
     }
@@ -84,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_missed_several_masters_is_compared_with_the_least_that_it_shares_with_any() {
+    fn a_node_that_missed_several_masters_is_limited_by_the_earliest_fork() {
         let mut forks = Forks::default();
         forks.add(1, 0);
         forks.add(5, 100);
@@ -101,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shard_of_which_nothing_is_known_shares_nothing_with_who_never_was_in_it() {
+    fn a_node_that_was_never_in_the_shard_shares_nothing() {
         assert_eq!(Forks::default().shared_since(0), Some(0));
         assert_eq!(Forks::default().shared_since(1), None);
         let mut imported = Forks::default();
@@ -110,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn forgetting_forks_never_hides_anybody() {
+    fn merging_old_forks_never_raises_a_limit() {
         let (mut forks, mut all) = (Forks::default(), vec![]);
         for number in 1..=3 * KEPT as u64 {
             forks.add(2 * number, 10 * number);

@@ -1,4 +1,4 @@
-//! The libraries of functions that a node has loaded. They reach its replicas, but no migration carries them.
+//! Lists and loads a node's function libraries. Replication carries them, but slot migration does not.
 
 use std::collections::BTreeMap;
 

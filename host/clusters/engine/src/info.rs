@@ -7,21 +7,22 @@ use crate::topology::Role;
 
 /// A field of a text in the format of `INFO`.
 pub(crate) fn field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
-    // A probe reads some twenty fields of 200 lines, so this does not go line by line.
+    // A probe reads some twenty fields from 200 lines, so search for the name instead of parsing line by line.
     let starts = memchr::memmem::find_iter(text.as_bytes(), name.as_bytes());
     let mut starts = starts.filter(|at| *at == 0 || text.as_bytes()[at - 1] == b'\n');
     let rest = starts.find_map(|at| text[at + name.len()..].strip_prefix(':'))?;
     rest.split('\n').next().map(str::trim)
 }
 
-/// A field with a number.
+/// Parses a numeric field of an `INFO` reply.
 pub(crate) fn number<T: std::str::FromStr>(text: &str, name: &str) -> Option<T> {
     field(text, name)?.parse().ok()
 }
 
-/// The sum of a count over all databases, whose lines are like `db0:keys=5,expires=1`. `name` is such as `,expires=`.
+/// Sums one counter over all databases in an `INFO` reply, whose lines look like `db0:keys=5,expires=1`. `name`
+/// includes the separators, as in `,expires=`.
 pub(crate) fn keyspace(text: &str, name: &str) -> u64 {
-    // In Redis, it is the last section.
+    // Search from the end: in Redis, `Keyspace` is the last section.
     let section = memchr::memmem::rfind(text.as_bytes(), b"# Keyspace").unwrap_or(0);
     let databases = text[section..].lines().filter(|line| line.contains(":keys="));
     let counts = databases.filter_map(|line| {
@@ -31,7 +32,7 @@ pub(crate) fn keyspace(text: &str, name: &str) -> u64 {
     counts.sum()
 }
 
-/// How often some commands were called since the server started.
+/// The total number of calls, since the server started, of the commands that `is_counted` selects.
 pub(crate) fn command_calls(text: &str, is_counted: impl Fn(&str) -> bool) -> u64 {
     let counts = text.lines().filter_map(|line| {
         let (name, rest) = line.strip_prefix("cmdstat_")?.split_once(":calls=")?;
@@ -45,11 +46,11 @@ pub(crate) fn command_calls(text: &str, is_counted: impl Fn(&str) -> bool) -> u6
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ReplicationInfo {
     pub(crate) role: Role,
-    /// Whether it follows a master and its initial copy is complete.
+    /// Whether the node follows a master and its initial copy is complete.
     pub(crate) is_linked: bool,
-    /// Seconds since it last heard from its master.
+    /// Seconds since the replica last heard from its master.
     pub(crate) last_contact_s: Option<u64>,
-    /// The sequence number (Kvrocks) or replication offset (Redis) of its data.
+    /// The node's sequence number (Kvrocks) or replication offset (Redis).
     pub(crate) sequence: u64,
 }
 
@@ -75,13 +76,13 @@ pub(crate) fn replication(text: &str) -> Result<ReplicationInfo, NodeError> {
     Ok(ReplicationInfo {
         role,
         is_linked: role == Role::Slave && field(text, "master_link_status") == Some("up"),
-        // -1 while there is no link.
+        // The field is -1 while the link is down, which parses as `None`.
         last_contact_s: number(text, "master_last_io_seconds_ago"),
         sequence: u64::try_from(sequence).unwrap_or(0),
     })
 }
 
-/// What the `INFO` of every kind of server says about a node.
+/// Builds a probe from the `INFO` fields that all kinds of server have in common.
 pub(crate) fn probe(info: &str, id: &str, cluster_state: ClusterState) -> Result<Probe, NodeError> {
     let replication = replication(info)?;
     let priority = number(info, "slave_priority");
@@ -114,8 +115,8 @@ pub(crate) fn databases(info: &str) -> Vec<u32> {
     names.filter_map(|(name, _)| name.strip_prefix("db")?.parse().ok()).collect()
 }
 
-/// What names a server's process. Kvrocks has no `run_id`, and in a container every process has the same id, so the
-/// second of its start is added.
+/// An identifier of the server's process: its `run_id`. Kvrocks has none, so its process id is used, together with its
+/// start time because in a container every process has the same id.
 pub(crate) fn process(info: &str) -> Option<String> {
     if let Some(id) = field(info, "run_id") {
         return Some(id.to_owned());
@@ -140,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn replication_says_role_and_reach() {
+    fn info_replication_yields_role_link_and_sequence() {
         let says = |text: &str| replication(text).map(|r| (r.role, r.is_linked, r.sequence));
         let master = "role:master\r\nmaster_repl_offset:42\r\n";
         assert_eq!(says(master), Ok((Role::Master, false, 42)));

@@ -1,4 +1,4 @@
-//! The slot of a key, and a key for a slot.
+//! Computes the hash slot of a key, and makes up keys that hash to a given slot.
 
 use std::ops::RangeInclusive;
 
@@ -21,12 +21,12 @@ pub(crate) fn key_in(slot: u16) -> String {
     key_among(slot % SLOTS..=slot % SLOTS)
 }
 
-/// The same for any of several slots, which takes fewer attempts.
+/// A key that no application uses, in any one of `slots`. A range takes fewer attempts to hit than a single slot.
 pub(crate) fn key_among(slots: RangeInclusive<u16>) -> String {
     format!("{{{}}}portolan-{}", tag_of(slots), NodeId::random())
 }
 
-/// The least number that is a hash tag of one of these slots.
+/// The smallest number that, as a hash tag, hashes to one of `slots`.
 pub(crate) fn tag_of(slots: RangeInclusive<u16>) -> String {
     let mut tags = (0_u32..).map(|number| number.to_string());
     // Consecutive numbers spread evenly over the slots, so one of the tags fits.

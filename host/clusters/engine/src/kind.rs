@@ -48,15 +48,15 @@ impl fmt::Display for EngineKind {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ClusterMode {
-    /// They do, and shards divide the slots.
+    /// The nodes run in cluster mode, and the slots are divided among shards.
     #[default]
     Sharded,
-    /// They do not: one master has all keys, and the others are its replicas.
+    /// The nodes run without cluster mode: one master has all keys, and the other nodes are its replicas.
     ReplicaSet,
 }
 
 impl ClusterMode {
-    /// Whether it is [`ClusterMode::Sharded`].
+    /// Whether the mode is [`ClusterMode::Sharded`].
     pub fn is_sharded(&self) -> bool {
         *self == Self::Sharded
     }

@@ -1,4 +1,4 @@
-//! The engine for Kvrocks: `CLUSTERX`, and the `CLUSTER` commands that read.
+//! The engine for Kvrocks. It uses `CLUSTERX` and the read-only `CLUSTER` commands.
 
 mod hold;
 mod log;
@@ -56,7 +56,7 @@ pub struct Kvrocks {
 }
 
 impl Kvrocks {
-    /// An engine whose connections a node lists under `client_name`.
+    /// Creates an engine whose connections appear in a node's `CLIENT LIST` as `client_name`.
     pub fn new(client_name: &str) -> Self {
         Self { links: NodeConnections::new(client_name), writes: Arc::default() }
     }
@@ -71,8 +71,8 @@ impl Kvrocks {
         Ok(replication(&info)?.sequence)
     }
 
-    /// Whether a node has no key. `DBSIZE` counts only after a scan, and `RANDOMKEY` returns an empty string
-    /// if there is no key, which is also a valid key.
+    /// Whether a node has no key, found with `SCAN`. `DBSIZE` would not do, because it counts only after a scan. Nor
+    /// would `RANDOMKEY`: without keys it returns an empty string, which is also a valid key.
     pub(crate) async fn is_empty(&self, node: &NodeAccess) -> Result<bool, NodeError> {
         let mut cursor = "0".to_owned();
         loop {
@@ -221,7 +221,7 @@ impl Engine for Kvrocks {
     }
 
     async fn compares_histories(&self, node: &NodeAccess) -> Result<bool, NodeError> {
-        // This can be set only in the node's configuration file.
+        // `use-rsid-psync` can be set only in the node's configuration file.
         let setting = self.links.setting(node, "use-rsid-psync").await?;
         Ok(setting.as_deref() == Some("yes"))
     }
@@ -288,14 +288,15 @@ impl EngineCommands for Kvrocks {
     }
 
     async fn abort_import(&self, transfer: &Transfer) -> Result<(), NodeError> {
-        // An import ends with its connection, which `CLIENT LIST` does not tell from those of clients.
+        // An import ends when its connection closes. `CLIENT LIST` cannot tell that connection from those of clients,
+        // so kill all normal connections.
         let kill = command(&["CLIENT", "KILL", "TYPE", "normal"]);
         let killed = self.links.ask::<redis::Value>(&transfer.target, &kill);
         killed.await.map(drop)
     }
 
     async fn stop(&self, _: &Transfer) -> Result<Stopped, NodeError> {
-        // Kvrocks has no command for that: the migration runs to its end.
+        // Kvrocks has no command to stop a migration, so the migration runs to its end.
         Ok(Stopped::NotYet)
     }
 
@@ -352,7 +353,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limit_of_the_database_counts_where_it_is_nearer_than_the_disks() {
+    fn max_db_size_counts_when_it_is_closer_to_full_than_the_disk() {
         let info = |limit: u64| {
             format!(
                 "used_db_size:90\r\nmax_db_size:{limit}\r\ndisk_capacity:1000\r\nused_disk_size:200\r\n"

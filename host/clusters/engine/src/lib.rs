@@ -1,4 +1,4 @@
-//! The port to the servers (*nodes*) of a cluster: Kvrocks, Redis and Valkey.
+//! The interface to the database servers (*nodes*) of a cluster: Kvrocks, Redis and Valkey.
 //!
 //! An [`Engine`] reads the state of a node. Its [`EngineCommands`] apply a topology to a node, restrain a node, and move
 //! slots from one node to another. An engine decides nothing: its caller supplies the desired topology.
@@ -6,18 +6,19 @@
 //! * `names`, `slots`, `keyslot`, `kind`: addresses and ids of nodes, hash slots, kinds of servers.
 //! * `node`, `figures`, `topology`, `forks`, `failover`, `migration`: the arguments and results of an engine.
 //! * `strays`: finds the writes that only a future replica has.
-//! * `risks`: finds the settings that invite the loss of data. `write_test` tries a write, `rehearsal` a failover.
-//! * `profile`: compares a replica with its master.
+//! * `risks`: finds the settings that risk data loss. `write_test` tries a write, `rehearsal` a failover.
+//! * `profile`: compares a replica's configuration with its master's.
 //! * `release`: which releases can load each other's data. `sample`: whether two servers have the same data.
-//! * `settings`: the settings that Portolan replaces. `functions`: the libraries of functions that a node has loaded.
+//! * `settings`: the settings that Portolan replaces. `functions`: the function libraries that a node has loaded.
 //! * `standing`: the connection on which a master is fenced while it does not answer.
-//! * `engine`, `commands`: the port; `engines` picks the engine for a kind of server.
-//! * `kvrocks`, `redis`: the engines for real servers; `link` holds their connections, `network` opens them, `info` reads `INFO`.
-//! * `standalone`: the engine for replica sets of all three; `sentinel` asks a Sentinel about one.
-//! * `tls`: whom Portolan trusts as a node, and its client certificate.
-//! * `clusterx`: pushes, holds and fences, as the engine for Kvrocks and the twin make them.
-//! * `twin` and `suite` (feature `testing`): an in-memory engine with faults on demand, and the tests that
-//!   every engine passes. `simulated` has Redis and Valkey servers in memory, for the real engines.
+//! * `engine`, `commands`: the engine traits; `engines` picks the engine for a kind of server.
+//! * `kvrocks`, `redis`: the engines for real servers; `link` holds their connections, `network` opens them, `info`
+//!   reads `INFO`.
+//! * `standalone`: the engine for replica sets of all three servers; `sentinel` asks a Sentinel about a replica set.
+//! * `tls`: which node certificates Portolan trusts, and its client certificate.
+//! * `clusterx`: pushes, holds and fences, shared by the Kvrocks engine and the twin.
+//! * `twin` and `suite` (feature `testing`): an in-memory engine with faults on demand, and the tests that every engine
+//!   passes. `simulated` has Redis and Valkey servers in memory, for the real engines.
 
 #![forbid(unsafe_code)]
 

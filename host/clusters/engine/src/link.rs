@@ -1,6 +1,6 @@
-//! Connections to nodes: one per node, shared by all callers and made again after it breaks. If an idle
-//! connection broke because the node restarted, the next command replaces it without an error. So does a connection
-//! to a name that no longer points to the address at its other end.
+//! Connections to nodes: one per node, shared by all callers and reopened after it breaks. If an idle connection broke
+//! because the node restarted, the next command replaces it without an error. A connection is also replaced when the
+//! node's host name no longer resolves to the connected address.
 
 mod limited;
 mod socket;
@@ -38,10 +38,11 @@ const STANDING_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3_600);
 /// How often the name of a connected node is resolved again.
 const RESOLVE_AGAIN: Duration = Duration::from_secs(3);
 
-/// How often something is tried on connections that the node closes, as it does with all when its role changes.
+/// How many times a request or login is attempted when the node closes the connection. A node closes all its
+/// connections when its role changes.
 const ATTEMPTS: usize = 3;
 
-/// What is sent to a node.
+/// A request to a node: one command or a pipeline.
 #[derive(Clone, Copy)]
 enum Query<'a> {
     One(&'a Cmd),
@@ -64,27 +65,28 @@ impl Query<'_> {
 struct CachedConnection {
     access: NodeAccess,
     connection: MultiplexedConnection,
-    /// When the first request after its last answer was sent.
+    /// When the oldest request since the connection's last answer was sent; `None` if no request is waiting.
     unanswered_since: Mutex<Option<Instant>>,
     unanswered: Unanswered,
-    /// The process at its other end, once a command has asked for that one.
+    /// The identifier of the server process at the other end, cached once a command has required that process.
     process: OnceLock<String>,
     /// Cancelled when the server has closed the connection, or the node's name points elsewhere.
     ended: CancellationToken,
-    /// Reads and writes the connection.
+    /// The background task that reads and writes the connection.
     _driver: AbortOnDropHandle<()>,
 }
 
 impl CachedConnection {
-    /// After a network has dropped its packets for a while, TCP waits about as long again before it sends them anew. And
-    /// over TLS, Kvrocks never answers after `CLIENT KILL`. Probes give up before the connection's own timeout, so that
-    /// would not replace it.
+    /// Whether a request has gone unanswered for longer than `patience`, so that the connection should be replaced.
+    /// After a period of packet loss, TCP waits about as long again before it retransmits, and over TLS, Kvrocks never
+    /// answers after `CLIENT KILL`. The connection's own timeout does not catch this, because probes give up before it
+    /// expires.
     fn is_mute(&self, patience: Duration) -> bool {
         let since = *self.unanswered_since.lock();
         since.is_some_and(|it| it.elapsed() > patience)
     }
 
-    /// Whether the server at the other end is the process that an access names, if it names one.
+    /// Whether the connection leads to the server process that `node.process` names. True if no process is named.
     async fn leads_to(&self, node: &NodeAccess) -> RedisResult<bool> {
         let Some(expected) = node.process.as_ref().filter(|it| self.process.get() != Some(it))
         else {
@@ -103,7 +105,7 @@ impl CachedConnection {
 /// The connections to all nodes. Clones share them.
 #[derive(Clone)]
 pub(crate) struct NodeConnections {
-    /// The name in a node's `CLIENT LIST`.
+    /// The name under which these connections appear in a node's `CLIENT LIST`.
     client_name: Option<Arc<str>>,
     answer_timeout: Duration,
     /// Whether a connection that breaks is made again.
@@ -114,12 +116,12 @@ pub(crate) struct NodeConnections {
 }
 
 impl NodeConnections {
-    /// No connections yet.
+    /// Creates an empty connection pool with the default timeout for answers.
     pub(crate) fn new(client_name: &str) -> Self {
         Self::patient(client_name, ANSWER_TIMEOUT)
     }
 
-    /// No connections yet; an answer may take up to `answer_timeout`.
+    /// Creates an empty connection pool in which an answer may take up to `answer_timeout`.
     pub(crate) fn patient(client_name: &str, answer_timeout: Duration) -> Self {
         Self {
             client_name: Some(client_name.into()),
@@ -130,19 +132,19 @@ impl NodeConnections {
         }
     }
 
-    /// One connection to a node. Once that breaks, all commands fail.
+    /// Opens a single connection to a node. It is never reopened: once it breaks, all commands fail.
     pub(crate) async fn single(client_name: &str, node: &NodeAccess) -> Result<Self, NodeError> {
         Self::new(client_name).only(node).await
     }
 
-    /// As [`NodeConnections::single`], without the two round trips in which a connection says who it is.
+    /// Like [`NodeConnections::single`], but skips the two round trips that set the client's name and library info.
     pub(crate) async fn unnamed(node: &NodeAccess) -> Result<Self, NodeError> {
         let unnamed = Self { client_name: None, ..Self::new("") };
         unnamed.only(node).await
     }
 
-    /// As [`NodeConnections::single`], for commands that wait until a stalled server wakes up. The process that the access
-    /// names is checked now, while the server still answers.
+    /// Like [`NodeConnections::single`], for commands that wait until a stalled server wakes up. The identity of the
+    /// server process is checked on connecting, while the server still answers.
     pub(crate) async fn standing(client_name: &str, node: &NodeAccess) -> Result<Self, NodeError> {
         let standing = Self { aborts: true, ..Self::patient(client_name, STANDING_TIMEOUT) };
         let checked = async {
@@ -248,7 +250,8 @@ impl NodeConnections {
         self.ask_all(node, &all).await
     }
 
-    /// Commands may be sent twice: every command that this crate sends is idempotent.
+    /// Sends a query, and retries on a new connection if the old one drops. A command may therefore be sent twice,
+    /// which is safe because every command that this crate sends is idempotent.
     async fn answer<T: FromRedisValue>(
         &self,
         node: &NodeAccess,
@@ -280,7 +283,7 @@ impl NodeConnections {
             match answer {
                 Err(error) if error.is_connection_dropped() && attempts < ATTEMPTS => attempts += 1,
                 Err(error) => return Err(self.failed(node, &error)),
-                // The next probe says who is there now.
+                // No answer means that another process is at this address. The next probe identifies that process.
                 Ok(answer) => {
                     return answer.ok_or_else(|| {
                         NodeError::Unreachable(message!(
@@ -326,7 +329,8 @@ impl NodeConnections {
         })
     }
 
-    /// The cause of the outer error is known already.
+    /// Connects to a node and logs in. The outer error is already diagnosed; the inner one is a raw error that the
+    /// caller still has to classify.
     async fn log_in(&self, node: &NodeAccess) -> Result<RedisResult<CachedConnection>, NodeError> {
         let mut login = login_of(node);
         if self.client_name.is_none() {
@@ -352,7 +356,8 @@ impl NodeConnections {
             let (on_close, on_move) = (ended.clone().drop_guard(), ended.clone());
             let _driver = AbortOnDropHandle::new(tokio::spawn(async move {
                 let _on_close = on_close;
-                // Commands that are under way still get their answers.
+                // When the host name moves, only mark the connection as ended, so that commands in flight still get
+                // their answers.
                 let moved = async {
                     points_elsewhere(&addr, peer).await;
                     on_move.cancel();
@@ -416,7 +421,8 @@ impl NodeConnections {
     }
 }
 
-/// A server that lacks a command quotes its arguments, and cuts them at any place. They may have a password.
+/// Removes the quoted arguments from an "unknown command" error. They may contain a password, and the server may
+/// truncate them at any place.
 fn without_arguments(error: &str) -> Message {
     Message::verbatim(error.split(", with args beginning with").next().unwrap_or(error))
 }
@@ -432,7 +438,8 @@ fn login_of(node: &NodeAccess) -> RedisConnectionInfo {
     login
 }
 
-/// Returns when the name in `addr` resolves, and no longer to `peer`. A resolver that fails is no evidence of a move.
+/// Returns once the host name in `addr` resolves to addresses that do not include `peer`. A failed lookup does not
+/// count as a move.
 async fn points_elsewhere(addr: &NodeAddr, peer: Option<SocketAddr>) {
     let Some(peer) = peer.filter(|_| addr.host().parse::<IpAddr>().is_err()) else {
         return pending().await;
@@ -464,7 +471,7 @@ pub(crate) async fn answers_anew(node: &NodeAccess) -> bool {
     !asked.await.is_err_and(|error| error.is_absence())
 }
 
-/// A command from its words.
+/// Builds a command from its name and arguments.
 pub(crate) fn command(words: &[&str]) -> Cmd {
     let mut command = Cmd::new();
     for word in words {
@@ -482,7 +489,7 @@ fn was_closed(error: &RedisError) -> bool {
     error.is_connection_dropped() && !error.is_connection_refusal()
 }
 
-/// The server's own words; the first error if there are several.
+/// The error text as the server sent it; the first error if there are several.
 fn said(error: &RedisError) -> String {
     let errors = error.clone().into_server_errors();
     match errors.as_deref().and_then(<[_]>::first) {

@@ -6,20 +6,20 @@ use crate::names::NodeId;
 use crate::node::NodeAccess;
 use crate::slots::{SlotRange, SlotSet};
 
-/// Marks the second version of a key that existed at both ends of a migration.
+/// The prefix with which the second copy of a key is renamed when the key existed at both ends of a migration.
 pub const CONFLICT_PREFIX: &str = "portolan-conflict:";
 
 /// The slots to move, and the masters between which they move.
 #[derive(Clone)]
 pub struct Transfer {
     pub slots: SlotRange,
-    /// Access to the master that has them.
+    /// Address and credentials of the master that gives up the slots.
     pub source: NodeAccess,
-    /// The id of the source.
+    /// The node id of the master that gives up the slots.
     pub source_id: NodeId,
-    /// Access to the master that gets them.
+    /// Address and credentials of the master that receives the slots.
     pub target: NodeAccess,
-    /// The id of the target.
+    /// The node id of the master that receives the slots.
     pub target_id: NodeId,
     /// How often this migration has failed so far.
     pub attempts: u32,
@@ -41,7 +41,7 @@ pub enum Started {
 pub enum MigrationState {
     /// Keys are being moved.
     Running,
-    /// All keys have arrived; the topology has to follow.
+    /// All keys have arrived at the target. The topology still has to be updated.
     Succeeded,
     /// The migration ended without success; the source still has everything.
     Failed,
@@ -51,21 +51,21 @@ pub enum MigrationState {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Migration {
     pub slots: SlotRange,
-    /// The master that gets them.
+    /// The master that receives the slots.
     pub destination: NodeId,
     pub state: MigrationState,
     /// The slots that already have the new owner, if they move one by one.
     pub moved: SlotSet,
-    /// How many keys have moved since the last call, if known.
+    /// How many keys have moved since the migration was last polled, if known.
     pub keys: Option<u64>,
     /// How many bytes are still to move, if known.
     pub bytes_left: Option<u64>,
-    /// Why it failed, in the server's words.
+    /// Why the migration failed, in the server's words.
     pub reason: Option<Message>,
 }
 
 impl Migration {
-    /// A migration of which only the state is known.
+    /// Creates a migration report without details of progress or failure.
     pub fn new(slots: SlotRange, destination: NodeId, state: MigrationState) -> Self {
         Self {
             slots,
@@ -79,24 +79,24 @@ impl Migration {
     }
 }
 
-/// Whether slots have arrived, as their target reports it.
+/// Whether migrated slots have arrived, as their target reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Arrival {
-    /// They have not arrived completely, and nothing is arriving.
+    /// The slots have not arrived completely, and no import is running.
     No,
-    /// A source is still connected, and may complete them.
+    /// A source is still connected to the target, and may complete the import.
     Open,
-    /// They have arrived at some time since the target started, but it does not serve them now.
+    /// The slots arrived at some time since the target started, but the target does not serve them now.
     Remembered,
-    /// The target serves them.
+    /// The slots have arrived, and the target serves them.
     Served,
 }
 
 /// The result of a request to stop a migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stopped {
-    /// Nothing moves any more, and every slot has one owner.
+    /// The migration has stopped, and every slot has one owner.
     Yes,
-    /// Stopping takes longer: ask again.
+    /// The migration has not stopped yet; the caller should ask again.
     NotYet,
 }

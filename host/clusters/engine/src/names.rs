@@ -25,7 +25,7 @@ macro_rules! text_type {
         pub struct $name(Arc<str>);
 
         impl $name {
-            /// The text.
+            /// The value as a string slice.
             pub fn as_str(&self) -> &str {
                 &self.0
             }
@@ -82,13 +82,13 @@ impl NodeAddr {
         }
     }
 
-    /// The host, an IPv6 address without its brackets.
+    /// The host part of the address. An IPv6 address is returned without its brackets.
     pub fn host(&self) -> &str {
         let host = self.0.rsplit_once(':').map_or("", |(host, _)| host);
         host.trim_start_matches('[').trim_end_matches(']')
     }
 
-    /// The port.
+    /// The port part of the address.
     pub fn port(&self) -> u16 {
         let port = self.0.rsplit_once(':').map(|(_, port)| port.parse());
         port.and_then(Result::ok).unwrap_or_default()
@@ -123,7 +123,7 @@ fn address(text: &str) -> Result<String, InvalidName> {
     };
     let port = port.parse::<u16>().ok().filter(|port| *port > 0);
     match port {
-        // Each address has one spelling. Otherwise it could belong to two clusters.
+        // Normalise the spelling. With two spellings, one address could be registered in two clusters.
         Some(port) if host_ok => match bare.and_then(|host| host.parse::<Ipv6Addr>().ok()) {
             Some(host) => Ok(format!("[{host}]:{port}")),
             None => Ok(format!("{}:{port}", host.to_ascii_lowercase())),

@@ -11,7 +11,7 @@ use tokio::net::{TcpStream, lookup_host};
 
 use crate::names::NodeAddr;
 
-/// A connection to a node, in clear or over TLS.
+/// A connection to a node, in plaintext or over TLS.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {
     /// The address of the other end.
     fn peer(&self) -> Option<SocketAddr>;
@@ -26,7 +26,7 @@ impl Stream for TcpStream {
     }
 
     fn abort_on_drop(&self) {
-        // This fails only for a connection that has ended already.
+        // Setting the linger time fails only for a connection that has already ended.
         let _ = self.set_zero_linger();
     }
 }
@@ -65,7 +65,7 @@ async fn connect(socket: SocketAddr) -> io::Result<Box<dyn Stream>> {
     Ok(Box::new(TcpStream::connect(socket).await?))
 }
 
-/// Connects in clear. All addresses of a name are tried at once, because one of them may drop its packets.
+/// Connects without TLS. All addresses of a host name are tried at once, because one of them may drop packets.
 pub(crate) async fn dial(addr: &NodeAddr) -> io::Result<Box<dyn Stream>> {
     let attempts = Vec::from_iter(resolve(addr).await?.into_iter().map(|it| Box::pin(connect(it))));
     match attempts.is_empty() {

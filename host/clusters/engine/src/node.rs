@@ -12,23 +12,23 @@ use crate::slots::SlotSet;
 use crate::tls::NodeTls;
 use crate::topology::Role;
 
-/// The length of `DEL k` in the replication stream of Redis and Valkey.
+/// The length in bytes of the shortest write, `DEL k`, in the replication stream of Redis and Valkey.
 pub const SHORTEST_WRITE: u64 = 20;
-/// The length of a `PING` there.
+/// The length in bytes of a `PING` in the replication stream of Redis and Valkey.
 pub const PING_BYTES: u64 = 14;
 
 /// The address and credentials of a node.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NodeAccess {
-    /// Its address.
     pub addr: NodeAddr,
     /// The user name, if it is not the default user.
     pub username: Option<String>,
     /// The password; none if the node needs none.
     pub password: Option<Zeroizing<String>>,
-    /// None for a connection in clear.
+    /// The TLS settings; `None` for a plaintext connection.
     pub tls: Option<NodeTls>,
-    /// If set, commands go only to the server with this [`Probe::process`]. With any other, they fail as unreachable.
+    /// If set, commands go only to the server process with this [`Probe::process`]. If another process answers, they
+    /// fail as unreachable.
     pub process: Option<String>,
     /// Whether to leave out the harmless writes by which a probe tests a server.
     pub is_read_only: bool,
@@ -40,7 +40,7 @@ impl NodeAccess {
         Self { addr: addr.clone(), process: None, ..self.clone() }
     }
 
-    /// Whether one connection can serve both.
+    /// Whether both have the same user, password and TLS settings, so that they can share a connection.
     pub(crate) fn has_login_of(&self, other: &Self) -> bool {
         (&self.username, &self.password, &self.tls)
             == (&other.username, &other.password, &other.tls)
@@ -58,15 +58,15 @@ pub enum NodeError {
     #[error("refuses the password: {0}")]
     #[message("node-refuses-password", reason)]
     Password(Message),
-    /// The node and Portolan do not agree on TLS. It is alive, and may serve its clients.
+    /// The node and Portolan do not agree on TLS. The node is alive, and may still serve its clients.
     #[error("fails at TLS: {0}")]
     #[message("node-fails-at-tls", reason)]
     Tls(Message),
-    /// Another server answers at its address, or the node came back without its data.
+    /// Another server answers at the node's address, or the node came back without its data.
     #[error("is not the node that it was: {0}")]
     #[message("node-is-not-that-it-was", reason)]
     Stranger(Message),
-    /// The node is alive and reads its data from disk.
+    /// The node is alive, but is still loading its data from disk.
     #[error("is still loading its data")]
     #[message("node-still-loading-data")]
     Loading,
@@ -98,7 +98,8 @@ impl NodeError {
         matches!(self, Self::Unreachable(_) | Self::Stranger(_))
     }
 
-    /// Whether the node is alive and serves nobody, for a time that nobody knows: it loads its data, or runs a script.
+    /// Whether the node is alive but serves no client for an unknown time, because it is loading its data or running a
+    /// script.
     pub fn is_stuck(&self) -> bool {
         match self {
             Self::Refused(reason) => reason.starts_with("BUSY "),
@@ -106,68 +107,70 @@ impl NodeError {
         }
     }
 
-    /// Whether a master that answers so has to be replaced, if that lasts.
+    /// Whether a master that keeps failing with this error has to be replaced.
     pub fn is_outage(&self) -> bool {
         self.is_absence() || self.is_stuck()
     }
 }
 
-/// Whether a node can join a cluster.
+/// The facts about a node that decide whether it can join a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Inspection {
-    /// The id that it has already; none if it accepts the id that it is given.
+    /// The id that the node already has; `None` if the node accepts the id that Portolan gives it.
     pub id: Option<NodeId>,
-    /// Whether it already belongs to a cluster.
+    /// Whether the node already belongs to a cluster.
     pub in_cluster: bool,
-    /// Whether it has no keys.
+    /// Whether the node has no keys.
     pub is_empty: bool,
 }
 
 /// What a node knows of its cluster's topology.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClusterState {
-    /// It is in no cluster.
+    /// The node is in no cluster.
     Outside,
-    /// It has the topology of this version.
+    /// The node has the topology of this version.
     At(u64),
-    /// It has what the nodes have told one another, which carries no version.
+    /// The node learns its topology by gossip, which carries no version.
     Gossip,
 }
 
 /// The current state of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Probe {
-    /// Its id; none if it was never in a cluster.
+    /// The node's id; `None` if the node was never in a cluster.
     pub id: Option<NodeId>,
-    /// What it knows of the topology.
+    /// Whether the node is in a cluster, and which topology version it has.
     pub cluster_state: ClusterState,
-    /// Its role, as it reports it.
+    /// The role that the node reports.
     pub role: Role,
-    /// Whether it is a replica that has copied its master's data and receives each write.
+    /// Whether the node is a replica that has copied its master's data and receives each write.
     pub is_linked: bool,
     /// Seconds since a replica last heard from its master.
     pub last_contact_s: Option<u64>,
-    /// The position of its data in the replication history; grows with each write.
+    /// The node's position in the replication history (sequence number or replication offset); grows with each write.
     pub sequence: u64,
-    /// A lower sequence number, if all that its history has since then is known to be pings and messages.
+    /// The sequence number of the node's last write, if it is known that only pings and Pub/Sub messages have raised
+    /// `sequence` since.
     pub last_write: Option<u64>,
-    /// Names its process: another name means that it was restarted.
+    /// An identifier of the node's process. A change means that the node was restarted.
     pub process: Option<String>,
     /// The release of Redis or Valkey.
     pub release: Option<Release>,
-    /// Where its data comes from, if its kind of server says so.
+    /// The replication history that the node's data belongs to, if this kind of server reports it.
     pub lineage: Option<Lineage>,
-    /// Why it refuses writes; for a replica, why it might as a master.
+    /// Why the node refuses writes; for a replica, why it might refuse them as a master.
     pub write_refusal: Option<WriteRefusal>,
-    /// Whether it answers clients with `CLUSTERDOWN` although it has a topology.
+    /// Whether the node answers clients with `CLUSTERDOWN` although it has a topology.
     pub is_cluster_down: bool,
-    /// Whether it gossips, and knows no other node.
+    /// Whether the node uses gossip and knows no other node.
     pub is_alone: bool,
-    /// Whether its operator has given it the priority 0, so that it is not chosen as a master.
+    /// Whether the operator has given the node the priority 0, so that it is not chosen as a master.
     pub is_barred: bool,
-    /// Whether it is a replica that is kept from its master: see [`hold`](crate::EngineCommands::hold).
+    /// Whether the node is a replica that is kept from its master: see [`hold`](crate::EngineCommands::hold).
     pub is_held: bool,
-    /// Whether a replica waits for a copy that it withholds: see [`withhold`](crate::EngineCommands::withhold).
+    /// Whether the node is a master that keeps a replica waiting for a full copy: see
+    /// [`withhold`](crate::EngineCommands::withhold).
     pub is_withholding: bool,
     /// False for a replica with `replica-announced no`.
     pub is_announced: bool,
@@ -175,11 +178,11 @@ pub struct Probe {
     pub priority: Option<u32>,
     /// Outside cluster mode: the address of a replica's master.
     pub follows: Option<NodeAddr>,
-    /// Outside cluster mode: the addresses that its replicas have announced to it.
+    /// Outside cluster mode: the addresses that the node's replicas have announced to it.
     pub replicas: Vec<NodeAddr>,
-    /// Outside cluster mode: whether Portolan keeps it from taking writes.
+    /// Outside cluster mode: whether Portolan keeps the node from taking writes.
     pub is_fenced: bool,
-    /// Outside cluster mode: how many Sentinels watch it.
+    /// Outside cluster mode: how many Sentinels watch the node.
     pub sentinels: u32,
 }
 
@@ -189,7 +192,7 @@ impl Probe {
         self.role == Role::Master && !self.is_fenced
     }
 
-    /// A healthy node without an id, of which nothing else is known.
+    /// Creates the probe of a healthy node that has no id, with defaults for all other fields.
     pub fn new(cluster_state: ClusterState, role: Role, sequence: u64) -> Self {
         Self {
             id: None,
@@ -217,37 +220,40 @@ impl Probe {
         }
     }
 
-    /// The sequence number that a replica needs in order to have all of its writes.
+    /// The sequence number that a replica must reach to have all of this node's writes.
     pub fn written(&self) -> u64 {
         self.last_write.unwrap_or(self.sequence)
     }
 
-    /// Whether both sequence numbers count the same history. Kvrocks names no history, and gets the benefit of the doubt.
+    /// Whether the sequence numbers of both probes belong to the same replication history. Kvrocks has no history ids,
+    /// so for Kvrocks this is always true.
     pub fn shares_history_with(&self, other: &Self) -> bool {
         let both = self.lineage.as_ref().zip(other.lineage.as_ref());
         both.is_none_or(|(ours, theirs)| ours.id == theirs.id)
     }
 
-    /// Whether this replica has all writes of its master. Its offset says nothing until it has copied a restarted master.
+    /// Whether this replica has all writes of its master. After a restart of the master, this is false until the
+    /// replica has resynchronised, because their offsets cannot be compared before that.
     pub fn has_caught_up_with(&self, master: &Self) -> bool {
         self.shares_history_with(master) && self.sequence >= master.sequence
     }
 }
 
-/// What a process of Redis or Valkey has done since it has loaded its data. Kvrocks in a replica set counts only its writes.
+/// Counters of a Redis or Valkey process's activity since it loaded its data. For Kvrocks in a replica set, only writes
+/// are counted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SinceStart {
-    /// How many commands that write it has carried out.
+    /// How many write commands the process has executed.
     pub writes: u64,
-    /// How many of those commands may have removed a key.
+    /// How many of the executed write commands may have removed a key.
     pub removals: u64,
-    /// How many of those commands may have changed several keys.
+    /// How many of the executed write commands may have changed several keys.
     pub wide_writes: u64,
-    /// How many messages it has published. They reach replicas, and no file.
+    /// How many Pub/Sub messages the process has published. Messages are replicated, but not written to any file.
     pub messages: u64,
     /// How many keys have expired or were evicted.
     pub dropped_keys: u64,
-    /// Whether a replica has synchronised with it.
+    /// Whether a replica has synchronised with this process.
     pub was_followed: bool,
 }
 
@@ -255,32 +261,35 @@ pub struct SinceStart {
 /// a master starts a new one whenever it starts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lineage {
-    /// The id of the history.
+    /// The replication id of the history.
     pub id: String,
-    /// The history that this one continues, and up to which sequence number the node has that.
+    /// The id of the history that this one continues, and the sequence number up to which the node has that history.
     pub parent: Option<(String, u64)>,
-    /// The number of its keys.
+    /// The number of keys on the node.
     pub keys: u64,
-    /// How many of them have a time to live.
+    /// How many of the node's keys have a time to live.
     pub expiring: u64,
-    /// Whether it appends each write to a file. That file does not name its history.
+    /// Whether the node has an append-only file. That file does not record the replication id.
     pub is_logged: bool,
-    /// The size of that file, unless it is about to be rewritten. It only grows otherwise.
+    /// The size of the append-only file; `None` if the file is about to be rewritten. Between rewrites, the size only
+    /// grows.
     pub log_bytes: Option<u64>,
-    /// What the server calls the base of that file. It is stored from feature level 4.
+    /// The size of the append-only file's base (`aof_base_size`). It is stored only from feature level 4 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base_bytes: Option<u64>,
-    /// How many writes its last snapshot lacks.
+    /// How many writes the node's last snapshot lacks.
     pub unsaved: u64,
 }
 
 impl Lineage {
-    /// A base of at most this size is a snapshot without keys. A server may count that only after a restart, so `log_bytes` leaves it out.
+    /// The largest base of an append-only file that is a snapshot without keys. A server may count such a base only
+    /// after a restart, so `log_bytes` leaves it out.
     pub(crate) const EMPTY_BASE_BYTES: u64 = 128;
 
-    /// By how many bytes the append-only file has grown since a reading of an earlier process.
+    /// By how many bytes the append-only file has grown since `earlier`, which was read before the node restarted.
     pub fn log_growth(&self, earlier: &Self) -> Option<i64> {
-        // Until its restart, a server adds the writes during a rewrite to the base, so an empty one is not left out.
+        // Until it restarts, a server counts the writes made during a rewrite as part of the base. The earlier size
+        // then included the empty base, so add it back here.
         let was_counted = earlier.base_bytes > Some(Self::EMPTY_BASE_BYTES);
         let left_out = self.base_bytes.filter(|it| was_counted && *it <= Self::EMPTY_BASE_BYTES);
         (i128::from(self.log_bytes?) + i128::from(left_out.unwrap_or(0))
@@ -289,17 +298,17 @@ impl Lineage {
         .ok()
     }
 
-    /// Whether the sequence numbers of both count the same history, at least up to a failover.
+    /// Whether two nodes have the same replication history, at least up to a failover.
     pub fn is_related_to(&self, other: &Self) -> bool {
         self.ids().any(|ours| other.ids().any(|theirs| ours == theirs))
     }
 
-    /// Its own id, and that of the history which it continues.
+    /// The id of this history, followed by the id of the history that it continues.
     pub fn ids(&self) -> impl Iterator<Item = &String> {
         std::iter::once(&self.id).chain(self.parent.iter().map(|(id, _)| id))
     }
 
-    /// Up to which sequence number this history has all of `earlier`; 0 if it does not continue that.
+    /// The sequence number up to which this history contains `earlier`; 0 if it does not continue `earlier`.
     pub fn continues_up_to(&self, earlier: &Self) -> u64 {
         self.fork_from(earlier).unwrap_or(0)
     }
@@ -309,7 +318,7 @@ impl Lineage {
         self.parent.as_ref().filter(|(id, _)| *id == earlier.id).map(|(_, at)| *at)
     }
 
-    /// The number of its keys without a time to live.
+    /// The number of the node's keys that have no time to live.
     pub fn lasting_keys(&self) -> u64 {
         self.keys.saturating_sub(self.expiring)
     }
@@ -318,43 +327,45 @@ impl Lineage {
 /// Why a node refuses writes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WriteRefusal {
-    /// The server's words, or what its `INFO` shows.
+    /// The server's error text, or the cause that its `INFO` shows.
     pub reason: Message,
-    /// Whether its own storage is the cause. Otherwise a replica in its place would refuse them, too.
+    /// Whether the node's own storage is the cause. If not, a promoted replica would refuse writes too.
     pub is_storage: bool,
 }
 
-/// What a node reports about itself or another node, for servers that watch one another.
+/// One node as another node (or the node itself) reports it in `CLUSTER NODES`. Only for servers that watch one
+/// another.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
-    /// The id of the node that this is about.
+    /// The id of the node that this entry describes.
     pub id: NodeId,
-    /// Its address; none if another server answers there.
+    /// The peer's address; `None` if another server answers there.
     pub addr: Option<NodeAddr>,
-    /// The host name that it announces, with its port.
+    /// The host name that the peer announces, with its port.
     pub name: Option<NodeAddr>,
-    /// Whether it does not answer the reporting node.
+    /// Whether the peer does not answer the reporting node.
     pub is_failing: bool,
-    /// Whether a majority of the masters has agreed on that, so that its replicas may hold an election.
+    /// Whether a majority of the masters agrees that the peer is down, so that its replicas may hold an election.
     pub has_failed: bool,
-    /// When the reporting node has sent the ping that it has not answered yet, by that node's clock.
+    /// When the reporting node sent the ping that the peer has not answered yet, in milliseconds by the reporting
+    /// node's clock.
     pub pinged_ms: Option<u64>,
-    /// Whether its operator has set `cluster-replica-no-failover`.
+    /// Whether the operator has set `cluster-replica-no-failover` on the peer.
     pub is_barred: bool,
-    /// The slots that it serves, as far as the reporting node knows.
+    /// The slots that the peer serves, as far as the reporting node knows.
     pub slots: SlotSet,
-    /// The epoch of its claim on these slots: the highest one wins.
+    /// The configuration epoch of the peer's claim on its slots. The claim with the highest epoch wins.
     pub epoch: u64,
 }
 
-/// The load of a node. A value that its server does not count is none.
+/// The load of a node. A value is `None` if the server does not count it.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Statistics {
     /// Commands per second.
     pub ops_per_second: Option<f64>,
     /// Bytes of memory in use.
     pub memory_used: Option<u64>,
-    /// Bytes of memory that it may use.
+    /// The node's memory limit, in bytes.
     pub memory_limit: Option<u64>,
     /// Bytes of disk in use.
     pub disk_used: Option<u64>,
@@ -375,8 +386,8 @@ pub struct SlotStatistics {
     pub slot: u16,
     /// The number of keys.
     pub keys: u64,
-    /// CPU time of its commands, in microseconds.
+    /// CPU time spent on the slot's commands, in microseconds.
     pub cpu_usec: Option<u64>,
-    /// Bytes of its commands and answers on the network.
+    /// Network bytes of the slot's commands and their answers.
     pub network_bytes: Option<u64>,
 }

@@ -1,4 +1,5 @@
-//! Reads all that decides how a node serves its clients, so that a replica can be compared with its master.
+//! Reads the configuration that decides how a node serves its clients, so that a replica can be compared with its
+//! master.
 
 mod compare;
 mod harmless;
@@ -19,7 +20,8 @@ use crate::node::{NodeAccess, NodeError};
 /// Words of `ACL LIST` that some releases print and others imply.
 const IMPLIED: [&str; 3] = ["sanitize-payload", "resetchannels", "alldbs"];
 
-/// How a node is set up. A part is none if the node does not show it. It has passwords, so it is never printed.
+/// A node's configuration: settings, users, modules and commands. A part is `None` if the node does not show it. A
+/// profile contains passwords, so it is never printed.
 #[derive(Clone, Default)]
 pub struct Profile {
     /// The name of the server with its major and minor version.
@@ -27,13 +29,13 @@ pub struct Profile {
     settings: Option<BTreeMap<String, String>>,
     /// The rules of each user, or the token of each namespace of Kvrocks.
     users: Option<BTreeMap<String, String>>,
-    /// The version of each.
+    /// The version of each loaded module, by module name.
     modules: Option<BTreeMap<String, String>>,
-    /// Those that clients can call by their usual names, with spaces between them.
+    /// The commands that clients can call by their usual names, separated by spaces.
     commands: Option<Arc<str>>,
     room: Room,
     is_paused: bool,
-    /// The replicas of Redis or Valkey, each with the seconds since its last acknowledgement.
+    /// The host and port of each replica of a Redis or Valkey master, with the seconds since its last acknowledgement.
     acknowledgements: Vec<(String, u16, u64)>,
 }
 
@@ -41,15 +43,15 @@ pub struct Profile {
 #[derive(Clone, Copy, Default)]
 struct Room {
     used: u64,
-    /// What its settings allow.
+    /// The limit in the node's settings (`maxmemory` or `max-db-size`).
     limit: Option<u64>,
-    /// What its machine has.
+    /// The capacity of the node's machine: its memory, or for Kvrocks its disk.
     machine: Option<u64>,
 }
 
 impl Profile {
-    /// How many seconds ago this master has heard from a replica; none if it does not say. A replica that has announced
-    /// another address may be any of them, so the longest time counts.
+    /// Seconds since this master last heard from a replica; `None` if the master does not report that. If the replica
+    /// is not listed under this address, it may be any of the listed ones, so the longest time is returned.
     pub fn silence_of(&self, replica: &NodeAddr) -> Option<u64> {
         let all = || self.acknowledgements.iter();
         let own = all().find(|(host, port, _)| host == replica.host() && *port == replica.port());
@@ -57,7 +59,8 @@ impl Profile {
     }
 }
 
-/// The commands of each node, with its process. They do not change while that runs, and their list is long.
+/// A cache of each node's command list, valid for one server process. The list is long and does not change while the
+/// process runs.
 #[derive(Clone, Default)]
 pub(crate) struct KnownCommands(Arc<Mutex<CommandLists>>);
 
@@ -136,7 +139,7 @@ impl Asked<'_> {
         Ok(Profile {
             version: version(&info),
             settings,
-            // One without a password, or in a cluster, has none and refuses the question.
+            // A Kvrocks without a password, or in cluster mode, has no namespaces and refuses `NAMESPACE GET`.
             users: namespaces.or(Some(BTreeMap::new())),
             modules: Some(BTreeMap::new()),
             commands: Some("".into()),
@@ -153,7 +156,7 @@ impl Asked<'_> {
         self.links.ask(self.node, &command(&["INFO"])).await
     }
 
-    /// None if the node refuses the command.
+    /// Sends a command and returns its reply, or `None` if the node refuses the command.
     async fn shown<T: FromRedisValue>(self, words: &[&str]) -> Result<Option<T>, NodeError> {
         match self.links.ask(self.node, &command(words)).await {
             Err(error @ NodeError::Refused(_)) if !error.is_stuck() => Ok(None),
@@ -161,10 +164,11 @@ impl Asked<'_> {
         }
     }
 
-    /// A renamed command is listed by its usual name, and is not found by that.
+    /// Lists the commands that can be called by their usual names. `COMMAND LIST` shows a renamed command under its
+    /// usual name, but `COMMAND INFO` does not find it under that name.
     async fn commands(self) -> Result<Option<String>, NodeError> {
         let Some(mut names) = self.shown::<Vec<String>>(&["COMMAND", "LIST"]).await? else {
-            // Before 7.0, there is only their number.
+            // Before Redis 7.0, only the number of commands is available.
             let count = self.shown::<u64>(&["COMMAND", "COUNT"]).await?;
             return Ok(count.map(|it| it.to_string()));
         };
@@ -188,7 +192,8 @@ fn version(info: &str) -> String {
     format!("{server} {without_patch}")
 }
 
-/// A line of `ACL LIST`. The order of passwords has no meaning, and Redis 7.0 lists single commands in a random one.
+/// Parses a line of `ACL LIST` into a user's name and normalised rules. Passwords are sorted because their order has no
+/// meaning, and single commands because Redis 7.0 lists them in random order.
 fn user(line: &str) -> Option<(String, String)> {
     let mut words = line.split(' ').skip(1);
     let name = words.next()?.to_owned();
@@ -207,7 +212,7 @@ fn module(mut fields: HashMap<String, Value>) -> Option<(String, String)> {
     text("name").zip(text("ver"))
 }
 
-/// A line such as `slave0:ip=10.0.0.2,port=6379,state=online,offset=42,lag=1`.
+/// Parses host, port and lag from an `INFO` line such as `slave0:ip=10.0.0.2,port=6379,state=online,offset=42,lag=1`.
 fn acknowledgement(line: &str) -> Option<(String, u16, u64)> {
     let (_, fields) = line.strip_prefix("slave")?.split_once(':')?;
     let value = |name| fields.split(',').find_map(|it| it.strip_prefix(name));
@@ -228,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_is_not_recognised_may_be_the_silent_one() {
+    fn an_unlisted_replica_gets_the_longest_silence_of_any_replica() {
         let info = "slave_priority:1\nslave0:ip=10.0.0.2,port=1,state=online,offset=4,lag=0\nslave1:ip=::1,port=2,lag=9";
         let master = Profile {
             acknowledgements: info.lines().filter_map(acknowledgement).collect(),

@@ -57,18 +57,18 @@ use crate::topology::{Pushed, Topology};
 use crate::{functions, info, settings};
 use crate::{rehearsal, risks, write_test};
 
-/// How long to wait before asking a node again whether something has happened.
+/// The interval for polling a node while waiting for a change.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 /// How long to wait for the answer to a command that moves keys. The server does nothing else meanwhile.
 const MOVING: Duration = Duration::from_secs(30);
-/// From this release on, Valkey tells its replicas which slots are half moved.
+/// The first major release of Valkey that tells its replicas which slots are half moved.
 const REPLICATES_OPEN_SLOTS: u32 = 8;
 
 /// The engine for Redis and Valkey.
 #[derive(Clone)]
 pub struct Redis {
     pub(crate) links: NodeConnections,
-    /// For commands that can take long.
+    /// Connections with a longer timeout, for commands that can take long.
     slow_links: NodeConnections,
     turns: Turns,
     batches: Batches,
@@ -77,7 +77,7 @@ pub struct Redis {
 }
 
 impl Redis {
-    /// An engine whose connections a node lists under `client_name`.
+    /// Creates an engine whose connections appear in a node's `CLIENT LIST` as `client_name`.
     pub fn new(client_name: &str) -> Self {
         Self {
             links: NodeConnections::new(client_name),
@@ -208,7 +208,7 @@ impl Engine for Redis {
         replica: &NodeAccess,
         deadline: tokio::time::Instant,
     ) -> KeyComparison {
-        // A replica that refuses this also refuses the reads, which ends the comparison.
+        // Ignore the result: a replica that refuses `READONLY` also refuses the reads, which ends the comparison.
         let _ = tokio::time::timeout_at(deadline, self.execute(replica, &["READONLY"])).await;
         sample::compare_keys(&self.links, master, replica, deadline).await
     }
@@ -267,7 +267,7 @@ impl Engine for Redis {
     }
 
     async fn compares_histories(&self, _: &NodeAccess) -> Result<bool, NodeError> {
-        // By the replication id: a replica whose history does not match copies everything again.
+        // Redis always compares replication ids: a replica whose history does not match copies everything again.
         Ok(true)
     }
 }
@@ -383,7 +383,7 @@ impl EngineCommands for Redis {
 }
 
 impl Redis {
-    /// `CLUSTER SLOT-STATS` if the server has it, otherwise only the number of keys per slot.
+    /// Reads statistics per slot: from `CLUSTER SLOT-STATS` if the server has it, otherwise only the number of keys.
     async fn slot_statistics(
         &self,
         node: &NodeAccess,
@@ -414,7 +414,8 @@ impl Redis {
     }
 }
 
-/// Separates an answer that no node of a cluster gives from that of a node that cannot answer now.
+/// Turns an error that no Redis cluster node would give into `NodeError::Stranger`. Other errors are returned
+/// unchanged.
 fn stranger(error: NodeError) -> NodeError {
     const NO_CLUSTER: &str = "cluster support disabled";
     const NO_COMMAND: &str = "unknown command";

@@ -1,8 +1,8 @@
-//! Tries what a failover needs of a node, without changing anything there.
+//! Rehearses a failover: checks that a node accepts the necessary commands, without changing anything there.
 //!
-//! A connection that is open says little: it outlasts a change of the password, and the limit of clients. So each
-//! rehearsal makes a new one. Redis and Valkey check the name of a command and the user's rights as they queue it in a
-//! transaction, which is never carried out. The arguments are invalid all the same, for a user who has no `MULTI`.
+//! Each rehearsal opens a new connection, because an open one survives a password change and is not affected by the
+//! client limit. Redis and Valkey check a command's name and the user's rights when they queue it in a transaction,
+//! which is never executed. The arguments are invalid as well, to protect a user who may not run `MULTI`.
 
 use futures_util::future::join_all;
 use portolan_types::message;
@@ -44,14 +44,16 @@ const REDIS_CLUSTER: Commands = &[
 const KVROCKS_REPLICA_SET: Commands =
     &[("slaveof", &[]), ("config|get", &["dir"]), ("client|id", &[])];
 const KVROCKS_CLUSTER: Commands = &[("clusterx|version", &[])];
-/// It has no invalid form, and would lift a fence. So it is only tried in a transaction.
+/// `CLIENT UNPAUSE` has no invalid form, and running it would lift a fence. So it is rehearsed only inside a
+/// transaction.
 const UNPAUSE: &str = "client|unpause";
 
 const DUAL_CHANNEL: &str = "dual-channel-replication-enabled";
-/// What a replica sends to its master. Only Valkey's copy over two channels needs the last one.
+/// The commands that a replica sends to its master. Only Valkey's dual-channel replication needs the last one.
 const REPLICATION: [&[&str]; 4] =
     [&["PSYNC", "?", "-1"], &["REPLCONF", "capa", "eof"], &["PING"], &["SYNC"]];
-/// What the source of an atomic migration sends: its own protocol, and then the keys as commands of their types.
+/// The commands that the source of an atomic migration sends: the migration protocol, and then the write commands for
+/// each data type.
 const IMPORT: &[&[&str]] = &[
     &["CLUSTER", "SYNCSLOTS", "ESTABLISH"],
     &["SELECT", "0"],
@@ -65,7 +67,8 @@ const IMPORT: &[&[&str]] = &[
     &["XADD", "key", "*", "field", "value"],
 ];
 
-/// Returns the login with which the node would follow a master, if it shows that.
+/// Checks on a new connection that a node accepts all commands of a failover. Returns the login that the node would use
+/// to follow a master, if the node shows that login.
 pub(crate) async fn run(
     kind: EngineKind,
     mode: ClusterMode,
@@ -132,7 +135,7 @@ async fn replication_login(
     }))
 }
 
-/// Checks that `master` lets a replica in that comes with this login.
+/// Checks that `master` accepts a replica that logs in with `login`.
 pub(crate) async fn admits_replica(
     kind: EngineKind,
     master: &NodeAccess,
@@ -172,8 +175,7 @@ pub(crate) async fn admits_replica(
     }
 }
 
-/// Whether the target would carry out what the source sends in an atomic migration. The source logs in with its user for
-/// replication.
+/// Whether the target would accept the commands of an atomic migration. The source sends them as its replication user.
 pub(crate) async fn may_import(
     links: &NodeConnections,
     transfer: &Transfer,
@@ -182,7 +184,7 @@ pub(crate) async fn may_import(
     Ok(may_run(links, &transfer.target, user.as_deref().unwrap_or("default"), IMPORT).await)
 }
 
-/// Whether a node grants a user all of these commands. Servers and logins without `ACL DRYRUN` get the benefit of the doubt.
+/// Whether a node allows a user all of these commands. Assumed true if the server or the login cannot run `ACL DRYRUN`.
 async fn may_run(
     links: &NodeConnections,
     node: &NodeAccess,

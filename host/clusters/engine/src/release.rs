@@ -16,7 +16,8 @@ pub struct Release {
 }
 
 impl Release {
-    /// Reads `INFO`. Valkey also names the release of Redis that it is compatible with.
+    /// Reads the release from `INFO`. `valkey_version` takes precedence, because Valkey also reports the Redis release
+    /// that it is compatible with.
     pub fn of(info: &str) -> Option<Self> {
         let valkey = field(info, "valkey_version");
         let mut numbers = valkey.or_else(|| field(info, "redis_version"))?.split('.');
@@ -24,8 +25,8 @@ impl Release {
         Some(Self { is_valkey: valkey.is_some(), major: next()?, minor: next()? })
     }
 
-    /// Ranks the format of its snapshots and of `DUMP`. Up to 12, the rank is the server's `RDB_VERSION`. Every later
-    /// minor release of Redis, and major release of Valkey, is assumed to bring a new format.
+    /// The rank of this release's format for snapshots and `DUMP`. Up to 12, the rank is the server's `RDB_VERSION`.
+    /// Every later minor release of Redis, and major release of Valkey, is assumed to bring a new format.
     pub fn format(self) -> u32 {
         match (self.is_valkey, self.major, self.minor) {
             (false, ..=6, _) => 9,
@@ -37,7 +38,7 @@ impl Release {
         }
     }
 
-    /// Whether it can load a full copy from `sender`, or keys that `sender` migrates.
+    /// Whether this release can load a full copy from `sender`, or keys that `sender` migrates.
     pub fn can_load(self, sender: Self) -> bool {
         let is_akin = self.is_valkey == sender.is_valkey || sender.format() <= LAST_COMMON_FORMAT;
         is_akin && self.format() >= sender.format()

@@ -1,6 +1,7 @@
-//! Finds the settings of a node that invite the loss of data.
+//! Finds the settings of a node that risk data loss.
 //!
-//! Each status asks all nodes, so this takes one request. Nothing is cached: a warning ends with its cause.
+//! The check takes a single request, because every status query runs it on all nodes. Nothing is cached, so a warning
+//! disappears as soon as its cause does.
 
 use std::collections::HashMap;
 
@@ -19,7 +20,7 @@ const DISABLE_WAL: &str = "rocksdb.write_options.disable_wal";
 const TLS_REPLICATION: &str = "tls-replication";
 const TLS_PROTOCOLS: &str = "tls-protocols";
 
-/// One sentence for each risky setting.
+/// Returns one warning for each risky setting of a node.
 pub(crate) async fn find(
     kind: EngineKind,
     mode: ClusterMode,
@@ -47,7 +48,7 @@ pub(crate) async fn find(
     Ok(risks)
 }
 
-/// Some sections of a node's `INFO` and some of its settings, without those that it refuses to show.
+/// Selected `INFO` sections and settings of a node. Anything that the node refuses to show is left out.
 struct NodeSettings {
     info: String,
     config: HashMap<String, String>,

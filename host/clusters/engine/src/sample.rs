@@ -1,4 +1,5 @@
-//! Tells from a sample of keys whether one server has the data of another. It only reads, and never a whole value.
+//! Uses a sample of keys to tell whether one server has the data of another. It only reads, and never reads a whole
+//! value.
 
 use std::collections::BTreeMap;
 
@@ -14,25 +15,25 @@ use crate::node::{NodeAccess, NodeError};
 /// How many keys are taken from each database, and from how many databases.
 const KEYS: usize = 200;
 const DATABASES: usize = 16;
-/// This share of the sample must be equal. The rest may have been written since the two servers parted.
+/// The percentage of sampled keys that must be equal. The rest may have been written since the two servers diverged.
 const EQUAL_PERCENT: usize = 90;
-/// The index of the last byte of a string that is compared.
+/// Strings are compared only up to this byte index.
 const LAST_BYTE: &str = "255";
 
-/// A comparison with a master takes so many keys at a time, and so many in all.
+/// How many keys a comparison with a master reads per page (`PAGE`), and at most in total (`COMPARED`).
 const PAGE: usize = 1_000;
 const COMPARED: u64 = 50_000;
-/// A key with less time to live may have expired by the clock of another server.
+/// The allowance for clock skew: a key with less time to live than this may already have expired on another server.
 const CLOCK_SKEW_MS: i64 = 60_000;
 
-/// A sample that is stored has so many keys, whose names have so many bytes at most.
+/// The limits of a stored sample: the number of keys, and the length of a key's name in bytes.
 const STORED: (usize, usize) = (16, 128);
 
-/// Some keys of a server by their database, each with a digest of its outline.
+/// Sampled keys of a server, by database. Each key has a digest of its type, its size and the start of its value.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeySample(BTreeMap<u32, Vec<(String, u32)>>);
 
-/// How many keys of a sample a server has.
+/// How many keys of a sample are equal, different or absent at a server.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SampleMatch {
     pub equal: u64,
@@ -41,7 +42,7 @@ pub struct SampleMatch {
 }
 
 impl KeySample {
-    /// None if the node has no key with a short name in UTF-8.
+    /// Samples keys of a node. `None` if the node has no key with a short name in UTF-8.
     pub(crate) async fn take(
         links: &NodeConnections,
         node: &NodeAccess,
@@ -104,7 +105,7 @@ pub(crate) async fn is_found_at(
     Ok((sampled > 0).then_some(equal * 100 >= sampled * EQUAL_PERCENT))
 }
 
-/// What became of a replica's keys at its master. Every difference that is counted is real.
+/// The result of looking up a replica's keys at its master. Every difference that is counted is real.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct KeyComparison {
     pub found: SampleMatch,
@@ -171,7 +172,7 @@ async fn used_databases(links: &NodeConnections, node: &NodeAccess) -> Result<Ve
     Ok(databases(&info).into_iter().take(DATABASES).collect())
 }
 
-/// The next cursor, and a page of keys.
+/// Runs one `SCAN`, and returns the next cursor and a page of keys.
 async fn scan(
     links: &NodeConnections,
     node: &NodeAccess,
@@ -194,7 +195,7 @@ async fn first_keys(
     Ok(keys)
 }
 
-/// For each key that exists, a digest of its type, its size, and how a string begins.
+/// For each key that exists, a digest of its type, its size and, for a string, its first bytes.
 async fn outlines(
     links: &NodeConnections,
     node: &NodeAccess,

@@ -1,4 +1,4 @@
-//! Listens to the Sentinels that watch a replica set, and asks them about it.
+//! Listens to the Sentinels that watch a replica set, and queries them about that set.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -11,31 +11,32 @@ use crate::link::{NodeConnections, command, subscribe};
 use crate::names::NodeAddr;
 use crate::node::{NodeAccess, NodeError};
 
-/// How many names an error lists.
+/// The most master names that an error message lists.
 const LISTED: usize = 10;
 
 /// Every Sentinel subscribes to this channel at each node that it watches, and announces itself there every two seconds.
 pub(crate) const HELLO_CHANNEL: &str = "__sentinel__:hello";
-/// Long enough to hear each Sentinel once.
+/// How long to listen for announcements: long enough to hear each Sentinel once.
 const LISTEN: Duration = Duration::from_millis(2_600);
-/// Any client of the node can publish on that channel, so no more than this many messages are read.
+/// The most announcements that are read. There is a limit because any client of the node can publish on the Sentinels'
+/// channel.
 const MOST_HELLOS: usize = 256;
 const MOST_NAME_BYTES: usize = 128;
 
 type Fields = HashMap<String, String>;
 
-/// What a Sentinel has for one name.
+/// A Sentinel's configuration for one master name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WatchedMaster {
     /// The nodes, the master first.
     pub nodes: Vec<NodeAddr>,
-    /// `down-after-milliseconds`.
+    /// The Sentinel's `down-after-milliseconds` setting for this master.
     pub down_after: Option<Duration>,
-    /// The names of the settings with which it runs scripts.
+    /// The names of the script settings, such as `notification-script`, that the Sentinel has for this master.
     pub scripts: Vec<&'static str>,
 }
 
-/// What a Sentinel watches under a name.
+/// Asks a Sentinel for the nodes and settings that it has under a master name.
 pub async fn watched_by_sentinel(
     sentinel: &NodeAccess,
     name: &str,
@@ -78,16 +79,16 @@ pub async fn watched_by_sentinel(
     })
 }
 
-/// What a Sentinel has announced at a node.
+/// An announcement that a Sentinel has published on a node's hello channel.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hello {
     /// The address of the Sentinel.
     pub sentinel: NodeAddr,
-    /// Its name for the replica set.
+    /// The Sentinel's name for the replica set.
     pub name: String,
-    /// The master that it tells its clients.
+    /// The master address that the Sentinel gives its clients.
     pub master: NodeAddr,
-    /// Grows with each failover: among Sentinels that disagree, the highest one is right.
+    /// The master's configuration epoch, which grows with each failover. If Sentinels disagree, the highest epoch wins.
     pub epoch: u64,
 }
 
@@ -109,8 +110,8 @@ impl Hello {
     }
 }
 
-/// What the Sentinels announce at a node within a few seconds. The subscription is by pattern, so that nobody counts it as
-/// a Sentinel's.
+/// Collects the announcements that Sentinels publish at a node within a few seconds. The subscription is by pattern, so
+/// that it is not counted as a Sentinel's.
 pub async fn listen_to_sentinels(node: &NodeAccess) -> Result<Vec<Hello>, NodeError> {
     let subscribed = timeout(LISTEN, subscribe(node, HELLO_CHANNEL))
         .await
@@ -128,7 +129,7 @@ pub async fn votes_needed(sentinel: &NodeAccess, name: &str) -> Result<u32, Node
     Ok(number("quorum").max(number("num-other-sentinels").div_ceil(2) + 1))
 }
 
-/// Has a Sentinel begin a failover, to a replica of its own choice.
+/// Tells a Sentinel to begin a failover. The Sentinel chooses the replica.
 pub async fn fail_over_by_sentinel(sentinel: &NodeAccess, name: &str) -> Result<(), NodeError> {
     let link = NodeConnections::single("portolan", sentinel).await?;
     link.run(sentinel, [command(&["SENTINEL", "FAILOVER", name])]).await

@@ -1,7 +1,7 @@
 //! The settings of a node that Portolan replaces for as long as it manages the node.
 //!
-//! The settings behind holds and fences are not among them. Their values contain the operator's, so that no restraint
-//! waits for the store and any member can undo it.
+//! The settings that implement holds and fences are not handled here. They carry the operator's value inside their own,
+//! so that a restraint never waits for the store and any member can undo it.
 
 use std::collections::BTreeMap;
 
@@ -14,17 +14,19 @@ use crate::standalone::KVROCKS_MARK;
 
 pub(crate) const MIN_REPLICAS: &str = "min-replicas-to-write";
 pub(crate) const MAX_LAG: &str = "min-replicas-max-lag";
-/// Matches both. They are read with one command, because a fence may change them between two.
+/// A pattern for `min-replicas-to-write` and `min-replicas-max-lag`. Both are read with one command, because a fence
+/// could change them between two commands.
 pub(crate) const REPLICA_QUORUM: &str = "min-replicas-*";
 pub(crate) const REPLICA_MIGRATION: &str = "cluster-allow-replica-migration";
-/// Portolan's own numbers in settings begin here: far above what operators set, and within a C `int`.
+/// The lowest of the numbers that Portolan itself writes into settings: far above what operators set, and within a C
+/// `int`.
 pub(crate) const OWN_NUMBERS: u64 = 1 << 30;
 
-/// After so many seconds without an acknowledgement, a replica does not count for `min-replicas-to-write`. Replicas
+/// The seconds without an acknowledgement after which a replica does not count for `min-replicas-to-write`. Replicas
 /// acknowledge once a second.
 const MAX_LAG_S: &str = "2";
 
-/// The names of the settings that a push replaces. `requires_replicas` says whether it has a `min_replicas`.
+/// The names of the settings that a push replaces. `requires_replicas` says whether the topology has a `min_replicas`.
 pub fn replaced_settings(
     kind: EngineKind,
     mode: ClusterMode,
@@ -39,7 +41,7 @@ pub fn replaced_settings(
     names
 }
 
-/// The commands that have a master of Redis or Valkey refuse writes while fewer replicas follow it.
+/// The commands that make a Redis or Valkey master refuse writes while fewer than `count` replicas follow it.
 pub(crate) fn require_replicas(count: u32) -> [Cmd; 2] {
     [set(MAX_LAG, MAX_LAG_S), set(MIN_REPLICAS, &count.to_string())]
 }

@@ -1,6 +1,6 @@
 //! Redis and Valkey servers in memory, with the network around them: a test double below the real engines.
 //!
-//! A [`World`] answers for the resolver and the sockets of its thread. So [`Engines::new`](crate::Engines::new) speaks
+//! A [`World`] replaces the resolver and the sockets on its thread. So [`Engines::new`](crate::Engines::new) speaks
 //! RESP with simulated servers, on Tokio's paused clock.
 //!
 //! * `state` has all machines and advances them. `socket` connects to them, and `event_loop` is the order in which a
@@ -9,9 +9,10 @@
 //!   replication history.
 //! * `commands` answers clients. `replication`, `cluster` and `sentinel` are what servers do among themselves.
 //!
-//! A comment that says *recorded* describes what Redis 7.0.15 and Valkey 9.1.0 were seen to do. All else follows their
-//! documentation and their sources from memory, and is a guess. These are left out: TLS, users, scripts, functions,
-//! expiry, limits of memory, values other than strings, databases other than 0, announced host names, and TCP's backoff after a cut.
+//! In these modules, a comment that says *recorded* describes what Redis 7.0.15 and Valkey 9.1.0 were seen to do. All
+//! other behaviour follows their documentation and their sources from memory, and is a guess. Not simulated: TLS,
+//! users, scripts, functions, expiry, memory limits, values other than strings, databases other than 0, announced host
+//! names, and TCP's backoff after a partition.
 
 mod cluster;
 mod commands;

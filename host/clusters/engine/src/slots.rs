@@ -219,7 +219,7 @@ impl From<SlotRange> for SlotSet {
 }
 
 impl fmt::Display for SlotSet {
-    /// `0-5,7`.
+    /// Formats the set as a list of ranges, such as `0-5,7`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, range) in self.0.iter().enumerate() {
             let comma = if index == 0 { "" } else { "," };
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_read_and_write_as_the_contract_does() {
+    fn slot_ranges_round_trip_through_text_and_reject_bad_input() {
         for text in ["0", "16383", "0-16383", "5-9"] {
             assert_eq!(text.parse::<SlotRange>().unwrap().to_string(), text);
         }
@@ -308,7 +308,7 @@ mod tests {
     }
 
     proptest! {
-        /// Compares a set with a plain set of numbers.
+        /// Checks a slot set against a plain set of numbers as a model.
         #[test]
         fn a_set_holds_what_was_put_in_and_not_taken_out(
             steps in prop::collection::vec((any::<bool>(), 0u16..200, 0u16..200), 1..40)

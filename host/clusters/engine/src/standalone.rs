@@ -1,8 +1,8 @@
 //! The engine for replica sets: Redis, Valkey and Kvrocks outside cluster mode.
 //!
-//! Such a server knows only its master. It gets a `mark` with its identity and the version of its topology, so that
-//! the controller can treat it like a node that gets whole topologies. `probe` reads a node, `session` changes it, and
-//! `own_writes` counts what a former master has to give up.
+//! A server outside cluster mode knows only its master. It gets a `mark` with its identity and the version of its
+//! topology, so that the controller can treat it like a node that gets whole topologies. `probe` reads a node,
+//! `session` changes it, and `own_writes` counts the writes that a former master has to give up.
 
 mod mark;
 mod own_writes;
@@ -40,14 +40,14 @@ use crate::standing::{EarlyFence, StandingConnection};
 use crate::topology::{Pushed, Role, Topology};
 use crate::{info, rehearsal, risks, sample, settings};
 
-/// The engine for replica sets, around the one for clusters of the same server.
+/// The engine for replica sets. It wraps the cluster engine for the same kind of server.
 pub(crate) enum Standalone {
     Kvrocks(Kvrocks),
     Redis(Redis),
 }
 
 impl Standalone {
-    /// For what does not depend on cluster mode.
+    /// The wrapped cluster engine, for operations that do not depend on cluster mode.
     fn server(&self) -> &dyn EngineCommands {
         match self {
             Self::Kvrocks(kvrocks) => kvrocks,
@@ -69,7 +69,7 @@ impl Standalone {
         }
     }
 
-    /// The topology with the history that a future Kvrocks replica is checked against.
+    /// A copy of the topology with only the replication history against which this future Kvrocks replica is checked.
     async fn with_history(
         &self,
         node: &NodeAccess,
@@ -78,14 +78,15 @@ impl Standalone {
         topology: &Topology,
     ) -> Topology {
         let mut checked = topology.clone();
-        // A new node that is linked was a replica before it was added.
+        // Skip the check for a new node that is already linked: it was a replica before it was added.
         checked.histories.retain(|it| it.id == *id && (it.synced_at > 0 || !before.is_linked));
         if let ([history], Some(master)) = (&mut checked.histories[..], topology.master_of(id))
             && before.cluster_state == ClusterState::At(topology.version)
             && !before.is_held
             && before.follows.as_ref() != Some(&master.addr)
         {
-            // Somebody else has sent it `REPLICAOF`. Only the logs can tell where its history has left the shard's.
+            // Someone other than Portolan has sent the node `REPLICAOF`. Only a log comparison can tell where its
+            // history diverged from the shard's.
             let theirs = self.probe(&node.to(&master.addr)).await.map_or(0, |it| it.sequence);
             history.forks.add(topology.version + 1, theirs.min(before.sequence.saturating_sub(1)));
         }
@@ -107,13 +108,14 @@ impl Clusterx for Standalone {
 
     async fn taken_outside(&self, node: &NodeAccess, probe: &Probe) -> u64 {
         match (probe.cluster_state, probe.role) {
-            // A node that does not tell is judged by its sequence number alone.
+            // If the node does not report its write count, it is judged by its sequence number alone.
             (ClusterState::Outside, Role::Master) => self.kvrocks_writes(node).await.unwrap_or(0),
             _ => 0,
         }
     }
 
-    /// An older version is refused all the same: these nodes take the one that they have again without force.
+    /// Applies a topology without force, which is enough because a standalone node accepts its current version again.
+    /// An older version is still refused.
     async fn replace_topology(
         &self,
         node: &NodeAccess,
@@ -304,7 +306,8 @@ impl EngineCommands for Standalone {
             redis.hold(node).await?;
         }
         match (self, self.change(node, Change::Hold).await) {
-            // The password alone keeps Redis from every further attempt.
+            // A failure does not matter for Redis: the invalid `masterauth` alone keeps it from reconnecting to its
+            // master.
             (Self::Redis(_), _) | (_, Ok(_)) => Ok(()),
             (_, Err(error)) => Err(error),
         }
@@ -321,7 +324,7 @@ impl EngineCommands for Standalone {
         process: Option<&str>,
     ) -> Result<(), NodeError> {
         match self {
-            // Its log can be compared with those of its replicas.
+            // A restarted Kvrocks master needs no fence, because its log can be compared with those of its replicas.
             Self::Kvrocks(_) => Ok(()),
             Self::Redis(_) => self.pause_restarted(node, id, process).await,
         }
@@ -388,7 +391,8 @@ impl EngineCommands for Standalone {
         if let Some(history) =
             history.filter(|_| before.role == Role::Master && (force || !is_late))
         {
-            // First, so that it takes none after they are counted. Without the right to pause, it is demoted anyway.
+            // Fence the master first, so that it takes no writes after its stray writes are counted. If the user may
+            // not pause it, it is demoted anyway.
             if !before.is_fenced && history.synced_at > 0 {
                 let _ = self.fence(node).await;
             }
@@ -440,7 +444,7 @@ impl EngineCommands for Standalone {
         self.change(node, Change::Persist).await.map(drop)
     }
 
-    /// Removes the mark and the fence. The node keeps its role and its data.
+    /// Removes Portolan's mark and fence from a node. The node keeps its role and its data.
     async fn reset(&self, node: &NodeAccess) -> Result<(), NodeError> {
         self.change(node, Change::Unmark).await.map(drop)
     }
@@ -451,7 +455,8 @@ impl EngineCommands for Standalone {
     }
 }
 
-/// The id under which a topology has a node. Its probe shows another one after its data directory has moved.
+/// The id that a topology has for a node's address. The node's probe shows a different id after its data directory has
+/// moved.
 fn member_at<'a>(node: &NodeAccess, topology: &'a Topology) -> Result<&'a NodeId, NodeError> {
     let member = topology.members.iter().find(|it| it.addr == node.addr);
     member.map(|it| &it.id).ok_or_else(|| {

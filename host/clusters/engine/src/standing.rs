@@ -1,8 +1,9 @@
-//! An idle connection to a master. It shows at once that the process has ended, and it carries the *early fence*.
+//! An idle connection to a master. It shows at once when the master's process has ended, and it carries the *early
+//! fence*, which is sent while the master is stalled.
 //!
-//! A master that was replaced during a stall wakes up with its clients' writes in its sockets. Portolan cannot reach it
-//! sooner than they do, unless the fence is waiting there too. A new connection would not do: the server reads it only after
-//! it has answered the others, and nobody could tell which server has accepted it.
+//! A master that was replaced during a stall wakes up with its clients' writes in its sockets. Portolan's fence can
+//! only precede those writes if it is waiting in a socket too. A new connection would not do: the server reads it only
+//! after it has answered the others, and Portolan could not tell which server has accepted it.
 
 use std::time::Duration;
 
@@ -19,24 +20,27 @@ use crate::topology::{Role, Topology};
 
 /// The name of these connections in `CLIENT LIST`.
 const CLIENT_NAME: &str = "portolan-standby";
-/// The pause outlasts several rounds, and ends by itself if no leader comes to demote the node.
+/// How long an early fence pauses a master, in milliseconds. The pause outlasts several controller rounds, and expires
+/// by itself if no leader demotes the node.
 const PAUSE_MS: &str = "10000";
-/// A server that runs a script refuses the fence, and gets it again after this time.
+/// The delay before the fence is sent again to a server that refused it because it runs a script.
 const BUSY_PAUSE: Duration = Duration::from_millis(20);
 
 /// How a kind of server is fenced.
 pub(crate) enum EarlyFence {
     /// Redis and Valkey outside cluster mode pause their writes.
     Pause,
-    /// In cluster mode they wait for replicas that do not come. None if the node does not show its settings.
+    /// In cluster mode, Redis and Valkey are made to require more replicas than will connect. `None` if the node does
+    /// not show its settings.
     RequireReplicas(Option<ReplicaQuorum>),
     /// Kvrocks outside cluster mode follows a master that does not exist.
     FollowNobody,
-    /// In cluster mode it gives up its slots.
+    /// In cluster mode, Kvrocks is made to give up its slots.
     GiveUpSlots,
 }
 
-/// A connection that has logged in to one process. Dropping it takes back a fence that is still on its way.
+/// A logged-in connection to one server process, kept open for an early fence. Dropping it discards a fence that has
+/// not reached the server yet.
 pub struct StandingConnection {
     link: NodeConnections,
     node: NodeAccess,
@@ -54,8 +58,9 @@ impl StandingConnection {
         self.link.closed(&self.node).await;
     }
 
-    /// Fences the node `id`, which is a replica in `topology`. `version` is one at which it was still the master. The
-    /// commands leave at once, and this returns when the server has carried them out, however late that is.
+    /// Fences the node `id`, which is a replica in `topology`. `version` is a topology version at which the node was
+    /// still the master. The commands are sent at once, and this returns when the server has executed them, however
+    /// late that is.
     pub async fn fence(
         &self,
         id: &NodeId,
@@ -75,7 +80,8 @@ impl StandingConnection {
     }
 
     fn commands(&self, id: &NodeId, topology: &Topology, version: u64) -> Vec<Cmd> {
-        // Redis answers its clients only after it has read all sockets, so these get no answer to their last writes.
+        // Disconnect the clients. Redis replies only after it has read all sockets, so their last writes are never
+        // acknowledged.
         let disconnect = command(&["CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes"]);
         match &self.fence {
             EarlyFence::Pause => vec![command(&["CLIENT", "PAUSE", PAUSE_MS, "WRITE"]), disconnect],
@@ -87,7 +93,8 @@ impl StandingConnection {
             }
             EarlyFence::FollowNobody => vec![command(&["SLAVEOF", FENCED[0], FENCED[1]])],
             EarlyFence::GiveUpSlots => {
-                // As a replica, it would copy its successor before its own writes are counted.
+                // Leave the node a master without slots: as a replica, it would copy its successor before its stray
+                // writes are counted.
                 let mut fenced = Topology { version, ..topology.clone() };
                 for member in fenced.members.iter_mut().filter(|it| it.id == *id) {
                     (member.role, member.master) = (Role::Master, None);

@@ -1,4 +1,5 @@
-//! Finds the writes that a future replica has and its shard does not, where nodes do not compare their histories.
+//! Finds stray writes: those that a future replica has and its shard does not. Needed for nodes that do not compare
+//! their replication histories.
 
 use crate::forks::LogComparison;
 use crate::node::{ClusterState, Probe};
@@ -13,9 +14,10 @@ impl ReplicaHistory {
             ClusterState::At(version) if !self.has_foreign_topology => {
                 self.forks.shared_since(version.max(1))
             }
-            // Somebody outside Portolan made it a master, and nobody knows what it has written since.
+            // Someone outside Portolan made the node a master, so none of its data is known to belong to the shard.
             ClusterState::At(_) if probe.role == Role::Master => Some(0),
-            // Its master may have lost writes while it was in no cluster, so their logs are compared in any case.
+            // The node's master may have lost writes while the node was in no cluster, so always return a limit, which
+            // has their logs compared.
             ClusterState::Outside => {
                 self.forks.shared_since(self.synced_at).or(Some(probe.sequence))
             }
@@ -23,15 +25,17 @@ impl ReplicaHistory {
         }
     }
 
-    /// Whether sequence numbers alone may mislead. A former master may have lost writes and taken others in their
-    /// place, and a replica may have got the new master's writes through the old one.
+    /// Whether sequence numbers alone may misjudge a node's stray writes, so that the logs have to be compared. A
+    /// former master may have lost writes and taken others in their place, and a replica may have got the new master's
+    /// writes through the old one.
     pub(crate) fn is_in_doubt(&self, probe: &Probe, limit: u64) -> bool {
         let may_mislead = probe.role == Role::Master || !self.is_recorded && probe.sequence > limit;
         may_mislead && limit > 0 && probe.sequence > 0 && self.shared_up_to.is_none()
     }
 }
 
-/// The limit of a node that is in doubt, after its log was compared with its master's.
+/// Corrects the sequence number up to which a node's data belongs to its shard, using the comparison of its log with
+/// its master's.
 pub(crate) fn refine(limit: u64, probe: &Probe, compared: Option<LogComparison>) -> u64 {
     let has_lost = probe.role == Role::Master
         && probe.cluster_state != ClusterState::Outside
@@ -48,7 +52,7 @@ pub(crate) fn refine(limit: u64, probe: &Probe, compared: Option<LogComparison>)
     }
 }
 
-/// The writes beyond the limit.
+/// The stray writes of a node whose sequence number is beyond `limit`; `None` if there are none.
 pub(crate) fn beyond(limit: Option<u64>, sequence: u64) -> Option<StrayWrites> {
     let writes = sequence.checked_sub(limit?).filter(|more| *more > 0)?;
     Some(StrayWrites { writes, sequence, has_topology: false })
@@ -61,7 +65,7 @@ mod tests {
     use crate::names::NodeId;
 
     #[test]
-    fn whoever_missed_a_fork_is_compared_whatever_it_is() {
+    fn a_node_that_missed_a_fork_has_a_limit_whatever_its_role() {
         let mut history = ReplicaHistory {
             id: NodeId::random(),
             forks: Forks::default(),

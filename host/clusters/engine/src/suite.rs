@@ -1,5 +1,4 @@
-//! What every [`Engine`](crate::Engine) must do: one suite that runs on the in-memory twin and
-//! on real servers.
+//! The conformance suite for every [`Engine`](crate::Engine). It runs on the in-memory twin and on real servers.
 //!
 //! Each scenario is a function that starts its own nodes, so a runner can run scenarios in parallel.
 //! [`engine_suite!`](crate::engine_suite) makes a test of each.
@@ -42,10 +41,10 @@ pub type ScenarioResult<T = ()> = Result<T, ScenarioFailure>;
 /// Servers of one kind, and the engine to test on them.
 #[async_trait(?Send)]
 pub trait Stage {
-    /// The engine.
+    /// The engine under test.
     fn engine(&self) -> &dyn EngineCommands;
 
-    /// The kind of its servers.
+    /// The kind of server that this stage starts.
     fn kind(&self) -> EngineKind;
 
     /// Whether the engine can stop a running migration.
@@ -53,7 +52,7 @@ pub trait Stage {
         self.kind().can_stop_migrations()
     }
 
-    /// A fresh, empty node in no cluster.
+    /// Starts an empty node that is in no cluster.
     async fn node(&self) -> NodeAccess;
 
     /// Writes at exactly this node; an error if it does not accept the write.

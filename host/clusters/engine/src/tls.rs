@@ -1,4 +1,4 @@
-//! TLS to the nodes of a cluster: whom Portolan trusts, and how it identifies itself.
+//! TLS to the nodes of a cluster: which certificates Portolan trusts, and how it identifies itself.
 
 mod verifier;
 
@@ -26,25 +26,27 @@ use zeroize::Zeroizing;
 use self::verifier::NodeVerifier;
 use crate::names::NodeAddr;
 
-/// The longest text in PEM, in bytes.
+/// The maximum length of a PEM text, in bytes.
 const MAX_PEM: usize = 64 << 10;
-/// How long a node's certificate counts as known. An open connection does not show that it was replaced.
+/// How long a node's certificate is cached. It is then fetched again, because an open connection does not show that the
+/// certificate was replaced.
 const CERTIFICATE_AGE: Duration = Duration::from_secs(30);
 
-/// How to reach nodes that speak TLS. Each text in PEM has at most 64 KiB.
+/// How to connect to nodes that use TLS. Each PEM text may have at most 64 KiB.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct TlsSettings {
-    /// The authorities of the nodes' certificates, in PEM. If left out, those of the operating system.
+    /// The CA certificates against which the nodes' certificates are verified, in PEM. If left out, the operating
+    /// system's are used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
-    /// The name in the certificates of all nodes. If left out, the host of each node.
+    /// The name that the certificates of all nodes must have. If left out, each node's host is expected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
     /// Portolan's client certificate and its chain, in PEM.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
-    /// The private key of that certificate, in PEM, without a passphrase.
+    /// The private key of the client certificate, in PEM, without a passphrase.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub key: Option<Zeroizing<String>>,
@@ -56,7 +58,7 @@ pub struct TlsSettings {
 pub struct InvalidTls {
     /// The field that is wrong.
     pub field: &'static str,
-    /// What is wrong with it. It quotes nothing of a text in PEM.
+    /// What is wrong with the field. It never quotes PEM text.
     pub reason: Message,
 }
 
@@ -64,7 +66,8 @@ fn invalid(field: &'static str, reason: impl ToMessage) -> InvalidTls {
     InvalidTls { field, reason: reason.to_message() }
 }
 
-/// [`TlsSettings`] that are ready for connections. Only clones are equal, so new settings get new connections.
+/// Validated [`TlsSettings`] that are ready for connections. A value equals only its clones, so new settings get new
+/// connections.
 #[derive(Clone)]
 pub struct NodeTls(Arc<Prepared>);
 
@@ -86,7 +89,7 @@ impl PartialEq for NodeTls {
 impl Eq for NodeTls {}
 
 impl NodeTls {
-    /// Checks settings.
+    /// Validates TLS settings and prepares them for connections.
     pub fn new(settings: &TlsSettings) -> Result<Self, InvalidTls> {
         let (roots, authorities) = certificates("ca", settings.ca.as_deref())?;
         let (own, chain) = certificates("certificate", settings.certificate.as_deref())?;
@@ -145,7 +148,8 @@ impl NodeTls {
                 },
             )?,
         };
-        // A session that is resumed shows the certificate of its first handshake.
+        // Disable resumption, because a resumed session shows the certificate of its first handshake and not the
+        // current one.
         config.resumption = Resumption::disabled();
         Ok(Self(Arc::new(Prepared {
             connector: Arc::new(config).into(),
@@ -161,7 +165,7 @@ impl NodeTls {
         Some(self.0.server_name.as_ref()?.to_str().into_owned())
     }
 
-    /// The authorities; empty for those of the operating system.
+    /// The configured CA certificates; empty if the operating system's are used.
     pub fn authorities(&self) -> &[CertificateInfo] {
         &self.0.authorities
     }
@@ -207,11 +211,12 @@ async fn handshake(
         name.map_or_else(|| addr.host().to_owned().try_into(), Ok).map_err(io::Error::other)?;
     let stream = TcpStream::connect((addr.host(), addr.port())).await?;
     stream.set_nodelay(true)?;
-    // Boxed, because its state would make every request to a node some kilobytes larger.
+    // The handshake's future is boxed, because its state would make every request to a node some kilobytes larger.
     Box::pin(connector.connect(name, stream)).await
 }
 
-/// Whether the server at an address begins a handshake. Nobody is trusted, so none is completed.
+/// Whether the server at an address answers a TLS handshake. No certificate is trusted, so the handshake never
+/// completes.
 pub(crate) async fn speaks_tls(addr: &NodeAddr) -> bool {
     let Ok(builder) = builder() else {
         return false;
@@ -224,12 +229,12 @@ pub(crate) async fn speaks_tls(addr: &NodeAddr) -> bool {
     )
 }
 
-/// The error of TLS behind that of a connection.
+/// The TLS error inside an I/O error, if there is one.
 pub(crate) fn protocol_error(error: &io::Error) -> Option<&rustls::Error> {
     error.get_ref()?.downcast_ref()
 }
 
-/// An error of TLS, with its remedy.
+/// Describes a TLS error together with its remedy.
 pub(crate) fn explain(error: &rustls::Error) -> Message {
     use rustls::AlertDescription as Alert;
     use rustls::CertificateError::{
@@ -245,7 +250,7 @@ pub(crate) fn explain(error: &rustls::Error) -> Message {
             "node-give-name-certificate-tls-server",
             "{error}: give the name in its certificate as `tls.server_name`"
         ),
-        // The verifier's own errors are not exported.
+        // Match on the text, because the verifier's error type is not exported.
         InvalidCertificate(_) if error.to_string().contains("UnsupportedCertVersion") => {
             message!(
                 "node-certificate-x-version-issue-again",

@@ -21,7 +21,7 @@ pub enum Role {
 /// The result of a push.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pushed {
-    /// The node got something new.
+    /// The push changed the node.
     Changed,
     /// The node already had this topology.
     Unchanged,
@@ -29,32 +29,34 @@ pub enum Pushed {
     Strayed(StrayWrites),
 }
 
-/// Writes that only one node has. Once that node follows its master, nothing shows them any more.
+/// Writes that only one node has. Once that node follows its master, they can no longer be detected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StrayWrites {
-    /// How many writes, at most.
+    /// An upper bound on the number of stray writes.
     pub writes: u64,
     /// The sequence number of the node's data.
     pub sequence: u64,
-    /// Whether the node got the topology: then the writes came in just before. Otherwise it gets it only
-    /// after [`ReplicaHistory::is_recorded`] says that the writes are noted.
+    /// Whether the node got the topology anyway, because the writes arrived just before it. Otherwise the node gets the
+    /// topology only once [`ReplicaHistory::is_recorded`] is set.
     pub has_topology: bool,
 }
 
-/// The history of a replica, which is compared before the replica learns whom to follow.
+/// What is known of a replica's replication history. It is checked for stray writes before the replica is told which
+/// master to follow.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaHistory {
     /// The replica's id.
     pub id: NodeId,
-    /// The forks of its shard's history.
+    /// The forks in the replication history of the replica's shard.
     pub forks: Forks,
-    /// The version at which it last had its shard's data; 0 if it never had.
+    /// The topology version at which the replica last had its shard's data; 0 if it never had.
     pub synced_at: u64,
-    /// Whether it got a topology from outside Portolan: then its version says nothing.
+    /// Whether the replica got a topology from outside Portolan, which makes its topology version meaningless.
     pub has_foreign_topology: bool,
-    /// Where its history left the shard's, if it came back as the master with less data.
+    /// The sequence number at which the node's history diverged from the shard's, if it restarted as the master with
+    /// less data.
     pub shared_up_to: Option<u64>,
-    /// Whether it is already noted that the replica may have writes that its shard does not have.
+    /// Whether Portolan has already recorded that the replica may have writes that its shard does not have.
     pub is_recorded: bool,
 }
 
@@ -76,22 +78,24 @@ pub struct TopologyNode {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Topology {
     pub version: u64,
-    /// The nodes.
+    /// The nodes of the cluster.
     pub members: Vec<TopologyNode>,
     /// Nodes that were removed or are gone for good, for engines whose nodes remember them.
     pub removed: Vec<NodeId>,
     /// Slots in a migration. If the nodes manage slots on their own, a topology does not say who owns these.
     pub migrating: SlotSet,
-    /// The slots that may be half moved, each range with the master of its target. Stopped migrations count, too.
+    /// The slot ranges that may be half moved, each with the master of its target shard. Stopped migrations are
+    /// included.
     pub imports: Vec<(SlotRange, NodeId)>,
     /// The slots whose last migration has moved all of their keys.
     pub migrated: SlotSet,
-    /// Masters that Portolan has chosen and that have not reported to be masters since. If nodes replace
-    /// masters on their own, only these are made masters: otherwise the nodes' decision stands.
+    /// Masters that Portolan has chosen and that have not reported the master role yet. Where nodes hold their own
+    /// elections, a push promotes only these; for any other node, the election's result stands.
     pub appointed: Vec<NodeId>,
     /// The histories of the replicas, for engines whose nodes do not compare them on their own.
     pub histories: Vec<ReplicaHistory>,
-    /// The `min-replicas-to-write` of the node that gets it, or of the master of a replica set; none to leave it as it is.
+    /// The `min-replicas-to-write` for the node that gets this topology, or for the master of a replica set; `None`
+    /// leaves the setting unchanged.
     pub min_replicas: Option<u32>,
 }
 

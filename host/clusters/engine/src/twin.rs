@@ -1,22 +1,21 @@
 //! An in-memory twin of a cluster's servers, with faults on demand: a test double.
 //!
-//! A [`Twin`] is a network of nodes behind the [`Engine`](crate::Engine) port. They behave as Kvrocks 2.14 was
+//! A [`Twin`] is a network of nodes behind the [`Engine`](crate::Engine) trait. The nodes behave as Kvrocks 2.14 was
 //! recorded to, and a comment says where something is a guess:
 //!
-//! * A topology is pushed to each node, and the higher version wins. A node keeps the last topology that it
-//!   accepted, even if all others have a newer one.
+//! * A topology is pushed to each node, and the higher version wins. A node keeps the last topology that it accepted,
+//!   even if all others have a newer one.
 //! * A replica continues from its own sequence number, whatever its writes were, unless it is ahead of its master or
-//!   both compare histories. It connects again a second after its master's end.
-//! * A master that sends slots away answers for them until all their keys have arrived. From then on it
-//!   refuses writes to them until a topology gives them to another node, or it restarts.
+//!   both compare histories. It reconnects a second after its master's process has ended.
+//! * A master that migrates slots away answers for them until all their keys have arrived. From then on it refuses
+//!   writes to them until a topology gives them to another node, or it restarts.
 //! * A node that is killed comes back with the data and the topology that are on its disk.
 //!
-//! It does more than Kvrocks in one point, so that tests need no second double: a migration can be stopped.
-//! It does less in others: keys hold strings that are never deleted, and a slot that a topology does not name
-//! has no owner.
+//! Unlike Kvrocks, the twin can stop a migration, so that tests need no second double. It is simpler in other points:
+//! keys hold strings that are never deleted, and a slot that a topology does not name has no owner.
 //!
-//! It has no tasks, and takes its time from Tokio: what is due happens whenever somebody looks. Probing a node costs
-//! a few looks into a hash table, so one test can hold as many nodes as a fleet has.
+//! The twin runs no tasks and takes its time from Tokio: whatever is due happens when a node is next accessed. Probing
+//! a node costs a few hash table lookups, so one test can hold as many nodes as a large fleet has.
 
 mod client;
 mod data;
@@ -47,20 +46,20 @@ use crate::node::NodeAccess;
 use crate::slots::SlotSet;
 use crate::topology::Topology;
 
-/// How long a call to a hung node waits, as the real engines do.
+/// How long a call to a hung node waits before it fails. The real engines wait as long.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// A network of nodes in memory.
 pub struct Twin {
     network: Mutex<TwinNetwork>,
-    /// Wakes the calls that wait for a node to answer again, or to end.
+    /// Wakes the calls that wait for a hung node to answer again, or for a node's process to end.
     released: Notify,
     patience: Duration,
     simulation: Option<Simulation>,
 }
 
 struct Simulation {
-    /// Decides how long each request is under way.
+    /// The random source for the latency of each request.
     delays: Mutex<StdRng>,
     log: Box<dyn Fn(String) + Send + Sync>,
 }
@@ -76,8 +75,8 @@ impl Twin {
         Self::new(patience, None)
     }
 
-    /// A network for simulations: each request takes a moment that `seed` decides, and nodes bring their own ids, so
-    /// that nobody draws random ones. `log` gets a line whenever a node applies a topology.
+    /// A network for simulations: `seed` decides the latency of each request, and nodes bring their own ids, so that no
+    /// random ids are drawn. `log` gets a line whenever a node applies a topology.
     pub fn seeded(seed: u64, log: impl Fn(String) + Send + Sync + 'static) -> Arc<Self> {
         let simulation =
             Simulation { delays: Mutex::new(StdRng::seed_from_u64(seed)), log: Box::new(log) };
@@ -93,7 +92,7 @@ impl Twin {
         self.start_with(password, TwinSettings::default())
     }
 
-    /// As [`Twin::start`], with other settings.
+    /// Like [`Twin::start`], with the given node settings.
     pub fn start_with(&self, password: &str, settings: TwinSettings) -> NodeAccess {
         let password = (!password.is_empty()).then(|| Zeroizing::new(password.to_owned()));
         let addr = self.network.lock().add(TwinNode::new(password.clone(), settings));
@@ -132,12 +131,13 @@ impl Twin {
         }
     }
 
-    /// Makes a node accept connections and answer nothing, or answer again, also what it was asked meanwhile.
+    /// Makes a node hang: it accepts connections and answers nothing. Ending the hang also answers the requests that
+    /// arrived meanwhile.
     pub fn set_hung(&self, node: &NodeAddr, hung: bool) {
         self.turn(node, if hung { Liveness::Hung } else { Liveness::Up });
     }
 
-    /// Makes a node answer that it is loading its data, or stops that.
+    /// Sets whether a node answers that it is loading its data.
     pub fn set_loading(&self, node: &NodeAddr, loading: bool) {
         match loading {
             true => self.turn(node, Liveness::Loading),
@@ -177,7 +177,7 @@ impl Twin {
         self.change(node, |node| node.lag = lag);
     }
 
-    /// How many keys a migration moves in a second (at least 1).
+    /// Sets how many keys a migration moves per second (at least 1).
     pub fn pace_migrations(&self, keys: u32) {
         self.network.lock().pace = keys.max(1);
     }

@@ -9,7 +9,8 @@ use crate::slots::SlotRange;
 /// The name of these connections in `CLIENT LIST`.
 const CLIENT_NAME: &str = "portolan-write-test";
 
-/// Writes to a key of `slots` that does not exist, in a way that does not create it. A node that is only read gets no write.
+/// Sends a write that changes nothing: it targets a key of `slots` that does not exist, and does not create it. Skipped
+/// if the access to the node is read-only.
 pub(crate) async fn run(
     kind: EngineKind,
     node: &NodeAccess,
@@ -21,10 +22,11 @@ pub(crate) async fn run(
     let key = key_among(slots.first()..=slots.last());
     let write = match kind {
         EngineKind::Kvrocks => command(&["DEL", &key]),
-        // A server without free memory still takes `DEL`.
+        // Use `SET XX`, because a server that is out of memory still accepts `DEL`.
         EngineKind::Redis => command(&["SET", &key, "", "XX"]),
     };
-    // A paused master blocks the connection. On the shared one, it would look dead to all probes.
+    // Use a separate connection. A paused master blocks the connection of a write, and on the shared one it would look
+    // dead to all probes.
     let link = NodeConnections::single(CLIENT_NAME, node).await?;
     link.ask::<redis::Value>(node, &write).await.map(drop)
 }

@@ -1,4 +1,4 @@
-//! What can go wrong, in sentences for the user.
+//! The errors of the store and the group, with messages for the user.
 
 use std::io;
 use std::path::PathBuf;
@@ -12,20 +12,20 @@ use serde::{Deserialize, Serialize};
 
 /// Why a request to the store or the group failed.
 ///
-/// It is sent between members, so that a forwarded request fails with the error of the member that refused
-/// it. So variants never change, and new ones go to the end.
+/// This error is sent between members, so that a forwarded request fails with the error of the member that refused it.
+/// For compatibility, variants never change, and new ones go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage, Serialize, Deserialize)]
 pub enum Error {
-    /// A standby that no group has added yet.
+    /// This member is a standby that no group has added yet.
     #[error(
         "member {id} belongs to no group yet: add it with `portolan member add {id} {addr}` (`/add-learner`) on a \
          member of the group"
     )]
     #[message("group-member-belongs-no-yet")]
     NotInitialised {
-        /// This member.
+        /// The id of this member.
         id: MemberId,
-        /// The address that it advertises.
+        /// The address that this member advertises.
         addr: String,
     },
     /// No leader was found in time.
@@ -44,7 +44,7 @@ pub enum Error {
     NotLeader {
         /// The member that was asked.
         id: MemberId,
-        /// Who leads, as far as it knows.
+        /// The current leader, as far as the asked member knows.
         leader: Option<MemberId>,
     },
     /// The deadline passed, or the connection to the leader broke, after the request was sent.
@@ -54,7 +54,7 @@ pub enum Error {
     )]
     #[message("group-sent-not-confirmed-within-ms")]
     UnknownOutcome {
-        /// What was asked for.
+        /// A description of the request whose outcome is unknown.
         what: Message,
         /// How long the request waited.
         waited_ms: u64,
@@ -69,7 +69,7 @@ pub enum Error {
         space: Space,
         /// The guard's key.
         key: Key,
-        /// The revision that the transaction was decided on.
+        /// The revision that the transaction's guard expected.
         expected: Revision,
         /// The revision found; zero where the key does not exist.
         actual: Revision,
@@ -78,11 +78,11 @@ pub enum Error {
     #[error("the {what} is {bytes} bytes long; at most {limit} are accepted")]
     #[message("group-bytes-long")]
     TooLarge {
-        /// `key`, `value` or `transaction`.
+        /// Which item is too large: `key`, `value` or `transaction`.
         what: Message,
-        /// Its length.
+        /// The length of the oversized item, in bytes.
         bytes: u64,
-        /// The limit that it is over.
+        /// The maximum length, in bytes.
         limit: u64,
     },
     /// An empty key.
@@ -96,7 +96,7 @@ pub enum Error {
     )]
     #[message("group-store-holds-bytes-live-data")]
     StoreFull {
-        /// Keys and values held.
+        /// The total size of the keys and values in the store.
         live_bytes: u64,
         limit: u64,
     },
@@ -119,7 +119,7 @@ pub enum Error {
     #[message("group-id-taken-member-leave-id")]
     IdTaken {
         id: MemberId,
-        /// The address of the member that has it.
+        /// The address of the member that already has the id.
         addr: String,
     },
     /// The id was given to another data directory before.
@@ -141,21 +141,20 @@ pub enum Error {
     )]
     #[message("group-member-added-another-data-directory")]
     Replaced {
-        /// The member.
         id: MemberId,
-        /// Its address.
         addr: String,
     },
-    /// A member that would keep the new voters from committing anything. Nothing was changed.
+    /// A membership change was refused, because the new voters could not commit without a member that is down or lags.
+    /// Nothing was changed.
     #[error("member {id} {progress}, and without it the voters could not commit writes. Nothing was changed. Start it \
          and let it catch up, or leave it out; if a majority is lost for good, see `portolan recover --help`", progress = progress(*heard_ms, *lag))]
     #[message("group-member-without-voters-could-not")]
     NotFit {
-        /// The member.
+        /// The member that is down or lags.
         id: MemberId,
-        /// How long ago it last answered the leader; none if it never did.
+        /// How many milliseconds ago the member last answered the leader; `None` if it never did.
         heard_ms: Option<u64>,
-        /// How many log entries it lacks.
+        /// How many log entries the member lacks.
         lag: u64,
     },
     /// A membership change that a majority of its new voters does not confirm.
@@ -166,9 +165,9 @@ pub enum Error {
     )]
     #[message("group-not-confirmed-majority-new-voters")]
     Stalled {
-        /// What was asked for.
+        /// A description of the membership change.
         what: Message,
-        /// How long it has waited.
+        /// How long the change has waited for confirmation.
         waited_ms: u64,
     },
     /// The member was removed from its group.
@@ -176,7 +175,7 @@ pub enum Error {
          member's data directory and start it with --join", members = members.join(", "))]
     #[message("group-member-removed-goes-ask-join")]
     Removed {
-        /// The member.
+        /// The member that was removed.
         id: MemberId,
         /// The addresses of the group's members.
         members: Vec<String>,
@@ -187,16 +186,15 @@ pub enum Error {
     )]
     #[message("group-address-belongs-member-already")]
     AddressTaken {
-        /// The address.
         addr: String,
-        /// The member that has it.
+        /// The member that already has the address.
         id: MemberId,
     },
     /// An address that is not `host:port`.
     #[error("\"{addr}\" is not an address: expected host:port")]
     #[message("group-not-address")]
     BadAddress {
-        /// What was given.
+        /// The text that was given as an address.
         addr: String,
     },
     /// Another membership change is in progress.
@@ -208,12 +206,11 @@ pub enum Error {
     #[message("group-member-cannot-added")]
     CannotAdd {
         id: MemberId,
-        /// The address.
         addr: String,
-        /// What went wrong.
+        /// Why the member could not be added.
         reason: Message,
     },
-    /// Another member answers at that address.
+    /// A different member than the expected one answers at the address.
     #[error("member {asked} was expected there, but member {found} answers")]
     #[message("group-member-expected-member-answers")]
     WrongMember {
@@ -222,7 +219,7 @@ pub enum Error {
         /// The member that answers.
         found: MemberId,
     },
-    /// The two belong to different groups.
+    /// The calling member and the called member belong to different groups.
     #[error(
         "member {id} there belongs to group {group}, not to {asked}: its data directory was emptied, or is \
          another group's"
@@ -235,14 +232,14 @@ pub enum Error {
         /// The group of the member that asked.
         asked: String,
     },
-    /// A message that this daemon does not know, because an older release has none like it.
+    /// The called member does not know this kind of message, because it runs an older release.
     #[error(
         "the member that was asked does not know this request (message {kind}): upgrade all members to the same \
          release"
     )]
     #[message("group-member-asked-not-know-request")]
     UnknownMessage { kind: u8 },
-    /// This daemon does not answer questions on this topic: it runs another version.
+    /// This daemon has no handler for questions on this topic, because it runs another release.
     #[error(
         "questions on {topic:?} are not answered here: upgrade all members to the same release"
     )]
@@ -255,7 +252,7 @@ pub enum Error {
     /// One of the group's own records in the store cannot be read.
     #[error("{reason}")]
     Unreadable {
-        /// Which one, and why.
+        /// Which record cannot be read, and why.
         reason: Message,
     },
     /// This member is stopping.
@@ -266,7 +263,6 @@ pub enum Error {
     #[error("member {id} has stopped: {reason}")]
     #[message("group-member-has-stopped")]
     Stopped {
-        /// The member.
         id: MemberId,
         /// What the Raft core reported.
         reason: Message,
@@ -275,9 +271,9 @@ pub enum Error {
     #[error("{what} may or may not have happened: {reason}; read before you try again")]
     #[message("group-may-may-not-happened")]
     Interrupted {
-        /// What was asked for.
+        /// A description of the interrupted request.
         what: Message,
-        /// What interrupted it.
+        /// What interrupted the request.
         reason: Message,
     },
     /// A member that is said to have moved still runs at its old address.
@@ -287,40 +283,37 @@ pub enum Error {
     )]
     #[message("group-member-still-runs-stop-before")]
     StillThere {
-        /// The member.
         id: MemberId,
-        /// Its old address.
+        /// The old address, at which the member still runs.
         addr: String,
     },
     /// A member's address cannot be changed. Nothing was changed.
     #[error("member {id} cannot move to {addr}: {reason}")]
     #[message("group-member-cannot-move")]
     CannotMove {
-        /// The member.
         id: MemberId,
         /// The new address.
         addr: String,
-        /// What is in the way, and what to do.
+        /// Why the member cannot move, and what to do about it.
         reason: Message,
     },
     /// Leadership was not handed over as requested.
     #[error("leadership was not handed over: {reason}")]
     #[message("group-leadership-not-handed-over")]
     NotHandedOver {
-        /// What was in the way, and what to do.
+        /// Why leadership was not handed over, and what to do about it.
         reason: Message,
     },
-    /// A new member that could not read what the group writes.
+    /// A new member runs a release that is too old to read what the group writes.
     #[error(
         "member {id} runs portolan {release}, and its group needs portolan {needed} or newer: start it again with \
          that"
     )]
     #[message("group-member-runs-portolan-needs-portolan")]
     TooOld {
-        /// The member.
         id: MemberId,
         release: String,
-        /// The oldest release that the group takes in.
+        /// The oldest release that the group accepts.
         needed: String,
     },
     /// Two members whose releases are too far apart.
@@ -332,18 +325,19 @@ pub enum Error {
     NoCommonProtocol {
         /// The member that was called.
         id: MemberId,
-        /// What it speaks.
+        /// The protocol versions that the called member speaks.
         called: Message,
-        /// What the other one speaks.
+        /// The protocol versions that the calling member speaks.
         caller: Message,
     },
-    /// An error of a newer release, in that member's words.
+    /// An error that only a newer release knows, passed on as the text of the member that raised it.
     #[error("{sentence}")]
     Newer {
-        /// What the other member says.
+        /// The error message of the member with the newer release.
         sentence: Message,
     },
-    /// A write that would hold up all later ones for too long. Nothing was changed.
+    /// A write was refused because replicating it over slow links would delay all later writes for too long. Nothing
+    /// was changed.
     #[error("the links between the members carry about {capacity} bytes in {within_ms} s, too little for a write of {bytes} bytes \
          behind {waiting} that wait: later writes would wait longer than that. Nothing was changed. Write less at \
          once, or try again when the links are less busy", within_ms = within_ms / 1_000)]
@@ -353,9 +347,9 @@ pub enum Error {
         bytes: u64,
         /// The size of earlier writes that are not committed yet.
         waiting: u64,
-        /// How many bytes arrive within the limit, as measured.
+        /// How many bytes the links between members were measured to carry in `within_ms`.
         capacity: u64,
-        /// How long a write may take to arrive.
+        /// The longest time that a write may take to reach the other members.
         within_ms: u64,
     },
     /// A write for which a voter's disk has no room; deletes and failovers still work.
@@ -365,7 +359,7 @@ pub enum Error {
     )]
     #[message("group-disk-member-too-full-write")]
     DiskFull {
-        /// The member.
+        /// The member whose disk is full.
         id: MemberId,
     },
 }
@@ -405,7 +399,7 @@ pub enum StartError {
     /// The system refused access to a file or directory.
     #[error(transparent)]
     Io(#[from] IoError),
-    /// Another process works in the data directory.
+    /// Another process has locked the data directory.
     #[error(
         "the data directory {} is held by another process; stop that daemon, or give this one another \
          --data",
@@ -415,7 +409,7 @@ pub enum StartError {
         /// The data directory.
         path: PathBuf,
     },
-    /// A group is founded in an empty directory only.
+    /// A group can only be founded in an empty data directory, and this one already has a member.
     #[error(
         "the data directory {} belongs to member {id} already: start it with `portolan serve`, or name an \
          empty directory with --data",
@@ -424,7 +418,7 @@ pub enum StartError {
     Founded {
         /// The data directory.
         path: PathBuf,
-        /// The member in it.
+        /// The member that the data directory belongs to.
         id: MemberId,
     },
     /// The data directory belongs to another id.
@@ -449,9 +443,8 @@ pub enum StartError {
         data.display()
     )]
     RunsElsewhere {
-        /// The member.
         id: MemberId,
-        /// Where it runs.
+        /// The address at which the member is already running.
         addr: String,
         /// The data directory.
         data: PathBuf,
@@ -459,7 +452,7 @@ pub enum StartError {
     /// A standby without an id.
     #[error("--standby needs --id: the group will add this member under the id that it runs with")]
     StandbyWithoutId,
-    /// An older daemon than the group needs.
+    /// This daemon's release is older than the group requires.
     #[error(
         "this is portolan {release}, and the group of {} needs portolan {needed} or newer: start this member with \
          that. Once all members of a group are upgraded, there is no way back",
@@ -476,7 +469,6 @@ pub enum StartError {
     /// `member.json` cannot be read.
     #[error("{} is damaged: {reason}; restore it from a backup, or empty the data directory and join the group again", path.display())]
     BadMemberFile {
-        /// The file.
         path: PathBuf,
         reason: Message,
     },
@@ -487,7 +479,6 @@ pub enum StartError {
         path.display()
     )]
     BadKeyFile {
-        /// The file.
         path: PathBuf,
         reason: Message,
     },
@@ -502,7 +493,6 @@ pub enum StartError {
         data.display(), data.display()
     )]
     OldCopy {
-        /// The member.
         id: MemberId,
         /// The data directory.
         data: PathBuf,
@@ -520,7 +510,7 @@ pub enum StartError {
         data: PathBuf,
         /// The last entry that was purged from the log.
         purged: u64,
-        /// Why no member helped.
+        /// Why no other member could provide a snapshot.
         reason: Message,
     },
     /// A directory that holds no member of a group.
@@ -530,10 +520,9 @@ pub enum StartError {
         path.display()
     )]
     NothingToRecover {
-        /// The directory.
         path: PathBuf,
     },
-    /// A member that the group does not have.
+    /// The named member is not in the group.
     #[error(
         "member {id} is not in the group of {}, whose members are {members:?}",
         path.display()
@@ -546,13 +535,12 @@ pub enum StartError {
         /// The members' ids.
         members: Vec<MemberId>,
     },
-    /// A directory that is to hold a new group, and holds something already.
+    /// The data directory for a new group is not empty.
     #[error(
         "{} is not empty: a new group needs a data directory of its own, so that no data is lost",
         path.display()
     )]
     NotEmpty {
-        /// The directory.
         path: PathBuf,
     },
     /// The group refused this member.
@@ -560,10 +548,10 @@ pub enum StartError {
     Refused {
         /// The address that was asked.
         addr: String,
-        /// The group's reason.
+        /// The group's reason for the refusal.
         reason: Error,
     },
-    /// A group beyond loopback is joined with an invitation.
+    /// Joining a group at an address other than loopback needs an invitation.
     #[error(
         "joining the group at {addr} needs an invitation: run `portolan member invite` on a member, and start \
          this one with --join and the text that it prints"
@@ -577,10 +565,10 @@ pub enum StartError {
     NotInvited {
         /// The address that was asked.
         addr: String,
-        /// The group's reason.
+        /// The group's reason for refusing the invitation.
         reason: Message,
     },
-    /// The daemon there does not belong to the group that the invitation is of.
+    /// The daemon at the address does not belong to the group that issued the invitation.
     #[error(
         "what answers at {addr} is not the group that sent the invitation, or the group has rotated its \
          certificate authority since: {reason}. Nothing was sent to it. Print a new invitation with `portolan \
@@ -589,23 +577,23 @@ pub enum StartError {
     OtherAuthority {
         /// The address that was asked.
         addr: String,
-        /// What is wrong with its certificate.
+        /// What is wrong with the certificate of the daemon that answered.
         reason: Message,
     },
     /// The certificates of the group or of this daemon cannot be used.
     #[error("the certificates cannot be used: {reason}")]
     Certificates {
-        /// What is wrong with them.
+        /// What is wrong with the certificates.
         reason: Message,
     },
-    /// The group is from before TLS, and its members cannot reach one another to found an authority.
+    /// The group was created before TLS was required, and its members cannot reach one another to create a certificate
+    /// authority.
     #[error(
         "member {id} has to speak TLS with the others, and has no certificate of its group: start all members once \
          with `insecure = true`, and without `access.required`, until `portolan tls show` lists a certificate for \
          each. Then start them as now"
     )]
     Uncertified {
-        /// The member.
         id: MemberId,
     },
     /// Options that contradict each other or openraft's rules.

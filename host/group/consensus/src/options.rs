@@ -1,4 +1,4 @@
-//! How a member is set up. Every number has its unit in its name.
+//! The options of a member. Every number has its unit in its name.
 
 use std::path::PathBuf;
 
@@ -22,11 +22,11 @@ pub struct Options {
     pub start: StartMode,
     /// Raft's timing and the log's bounds.
     pub raft: RaftOptions,
-    /// What a client may store.
+    /// The limits on the size of keys, values and all data.
     pub limits: Limits,
     /// The certificates of this daemon, which its listener shares.
     pub tls: Tls,
-    /// Where this member's metrics go.
+    /// The Prometheus registry for this member's metrics.
     pub registry: prometheus::Registry,
 }
 
@@ -35,12 +35,12 @@ pub struct Options {
 pub enum StartMode {
     /// Founds a group of one.
     Bootstrap,
-    /// Asks the group at one of these addresses to add it: as a learner first, as a voter when it has
-    /// caught up. This works over loopback and between `insecure` members.
+    /// Asks the group at one of these addresses to add this member: as a learner first, as a voter when it has caught
+    /// up. This works over loopback and between `insecure` members.
     Join(Vec<String>),
-    /// Does the same with an invitation of the group, over TLS.
+    /// Joins a group over TLS, with an invitation from that group.
     Invited(Invitation),
-    /// Waits for a group to add it (`POST /add-learner`).
+    /// Waits for a group to add this member (`POST /add-learner`).
     Standby,
 }
 
@@ -48,11 +48,11 @@ pub enum StartMode {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
-    /// One building or city. Heartbeat 100 ms, election 300 to 350 ms: a lost leader is replaced in about
-    /// 0.7 s. The lease that blocks elections lasts for the upper bound, so that is close to the lower one.
+    /// For members in one building or city. Heartbeat 100 ms, election 300 to 350 ms: a lost leader is replaced in
+    /// about 0.7 s. The upper bound is close to the lower one because the lease that blocks elections lasts that long.
     #[default]
     Lan,
-    /// Several cities, round trips up to 125 ms. Heartbeat 500 ms, election 2,000 to 2,500 ms.
+    /// For members in several cities, with round trips up to 125 ms. Heartbeat 500 ms, election 2,000 to 2,500 ms.
     Wan,
 }
 
@@ -78,9 +78,9 @@ pub struct RaftOptions {
     pub heartbeat_ms: Option<u64>,
     /// Overrides the profile's election timeout, lower and upper bound in milliseconds.
     pub election_ms: Option<(u64, u64)>,
-    /// A checkpoint after which the log can be purged is made after this many entries.
+    /// The number of entries after which a checkpoint is made, so that the log can be purged.
     pub snapshot_after: u64,
-    /// This many entries before that checkpoint stay in the log, for members that lag a little.
+    /// How many entries before the last checkpoint stay in the log, for members that lag a little.
     pub log_keep: u64,
     /// The size of a log file, in bytes. Only whole files are purged, and the last one is also kept in memory.
     pub log_chunk_bytes: u64,
@@ -124,7 +124,7 @@ impl RaftOptions {
         }
         openraft::Config {
             cluster_name: "portolan".into(),
-            // How long the reply to a heartbeat may take. `heartbeats.rs` sends them.
+            // This only sets how long the reply to a heartbeat may take. `heartbeats.rs` sends the heartbeats.
             heartbeat_interval: heartbeat_ms.max(election_min_ms / 4 * 3),
             enable_heartbeat: false,
             election_timeout_min: election_min_ms,
@@ -136,14 +136,15 @@ impl RaftOptions {
             purge_batch_size: 256.min(self.snapshot_after),
             // Must exceed `snapshot_after`, or a snapshot would not help a lagging member.
             replication_lag_threshold: self.snapshot_after + self.log_keep + 1_000,
-            // Short, so that a member that is back is noticed in less than a second.
+            // Keep the backoff short, so that a returning member is noticed in less than a second.
             backoff: "50ms 100ms 200ms ...500ms".into(),
             broadcast_submitted_on_append: Some(true),
             enable_pre_vote: Some(true),
-            // Enabled once the membership is known to have this data directory (start.rs, observe.rs).
+            // Elections are enabled later, once the membership is known to include this data directory (start.rs,
+            // observe.rs).
             enable_elect: false,
-            // A restarted leader has lost its latest commit index: it would serve reads without entries
-            // that it has acknowledged. It must be elected again.
+            // A restarted leader must be elected again. It has lost its latest commit index, so it would serve reads
+            // without entries that it has acknowledged.
             enable_leader_restore: Some(false),
             // The leader sends the missing entries again to a member whose disk lost the end of its log.
             allow_log_reversion: Some(true),
@@ -154,7 +155,7 @@ impl RaftOptions {
     }
 }
 
-/// What a client may store.
+/// The limits on the size of keys, values and all data in the store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Limits {
@@ -162,8 +163,8 @@ pub struct Limits {
     pub max_key_bytes: usize,
     /// The longest value, in bytes.
     pub max_value_bytes: usize,
-    /// Keys and values together, in bytes. They are kept in memory. At the limit, users' writes that need
-    /// room are refused. The daemon's own go on into a [reserve](crate::Quota::reserve).
+    /// The total size of all keys and values, in bytes. They are kept in memory. At the limit, users' writes that grow
+    /// the store are refused, while the daemon's own writes may use a [reserve](crate::Quota::reserve).
     pub max_live_bytes: u64,
 }
 

@@ -11,7 +11,7 @@ use crate::certificates::credentials::Tls;
 use crate::member::Member;
 use crate::options::{Limits, Options, RaftOptions, StartMode};
 
-/// Longer than any election takes on a busy machine.
+/// How long to wait for a test member to be ready: longer than any election takes on a busy machine.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The options of a member that founds a group if this directory is empty.

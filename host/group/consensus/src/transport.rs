@@ -1,4 +1,4 @@
-//! Frames between two members, whatever they mean.
+//! Carries frames between two members, without interpreting them.
 //!
 //! [`dial`] opens a connection, at one of the addresses of a [`PeerAddress`]. [`wire`] carries [`Frame`]s over it, the
 //! long ones in fragments, and measures its [`Rate`].

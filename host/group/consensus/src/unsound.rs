@@ -1,12 +1,12 @@
-//! Defects on purpose: the fault suite must find them, which proves that it can.
+//! Deliberate defects. The fault suite must find them, which proves that it can fail.
 //!
-//! They exist only with the feature `unsound`, which no daemon is built with: the package in
-//! `tests/faults` compiles these sources a second time for a member of its own.
+//! The deliberate defects exist only with the feature `unsound`, which no daemon is built with. The package in
+//! `tests/faults` compiles these sources a second time for its own member.
 
-/// A promise that the member breaks.
+/// A guarantee that a deliberately defective member breaks.
 #[derive(Clone, Copy)]
 pub(crate) enum Defect {
-    /// What is written is acknowledged before it is fsynced.
+    /// Log entries are acknowledged before they are fsynced.
     AcknowledgesBeforeFsync,
     /// A leader serves reads without asking a quorum whether it still leads, and does not resign either. Otherwise its
     /// stale reads would show only between the election of its successor and its resignation.

@@ -1,4 +1,4 @@
-//! The changes of some revisions. Watchers of the same keys share their selection from it, and its encoding.
+//! Batches of key changes for watchers. Watchers of the same keys share their selection from a batch, and its encoding.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -14,7 +14,8 @@ use crate::position::Position;
 
 /// About how many bytes a watcher gets at a time.
 const PIECE_BYTES: usize = 256 << 10;
-/// The selections that a batch keeps may have its size so many times. Prefixes within one another overlap.
+/// A batch caches selections of up to this multiple of its own size. Selections can exceed the batch because nested
+/// prefixes overlap.
 const SHARED: usize = 4;
 /// About what a change costs besides its key and value, in bytes.
 const OVERHEAD: usize = 128;
@@ -22,7 +23,7 @@ const OVERHEAD: usize = 128;
 /// A change of one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
-    /// The place right after it.
+    /// The position in the history right after this change.
     pub position: Position,
     pub key: Key,
     /// The new value; none if the key was deleted.
@@ -30,7 +31,8 @@ pub struct Change {
 }
 
 impl Change {
-    /// `place` is its number among the changes of its revision, unless it is the last one.
+    /// Creates a change from an event. `place` is its number among the changes of its revision, or `None` for the last
+    /// one.
     pub(crate) fn new(event: &Event, place: Option<usize>) -> Self {
         let mut position = Position::after(event.revision);
         if let Some(place) = place.and_then(|it| it.try_into().ok()) {
@@ -48,7 +50,7 @@ impl Change {
     }
 }
 
-/// Changes that several watchers may get.
+/// A piece of a batch of changes, with its cached encodings. Several watchers may share it.
 #[derive(Debug, Default)]
 pub struct Changes {
     pub(crate) all: Vec<Change>,
@@ -65,23 +67,24 @@ impl Changes {
         self.bytes >= PIECE_BYTES
     }
 
-    /// About how many bytes [`Changes::encoded`] would read; 0 once it has run.
+    /// About how many bytes [`Changes::encoded`] would have to encode; 0 once the encoding is cached.
     pub fn bytes_to_encode(&self) -> usize {
         self.encoded.get().map_or(self.bytes, |_| 0)
     }
 
-    /// What `encode` makes of them, in order. It runs for the first watcher only.
+    /// The changes as encoded by `encode`. The result is cached, so `encode` runs only for the first watcher.
     pub fn encoded(&self, encode: impl FnOnce(&[Change]) -> Bytes) -> Bytes {
         self.encoded.get_or_init(|| encode(&self.all)).clone()
     }
 
-    /// The same compressed, also for the first watcher only.
+    /// The encoded changes, compressed. The result is cached, so only the first watcher pays for it.
     pub async fn deflated(&self, encode: impl FnOnce(&[Change]) -> Bytes) -> &Deflated {
         self.deflated.get_or_init(|| Deflated::of(self.encoded(encode))).await
     }
 }
 
-/// Changes that wait for a watcher. Those that it shares go with their batch, so a watcher that stalls keeps none alive.
+/// Changes that are queued for a watcher. Shared pieces are held weakly and dropped with their batch, so that a stalled
+/// watcher keeps none alive.
 pub(crate) enum Piece {
     Shared(Weak<Changes>),
     Own(Arc<Changes>),
@@ -102,18 +105,18 @@ struct Selections {
     bytes: usize,
 }
 
-/// All changes after those of the batch before, up to a revision.
+/// All changes since the previous batch, up to a revision.
 pub(crate) struct Batch {
     pub(crate) up_to: Revision,
     pub(crate) bytes: usize,
-    /// In the order of their keys.
+    /// The batch's changes, sorted by key.
     changes: Vec<Change>,
     first: Option<Position>,
     selections: Mutex<Selections>,
 }
 
 impl Batch {
-    /// `events` are whole revisions, in order.
+    /// Builds a batch from `events`, which must be whole revisions in order.
     pub(crate) fn new(events: &[Event], up_to: Revision) -> Self {
         let mut changes = Vec::with_capacity(events.len());
         for together in events.chunk_by(|a, b| a.revision == b.revision) {
@@ -156,7 +159,7 @@ impl Batch {
     }
 }
 
-/// The changes after a position, in the order in which they happened.
+/// Splits the changes after a position into pieces, in the order in which they happened.
 fn pieces(changes: &[Change], after: Position) -> Vec<Arc<Changes>> {
     let mut changes: Vec<&Change> = changes.iter().filter(|it| it.position > after).collect();
     changes.sort_unstable_by_key(|change| change.position);

@@ -1,4 +1,4 @@
-//! Why a request for keys failed. Each is a sentence for the user.
+//! The errors of requests for keys, with messages for the user.
 
 use portolan_consensus::documents::DocumentError;
 use portolan_consensus::{Error as StoreError, Key, Revision, WatchError};
@@ -12,7 +12,7 @@ pub enum KvError {
     /// A field of the request is wrong.
     #[error("{message}")]
     Invalid {
-        /// The field.
+        /// The name of the invalid field.
         at: &'static str,
         message: Message,
     },
@@ -20,7 +20,7 @@ pub enum KvError {
     #[error("there is no lease {0}: it has expired, was revoked, or never existed")]
     #[message("kv-no-lease-expired-revoked-never", lease)]
     NoLease(LeaseId),
-    /// Others changed what a transaction had read, each time that it was tried.
+    /// On every attempt, another client changed a key that the transaction had read.
     #[error("the key {0:?} changes too often: the transaction has changed nothing; try again")]
     #[message("kv-key-changes-too-often", key)]
     Contended(Key),
@@ -34,13 +34,13 @@ pub enum KvError {
         /// The oldest revision from which a watch can begin.
         oldest: Revision,
     },
-    /// The state that a page needs is no longer kept.
+    /// The revision of the store that a further page needs is no longer kept.
     #[error(
         "this member no longer has the keys as of revision {0}: begin again with the first page"
     )]
     #[message("kv-member-no-longer-keys-revision", revision)]
     PageGone(Revision),
-    /// The revision is not reached yet.
+    /// The requested revision is later than the store's.
     #[error(
         "the store is at revision {current}, and {asked} is later: it comes from another group, or from \
          before a restore; list the keys again"

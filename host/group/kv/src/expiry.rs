@@ -1,8 +1,8 @@
-//! The leader ends leases that were not renewed.
+//! The leader expires leases that were not renewed.
 //!
-//! It measures on its monotonic clock from the moment at which it sees a renewal, which is after the client has sent
-//! it. A new leader sees all renewals anew. The command that ends a lease is guarded by that renewal, so a later one
-//! defeats it, even if it comes from a member that has long stopped to lead.
+//! The leader times a lease on its monotonic clock, from the moment at which it sees a renewal, which is after the
+//! client sent it. A new leader restarts all timers. The command that ends a lease is guarded by that renewal, so a
+//! later renewal defeats it, even if the command comes from a member that stopped leading long ago.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -18,17 +18,17 @@ use crate::error::KvError;
 use crate::kv::Kv;
 use crate::lease::{GRANTED, Lease, LeaseId, RENEWED};
 
-/// The pause after the store has failed.
+/// The delay before expiry is tried again after an error of the store.
 const RETRY: Duration = Duration::from_secs(1);
-/// How many leases are being ended at a time.
+/// How many leases may be expired concurrently.
 const AT_ONCE: usize = 256;
 
 /// When each lease ends.
 #[derive(Default)]
 struct Deadlines {
-    /// With the renewal that the deadline is counted from.
+    /// The deadline of each lease, with the revision of the renewal that it is counted from.
     of: HashMap<LeaseId, (Instant, Revision)>,
-    /// Those that are not being ended yet.
+    /// The leases whose expiry has not begun yet, ordered by deadline.
     waiting: BTreeSet<(Instant, LeaseId)>,
 }
 
@@ -45,7 +45,7 @@ impl Deadlines {
         }
     }
 
-    /// Waits for the first deadline. Dropping the future loses nothing.
+    /// Waits for the earliest deadline, and returns its lease and renewal. Cancel-safe.
     async fn next(&mut self) -> Option<(LeaseId, Revision)> {
         sleep_until(self.waiting.first()?.0).await;
         let (_, id) = self.waiting.pop_first()?;
@@ -54,7 +54,7 @@ impl Deadlines {
 }
 
 impl Kv {
-    /// Ends leases while this member leads. At `shutdown`, it ends all watches.
+    /// Expires leases while this member leads. At `shutdown`, also ends all watches.
     pub async fn run(self: Arc<Self>, shutdown: CancellationToken) {
         let work = |term: CancellationToken, worker| {
             let kv = Arc::clone(&self);
@@ -75,7 +75,7 @@ impl Kv {
         }
     }
 
-    /// Reads all leases and follows them, until something fails.
+    /// Reads all leases, then follows their changes and expires them, until an error occurs.
     async fn expire(
         self: &Arc<Self>,
         deadlines: &mut Deadlines,
@@ -107,7 +107,8 @@ impl Kv {
         }
     }
 
-    /// Gives each lease its deadline, and returns the revision that this holds for. Known deadlines stay.
+    /// Gives each stored lease a deadline, and returns the revision that was read. Deadlines that are already known are
+    /// kept.
     async fn read_all(&self, deadlines: &mut Deadlines) -> Result<Revision, KvError> {
         let state = self.member.state(Consistency::Linearizable).await?;
         let known = std::mem::take(deadlines).of;
@@ -121,14 +122,15 @@ impl Kv {
         Ok(state.revision())
     }
 
-    /// Sets a lease's deadline by its records as they are now.
+    /// Updates a lease's deadline from its current records in the store.
     fn look_at(&self, id: LeaseId, deadlines: &mut Deadlines) {
         let Some(renewed) = self.member.peek(Space::System, &id.renewed()) else {
             return deadlines.remove(id);
         };
         let renewal = renewed.modified;
         let Some(granted) = self.member.peek(Space::System, &id.granted()) else {
-            // Whoever has ended it is deleting its keys, or has died.
+            // The lease has ended, but its keys are not deleted yet. Check again soon, in case the member that is
+            // deleting them has died.
             return deadlines.set(id, Instant::now() + RETRY, renewal);
         };
         if deadlines.of.get(&id).is_some_and(|(_, known)| *known == renewal) {

@@ -1,7 +1,7 @@
 //! The one reader of changes that all watchers of a member share.
 //!
-//! A write wakes only this reader. It wakes the watchers at a bounded rate: a change that comes alone is passed on at
-//! once, and under load the batches grow with the number of watchers. It never waits for one of them.
+//! A write wakes only the shared reader, which wakes the watchers at a bounded rate. A lone change is passed on at
+//! once, and under load the batches grow with the number of watchers. The reader never waits for a watcher.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -17,25 +17,25 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::batch::Batch;
 use crate::error::KvError;
 
-/// What each watcher adds to the pause between two batches.
+/// How much each watcher adds to the pause between two batches.
 const PAUSE_PER_WATCHER: Duration = Duration::from_micros(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
-/// A batch with this many bytes of values does not wait for the end of the pause.
+/// A batch with this many bytes of values is sent without waiting for the pause between batches.
 const BATCH_BYTES: usize = 4 << 20;
 /// How far a watcher may be behind, in bytes of all changes.
 const KEPT_BYTES: usize = 32 << 20;
 /// Watchers hear at least this often that nothing has happened, or that their member has lost its group.
 pub(crate) const QUIET: Duration = Duration::from_secs(5);
 
-/// The last batches.
+/// The most recent batches of changes, from which watchers read.
 #[derive(Default)]
 pub(crate) struct RecentBatches {
     pub(crate) batches: VecDeque<Arc<Batch>>,
-    /// The number of the first of them.
+    /// The sequence number of the first batch in `batches`.
     pub(crate) first: usize,
-    /// Later batches have the changes after this revision.
+    /// The revision that the batches reach. Later batches have the changes after it.
     pub(crate) up_to: Revision,
-    /// Why no more will come.
+    /// The error that has ended the feed, once no more batches will come.
     pub(crate) end: Option<KvError>,
     bytes: usize,
 }
@@ -54,7 +54,7 @@ impl RecentBatches {
     }
 }
 
-/// The reader. It ends when this is dropped.
+/// The task that reads changes for all watchers. It ends when this is dropped.
 pub(crate) struct Feed {
     pub(crate) recent: watch::Sender<RecentBatches>,
     _reader: AbortOnDropHandle<()>,
@@ -86,7 +86,7 @@ async fn read(
     loop {
         let first = timeout(QUIET, changes.next()).await.ok().transpose()?;
         let mut events: Vec<Event> = first.into_iter().collect();
-        // It reads on during the pause, because the store's history may be shorter than that.
+        // Keep reading during the pause, because the store's history may not last as long as the pause.
         let mut pause = std::pin::pin!(sleep_until(not_before));
         let mut bytes = 0;
         while bytes < BATCH_BYTES && Instant::now() < not_before {
@@ -111,7 +111,8 @@ async fn read(
     }
 }
 
-/// A member that is cut off sees no changes. Its watchers must not take that for quiet.
+/// Returns an error once the member is cut off from its group. Such a member sees no changes, which its watchers must
+/// not mistake for a quiet store.
 async fn loses_its_group(member: &Member) -> StoreError {
     loop {
         sleep(QUIET).await;

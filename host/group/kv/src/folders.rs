@@ -1,6 +1,7 @@
-//! Keys as folders: all keys that are alike up to a delimiter count as one.
+//! Groups keys into folders: all keys that share a prefix up to a delimiter are listed as one.
 
-/// The folder below `prefix` that a key is in, with the delimiter at its end. Without a delimiter there are none.
+/// The folder below `prefix` that a key is in, with the delimiter at its end. `None` if `delimiter` is empty or not in
+/// the rest of the key.
 pub(crate) fn folder_of<'a>(key: &'a str, prefix: &str, delimiter: &str) -> Option<&'a str> {
     if delimiter.is_empty() {
         return None;
@@ -9,10 +10,10 @@ pub(crate) fn folder_of<'a>(key: &'a str, prefix: &str, delimiter: &str) -> Opti
     key.get(..prefix.len() + at + delimiter.len())
 }
 
-/// The least text that sorts after all that begin with `prefix`; none if there is no such text.
+/// The smallest string that sorts after every string that begins with `prefix`; `None` if there is none.
 pub(crate) fn after_all(prefix: &str) -> Option<String> {
     let mut text = prefix.trim_end_matches(char::MAX).to_owned();
-    // UTF-8 sorts like the characters, and a range of them skips the surrogates.
+    // UTF-8 bytes sort like their characters, and a range of `char` skips the surrogates.
     let next = (text.pop()?..=char::MAX).nth(1)?;
     text.push(next);
     Some(text)

@@ -1,7 +1,7 @@
 //! gzip (RFC 1952) from pieces that are compressed once for many streams.
 //!
-//! Each piece is whole blocks of DEFLATE (RFC 1951) that refer to nothing before them. So it fits into any stream, and
-//! its reader gets all of it without waiting for the next one.
+//! Each piece consists of whole DEFLATE blocks (RFC 1951) that refer to nothing before them. So a piece fits into any
+//! stream, and its reader can decompress all of it without waiting for the next.
 
 use std::io::{self, Write as _};
 
@@ -11,12 +11,12 @@ use flate2::Compression;
 use flate2::write::DeflateEncoder;
 use tokio::task::spawn_blocking;
 
-/// A shorter text is not worth the start of a compressor.
+/// Text shorter than this is stored uncompressed, because starting a compressor would cost more than it saves.
 const MIN_COMPRESSED: usize = 1 << 10;
-/// The lowest level that fits its codes to the text.
+/// The lowest compression level that uses dynamic Huffman codes.
 const LEVEL: Compression = Compression::new(2);
 
-/// One piece.
+/// A piece of text, compressed so that it can be added to any gzip stream.
 #[derive(Debug)]
 pub struct Deflated {
     blocks: Bytes,
@@ -25,7 +25,7 @@ pub struct Deflated {
 }
 
 impl Deflated {
-    /// Compresses a text on another thread, because heartbeats share the caller's.
+    /// Compresses a text on a blocking thread, because Raft's heartbeats share the caller's thread.
     pub async fn of(text: Bytes) -> Self {
         let mut compressed = None;
         if text.len() >= MIN_COMPRESSED {
@@ -46,7 +46,7 @@ fn compress(text: &[u8]) -> io::Result<Bytes> {
     Ok(encoder.flush_finish()?.into())
 }
 
-/// Blocks without compression.
+/// Wraps a text in stored (uncompressed) DEFLATE blocks.
 fn store(text: &[u8]) -> Bytes {
     let block = |part: &[u8]| {
         let [low, high] = (part.len() as u16).to_le_bytes();
@@ -55,7 +55,7 @@ fn store(text: &[u8]) -> Bytes {
     text.chunks(u16::MAX.into()).flat_map(block).collect()
 }
 
-/// The sums of what one stream has sent.
+/// The running CRC and length of the text that one gzip stream has sent.
 #[derive(Default)]
 pub struct GzipStream {
     crc: Hasher,
@@ -63,7 +63,7 @@ pub struct GzipStream {
 }
 
 impl GzipStream {
-    /// What every stream begins with: no name, no time, an unknown system.
+    /// The gzip header of every stream: no file name, no time, an unknown system.
     pub const HEADER: &[u8] = &[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
 
     /// The bytes to send for the next piece.
@@ -73,7 +73,7 @@ impl GzipStream {
         piece.blocks.clone()
     }
 
-    /// The bytes that end it.
+    /// The bytes that end the stream: a final block and the gzip trailer.
     pub fn finish(self) -> Bytes {
         const LAST_BLOCK: &[u8] = &[1, 0, 0, 0xff, 0xff];
         let [crc, length] = [self.crc.finalize(), self.text_bytes as u32].map(u32::to_le_bytes);

@@ -9,11 +9,11 @@ use crate::lease::LeaseId;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Item {
     pub key: Key,
-    /// The bytes as they were put.
+    /// The key's value, exactly as it was written.
     pub value: Bytes,
-    /// When they were put.
+    /// The revision at which the value was written.
     pub revision: Revision,
-    /// The lease with which the key ends.
+    /// The lease whose end deletes the key.
     pub lease: Option<LeaseId>,
 }
 

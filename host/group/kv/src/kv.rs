@@ -1,4 +1,4 @@
-//! The users' keys on one member.
+//! The users' key-value service on one member.
 
 use std::sync::{Arc, Weak};
 
@@ -12,12 +12,12 @@ use crate::feed::Feed;
 use crate::item::Item;
 use crate::pinned::Pinned;
 
-/// The users' keys. Any member serves all of it.
+/// The users' key-value service. Any member serves all of its operations.
 #[derive(Clone)]
 pub struct Kv {
     pub(crate) member: Member,
     pub(crate) pinned: Arc<Pinned>,
-    /// It runs while it has watchers.
+    /// The shared reader of changes, which runs only while there are watchers.
     pub(crate) feed: Arc<Mutex<Weak<Feed>>>,
     pub(crate) watchers: IntGauge,
     pub(crate) leases: IntGauge,
@@ -26,10 +26,10 @@ pub struct Kv {
 }
 
 impl Kv {
-    /// The keys of this member's group.
+    /// Creates the key-value service on top of this member.
     ///
     /// # Errors
-    /// If the registry has its metrics already.
+    /// If this service's metrics are already in the registry.
     pub fn new(member: Member, registry: &Registry) -> Result<Arc<Self>, prometheus::Error> {
         let gauge = |name: &str, help: &str| {
             let gauge = IntGauge::new(name, help)?;
@@ -45,7 +45,7 @@ impl Kv {
         }))
     }
 
-    /// The same, read and written through another handle.
+    /// A copy of this service that reads and writes through another `Member` handle.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         Self { member: member.clone(), ..self.clone() }

@@ -7,8 +7,8 @@
 //! | `leases/keys/{id}/{key}` | empty | together with the key |
 //! | `leases/of/{key}` | the id | together with the key |
 //!
-//! The last two count only while they have the key's revision. So any other write takes a key from its lease, without
-//! knowing of leases.
+//! The records `leases/keys/…` and `leases/of/…` count only while they have the same revision as their key. So any
+//! other write to a key detaches it from its lease, without having to know about leases.
 
 use std::fmt;
 use std::str::FromStr;
@@ -22,14 +22,14 @@ use serde::{Deserialize, Serialize};
 pub(crate) const GRANTED: &str = "leases/granted/";
 pub(crate) const RENEWED: &str = "leases/renewed/";
 
-/// Keeps keys for as long as it is renewed.
+/// A lease. Its keys exist for as long as it is renewed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Lease {
-    /// Its id.
+    /// The id of the lease.
     pub id: LeaseId,
-    /// It lasts at least this long after the last acknowledged keep-alive was sent. Seconds.
+    /// The time to live in seconds. The lease lasts at least this long after the last acknowledged keep-alive was sent.
     pub ttl_s: u32,
-    /// The name of the token that has asked for it.
+    /// The name of the token that has requested the lease.
     pub holder: String,
 }
 
@@ -57,19 +57,19 @@ impl LeaseId {
         format!("{RENEWED}{self}")
     }
 
-    /// The prefix of the records that list its keys.
+    /// The key prefix of the records that list this lease's keys.
     pub(crate) fn keys(self) -> String {
         format!("leases/keys/{self}/")
     }
 
-    /// The lease of a key that has this record.
+    /// The lease that a key with this record is attached to, if any.
     pub(crate) fn of(state: &State, key: &str, record: &Record) -> Option<Self> {
         let mark = state.get(Space::System, &lease_of(key));
         let mark = mark.filter(|mark| mark.modified == record.modified)?;
         str::from_utf8(&mark.value).ok()?.parse().ok()
     }
 
-    /// Gives it a key that the transaction puts.
+    /// Adds the records that attach `key` to this lease. The same transaction must put the key.
     pub(crate) fn attach(self, txn: Txn, key: &str) -> Txn {
         txn.put(Space::System, self.keys() + key, "").put(
             Space::System,
@@ -79,7 +79,7 @@ impl LeaseId {
     }
 }
 
-/// The record that names a key's lease.
+/// The key of the record that names a key's lease.
 pub(crate) fn lease_of(key: &str) -> String {
     format!("leases/of/{key}")
 }

@@ -15,7 +15,7 @@ impl Kv {
     /// Grants a lease.
     ///
     /// # Errors
-    /// [`KvError::Invalid`] for a time that is zero or longer than a year, and the store's.
+    /// [`KvError::Invalid`] for a time that is zero or longer than a year, and any error of the store.
     pub async fn grant(&self, ttl_s: u32, holder: &str) -> Result<Lease, KvError> {
         if !(1..=Lease::MAX_TTL_S).contains(&ttl_s) {
             let message = message!(
@@ -41,10 +41,10 @@ impl Kv {
         all.map(|(key, record)| Ok(decode(&key, &record.value)?)).collect()
     }
 
-    /// One lease.
+    /// Reads one lease.
     ///
     /// # Errors
-    /// [`KvError::NoLease`], and the store's.
+    /// [`KvError::NoLease`], and any error of the store.
     pub async fn lease(&self, id: LeaseId) -> Result<Lease, KvError> {
         let key = id.granted();
         let record = self.member.get(Space::System, &key, Consistency::Linearizable);
@@ -52,7 +52,7 @@ impl Kv {
         Ok(decode(&key, &record.value)?)
     }
 
-    /// The keys that end with a lease.
+    /// The keys that are attached to a lease.
     pub async fn keys_of(&self, id: LeaseId) -> Result<Vec<Key>, KvError> {
         let state = self.member.state(Consistency::Linearizable).await?;
         let prefix = id.keys();
@@ -63,10 +63,10 @@ impl Kv {
         Ok(keys.map(|(key, _)| key).collect())
     }
 
-    /// Lets a lease that this member has shown last for its whole time again.
+    /// Renews a lease, which was read from this member, for its whole time to live.
     ///
     /// # Errors
-    /// [`KvError::NoLease`] if it has ended, and the store's.
+    /// [`KvError::NoLease`] if the lease has ended, and any error of the store.
     pub async fn keep_alive(&self, &Lease { id, .. }: &Lease) -> Result<(), KvError> {
         let granted = self.member.peek(Space::System, &id.granted());
         let granted = granted.ok_or(KvError::NoLease(id))?;
@@ -81,14 +81,15 @@ impl Kv {
         }
     }
 
-    /// Ends a lease now, and returns when its keys are deleted. If this is interrupted, the leader completes it.
+    /// Ends a lease now, and returns when its keys are deleted. If this is interrupted, the leader completes the
+    /// deletion.
     pub async fn revoke(&self, id: LeaseId) -> Result<(), KvError> {
         Ok(self.end(id, Txn::new()).await?)
     }
 
     /// Ends a lease if the guards of `condition` hold. It only deletes, so it works in a full store.
     pub(crate) async fn end(&self, id: LeaseId, condition: Txn) -> Result<(), StoreError> {
-        // From here on, the lease gets no more keys and no keep-alive.
+        // Delete the grant first. From then on, the lease accepts no more keys and no keep-alive.
         let end = condition.delete(Space::System, id.granted());
         self.member.txn(end).await?;
         loop {
@@ -97,7 +98,8 @@ impl Kv {
                 return Ok(());
             }
             match self.member.txn(sweep(&state, id)).await {
-                // A key that was written meanwhile has left the lease, so this ends.
+                // Retry if a key was written meanwhile. That write has detached the key from the lease, so the loop
+                // terminates.
                 Ok(_) | Err(StoreError::GuardFailed { .. }) => {}
                 Err(error) => return Err(error),
             }
@@ -105,7 +107,8 @@ impl Kv {
     }
 }
 
-/// Deletes the next keys of a lease that has ended and, with the last of them, its last record.
+/// The transaction that deletes the next keys of an ended lease. With the last keys, it also deletes the lease's last
+/// record.
 fn sweep(state: &State, id: LeaseId) -> Txn {
     let prefix = id.keys();
     let mut listed = state.range(Space::System, &prefix, "");

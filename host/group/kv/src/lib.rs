@@ -1,10 +1,11 @@
 //! The users' keys, with all that coordination needs: transactions, pages as of one revision, watches and leases.
 //!
-//! All of it rests on the store's one command, changes under guards, so the log has no entry of a new kind.
+//! Everything here is built on the store's one command, a guarded transaction, so the Raft log needs no new kind of
+//! entry.
 //! - A *transaction* (`txn`) is decided on one state, and committed if what it has read is unchanged.
 //! - *Pages* (`pages`) come from a state that the member keeps for a while. They can show keys as `folders`.
-//! - *Watchers* (`watcher`) share one reader of the changes (`feed`), which hands them out in batches (`batch`),
-//!   each compressed once (`gzip`).
+//! - *Watchers* (`watcher`) share one reader of the changes (`feed`), which hands them out in batches (`batch`), each
+//!   compressed once (`gzip`).
 //! - A *lease* (`lease`, `leases`) is renewed by a write, and ended by a write of the leader (`expiry`).
 
 #![forbid(unsafe_code)]

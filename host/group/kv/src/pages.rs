@@ -10,40 +10,40 @@ use crate::kv::Kv;
 /// A page ends early when it has this many bytes.
 const PAGE_BYTES: usize = 4 << 20;
 
-/// Which keys a page has.
+/// A request for one page of a list of keys.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Listing<'a> {
-    /// Those that begin with this.
+    /// Only keys that begin with this prefix are listed.
     pub prefix: &'a str,
-    /// From this one on.
+    /// The key at which the page starts.
     pub start: &'a str,
-    /// Keys that have this after the prefix are listed as one folder. Empty for none.
+    /// Keys that contain this delimiter after the prefix are grouped into folders. Empty for no folders.
     pub delimiter: &'a str,
-    /// At most this many, counting folders.
+    /// The most keys and folders on the page.
     pub limit: usize,
-    /// Whether the values are not sent, and so do not fill the page.
+    /// Whether the values are left out of the answer, and so do not count towards the page's size.
     pub keys_only: bool,
-    /// The revision of the first page; none for the present.
+    /// The revision of the list's first page; `None` for the current revision.
     pub revision: Option<Revision>,
-    /// How fresh the first page is.
+    /// The consistency with which the first page is read.
     pub consistency: Consistency,
 }
 
-/// A part of a list.
+/// One page of a list of keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page {
-    /// The revision that it shows.
+    /// The revision of the store that the page shows.
     pub revision: Revision,
-    /// In the order of their keys.
+    /// The keys on the page with their values, sorted by key.
     pub items: Vec<Item>,
-    /// In order. Each ends in the delimiter.
+    /// The folders on the page, sorted. Each ends in the delimiter.
     pub folders: Vec<String>,
     /// The first key of the next page, if there is one.
     pub next: Option<Key>,
 }
 
 impl Page {
-    /// A folder costs one lookup, however many keys it has.
+    /// Fills the page with keys and folders. A folder costs one lookup, however many keys it has.
     fn fill(&mut self, state: &State, listing: Listing<'_>) {
         let (mut bytes, mut resume) = (0, Some(listing.start.to_owned()));
         while let Some(start) = resume.take() {
@@ -71,7 +71,7 @@ impl Kv {
     /// Reads one page.
     ///
     /// # Errors
-    /// [`KvError::PageGone`] and [`KvError::Future`] for a revision that cannot be shown, and the store's.
+    /// [`KvError::PageGone`] and [`KvError::Future`] for a revision that cannot be shown, and any error of the store.
     pub async fn list(&self, listing: Listing<'_>) -> Result<Page, KvError> {
         let state = match listing.revision {
             Some(revision) => self.state_at(revision, listing).await?,
@@ -90,8 +90,8 @@ impl Kv {
         Ok(page)
     }
 
-    /// A state in which the listed keys are as they were at a revision. The present one serves if they have not
-    /// changed since, so that other members can mostly continue a list.
+    /// A state in which the listed keys are as they were at the revision `asked`. The current state is used if they
+    /// have not changed since, so that another member can usually continue a list.
     async fn state_at(&self, asked: Revision, listing: Listing<'_>) -> Result<State, KvError> {
         if let Some(state) = self.pinned.get(asked) {
             return Ok(state);

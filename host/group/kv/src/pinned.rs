@@ -1,4 +1,4 @@
-//! States that are kept for the next page of a list.
+//! Snapshots of the store that are kept for the next page of a list.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,10 +11,10 @@ use tokio_util::task::AbortOnDropHandle;
 
 /// How long a client has to ask for the next page.
 const KEPT_FOR: Duration = Duration::from_secs(60);
-/// The most states. Each holds the memory of what has been overwritten since.
+/// The most snapshots that are kept. Each keeps alive the memory of all data that has been overwritten since.
 const MOST: usize = 64;
 
-/// Each state, with the task that drops it.
+/// The kept snapshots by revision, each with the task that drops it after a while.
 #[derive(Default)]
 pub(crate) struct Pinned(Mutex<BTreeMap<Revision, (State, AbortOnDropHandle<()>)>>);
 
@@ -31,7 +31,8 @@ impl Pinned {
         });
         let mut all = self.0.lock();
         all.insert(revision, (state, AbortOnDropHandle::new(expiry)));
-        // Clients that only read first pages must not push out a long export, so one from the middle goes.
+        // Evict a snapshot from the middle, so that clients that only read first pages cannot push out that of a long
+        // export.
         if all.len() > MOST
             && let Some(middle) = all.keys().nth(MOST / 2).copied()
         {

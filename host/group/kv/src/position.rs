@@ -1,27 +1,28 @@
-//! A place in the history of changes, from which a watch can resume at any member.
+//! A position in the history of changes, from which a watch can resume at any member.
 
 use std::fmt;
 use std::str::FromStr;
 
 use portolan_consensus::Revision;
 
-/// As text, `12` is after all changes of revision 12, and `12.3` after its first three.
+/// A position in the history of changes. As text, `12` is after all changes of revision 12, and `12.3` after its first
+/// three.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
     pub revision: Revision,
-    /// How many of its changes lie before, counting those of all keys.
+    /// How many changes of `revision` lie before this position, counting the changes of all keys.
     pub(crate) changes: u32,
 }
 
 impl Position {
     const ALL: u32 = u32::MAX;
 
-    /// After all changes of a revision.
+    /// The position after all changes of a revision.
     pub fn after(revision: Revision) -> Self {
         Self { revision, changes: Self::ALL }
     }
 
-    /// The last revision that lies before it entirely.
+    /// The last revision whose changes all lie before this position.
     pub fn complete(self) -> Revision {
         match self.changes {
             Self::ALL => self.revision,

@@ -21,7 +21,7 @@ async fn start() -> (Arc<Kv>, TempDir) {
     (Kv::new(member, &Registry::new()).unwrap(), data)
 }
 
-/// The same keys without what `kv` has in memory, as at another member.
+/// A second service on the same store without the caches of `kv`, as another member would have.
 fn elsewhere(kv: &Kv) -> Arc<Kv> {
     Kv::new(kv.member.clone(), &Registry::new()).unwrap()
 }
@@ -65,7 +65,7 @@ async fn changes(watcher: &mut Watcher, count: usize) -> Vec<Change> {
 }
 
 #[tokio::test]
-async fn clients_that_count_together_lose_no_step() {
+async fn concurrent_increments_lose_no_update() {
     let (kv, _data) = start().await;
     run(&kv, [put("n", vec![0])]).await.unwrap();
     let count = async || {
@@ -185,7 +185,7 @@ async fn a_lease_takes_only_its_own_keys_along_and_leaves_nothing_behind() {
     }
     let longest = "k".repeat(4096);
     run(&kv, [put("0/0", ""), leased("0/1", &other), leased(&longest, &lease)]).await.unwrap();
-    // As the KV contract writes, which knows no leases.
+    // Write as the KV contract does, which knows no leases.
     kv.member.txn(Txn::new().put(Space::User, "0/2", "")).await.unwrap();
     assert_eq!(kv.keys_of(lease.id).await.unwrap().len(), 298);
 

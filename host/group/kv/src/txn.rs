@@ -22,11 +22,11 @@ const MAX_READ: usize = 16 << 20;
 /// If all comparisons hold, the steps of `then` happen, otherwise those of `otherwise`.
 #[derive(Debug, Clone, Default)]
 pub struct Transaction {
-    /// The conditions.
+    /// The comparisons that decide which branch runs.
     pub compare: Vec<Comparison>,
-    /// What happens if all hold.
+    /// The steps that run if all comparisons hold.
     pub then: Vec<KeyOperation>,
-    /// What happens if one does not.
+    /// The steps that run if any comparison fails.
     pub otherwise: Vec<KeyOperation>,
 }
 
@@ -34,14 +34,14 @@ pub struct Transaction {
 #[derive(Debug, Clone)]
 pub struct Comparison(pub Key, pub Expectation);
 
-/// What a key is expected to be like.
+/// The condition that a comparison checks on a key.
 #[derive(Debug, Clone)]
 pub enum Expectation {
-    /// It was last put at this revision; zero if it does not exist.
+    /// The key was last written at this revision; zero means that it does not exist.
     Revision(Revision),
-    /// It has this value.
+    /// The key has this value.
     Value(Bytes),
-    /// It exists, or does not.
+    /// The key exists (`true`), or does not (`false`).
     Exists(bool),
 }
 
@@ -50,7 +50,7 @@ pub enum Expectation {
 pub enum KeyOperation {
     /// Reads a key as it was before the transaction.
     Get(Key),
-    /// Sets a key's value, and the lease with which it ends.
+    /// Sets a key's value and, optionally, the lease whose end deletes the key.
     Put(Key, Bytes, Option<LeaseId>),
     /// Deletes a key, if it exists.
     Delete(Key),
@@ -61,7 +61,7 @@ pub enum KeyOperation {
 pub struct Outcome {
     /// Whether all comparisons held.
     pub succeeded: bool,
-    /// The revision of its changes; without any, the revision that it has read.
+    /// The revision of the transaction's changes; if it made none, the revision that it read.
     pub revision: Revision,
     /// What each [`KeyOperation::Get`] has found, in order.
     pub items: Vec<Option<Item>>,
@@ -71,11 +71,13 @@ impl Kv {
     /// Carries a transaction out.
     ///
     /// # Errors
-    /// [`KvError::Invalid`], [`KvError::NoLease`] and [`KvError::Contended`] have changed nothing. And the store's.
+    /// [`KvError::Invalid`], [`KvError::NoLease`] and [`KvError::Contended`], after which nothing has changed; and any
+    /// error of the store.
     pub async fn transact(&self, transaction: &Transaction) -> Result<Outcome, KvError> {
         transaction.check()?;
         let mut contention = Contention::default();
-        // The guards prove that the state was fresh enough, so a transaction that writes mostly needs one round.
+        // Start with a stale read. The guards prove at commit that it was fresh enough, so a transaction that writes
+        // usually needs only one round of Raft.
         let mut consistency = Consistency::Stale;
         loop {
             let decided = transaction.decide(&self.member.state(consistency).await?);
@@ -152,7 +154,8 @@ impl Transaction {
         Ok(())
     }
 
-    /// The outcome in this state, and its changes under guards for all that it has read.
+    /// Evaluates the transaction on this state. Returns its outcome, and its changes with guards on every key that it
+    /// has read.
     fn decide(&self, state: &State) -> Result<(Outcome, Txn), KvError> {
         let unchanged = |txn: Txn, key: &Key| {
             txn.guard(Space::User, key.clone(), state.modified(Space::User, key))
@@ -214,7 +217,7 @@ fn attach(txn: Txn, state: &State, key: &str, lease: Option<LeaseId>) -> Result<
     Ok(id.attach(txn, key).guard(Space::System, id.granted(), granted.modified))
 }
 
-/// Deletes the records that a change of the key makes void, so that they do not pile up under a long lease.
+/// Deletes the lease records that a change of the key makes obsolete, so that they do not pile up under a long lease.
 fn detach(txn: Txn, state: &State, key: &Key) -> Txn {
     match Item::find(state, key).and_then(|item| item.lease) {
         Some(id) => txn.delete(Space::System, id.keys() + key).delete(Space::System, lease_of(key)),

@@ -1,4 +1,4 @@
-//! One watch: every change below a prefix, once and in order, or the reason why not.
+//! A watch on a prefix. It delivers every change once and in order, or ends with an error.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,19 +19,20 @@ use crate::position::Position;
 pub enum WatchUpdate {
     /// Keys have changed.
     Changes(Arc<Changes>),
-    /// It has all changes up to here. This comes first, and then whenever it has been quiet for some seconds.
+    /// The watcher has received all changes up to this position. Sent first, and then whenever nothing has changed for
+    /// some seconds.
     Progress(Position),
 }
 
 /// A watch of one prefix.
 pub struct Watcher {
     prefix: String,
-    /// Where it is when `queue` is empty.
+    /// The position that the watcher will have reached once `queue` is empty.
     position: Position,
     queue: VecDeque<Piece>,
-    /// What it is told before the queue.
+    /// A progress update to deliver before the queued changes.
     progress: Option<Position>,
-    /// The store's history, and up to where it is read before the feed takes over.
+    /// A reader of the store's history, and the revision up to which it is used before the shared feed takes over.
     past: Option<(Watch, Revision)>,
     last_update: Instant,
     recent: watch::Receiver<RecentBatches>,
@@ -44,8 +45,8 @@ impl Kv {
     /// Watches the keys that begin with `prefix`, after a position or from now on.
     ///
     /// # Errors
-    /// [`KvError::Compacted`] and [`KvError::Future`] for a position that is not in this member's history, and the
-    /// store's.
+    /// [`KvError::Compacted`] and [`KvError::Future`] for a position that is not in this member's history, and any
+    /// error of the store.
     pub async fn watch(&self, prefix: String, after: Option<Position>) -> Result<Watcher, KvError> {
         let current = self.member.state(Consistency::Linearizable).await?.revision();
         let position = after.unwrap_or(Position::after(current));
@@ -77,7 +78,7 @@ impl Kv {
         Ok(watcher)
     }
 
-    /// The feed that runs, or a new one.
+    /// The running feed of changes, or a new one that starts at `revision`.
     fn feed_from(&self, revision: Revision) -> Arc<Feed> {
         let mut known = self.feed.lock();
         let running = known.upgrade().filter(|feed| feed.recent.borrow().end.is_none());
@@ -90,10 +91,10 @@ impl Kv {
 }
 
 impl Watcher {
-    /// Waits for the next update. Dropping the future loses nothing.
+    /// Waits for the next update. Cancel-safe.
     ///
     /// # Errors
-    /// Why the watch has ended. Another one can begin after the last change that this one has returned.
+    /// The reason why the watch has ended. A new watch can begin after the last change that this one has returned.
     pub async fn next(&mut self) -> Result<WatchUpdate, KvError> {
         loop {
             if let Some(update) = self.next_update()? {
@@ -119,7 +120,7 @@ impl Watcher {
         Ok(changes.transpose()?.map(WatchUpdate::Changes))
     }
 
-    /// Queues one piece of the history. It copies only the changes of its own keys.
+    /// Queues the next piece of the store's history. Only changes of the watched keys are copied.
     fn read_past(&mut self) -> Result<(), KvError> {
         let Some((history, up_to)) = &mut self.past else {
             return Ok(());

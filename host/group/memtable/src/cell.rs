@@ -1,4 +1,4 @@
-//! One row as bytes: its difference from the sample of its leaf.
+//! Encodes one row as bytes (a *cell*): its difference from the sample row of its leaf.
 
 #![allow(clippy::expect_used, reason = "it reads only what it has written in this process")]
 
@@ -9,37 +9,40 @@ use bytes::Bytes;
 use lz4_flex::block::{compress, compress_with_dict, decompress_with_dict};
 use serde::{Deserialize, Serialize};
 
-/// A value that takes more room keeps its own allocation, which the copies of its leaf share with whoever has put it.
+/// The largest stored value that is kept inside its cell. A larger one keeps its own allocation, which copies of its
+/// leaf share with the writer.
 const MAX_INLINE: usize = 160;
-/// A longer value repeats itself, and is compressed without the sample.
+/// The longest value that is compressed with the sample as dictionary. A longer value repeats itself enough to compress
+/// alone.
 const MAX_SAMPLED: usize = 1 << 10;
-/// A longer value would take too long to compress, and to read.
+/// The longest value that is compressed. A longer one would take too long to compress and to read.
 const MAX_COMPRESSED: usize = 128 << 10;
 
-/// When a row was written.
+/// The revisions at which a row was created and last written.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Revisions {
-    /// For the first time.
+    /// The revision at which the row was first written.
     pub created: u64,
-    /// For the last time.
+    /// The revision at which the row was last written.
     pub modified: u64,
 }
 
-/// The row from which the others of a leaf differ. It need not be one of them.
+/// The reference row against which the rows of a leaf are encoded. It need not be one of them.
 #[derive(Clone, Default)]
 pub(crate) struct Sample {
     key: Box<[u8]>,
-    /// None if values are not compressed.
+    /// The sample's value, used as the compression dictionary; `None` if values are not compressed.
     value: Option<Box<[u8]>>,
 }
 
-/// The beginning of a cell. The middle of the key follows, then [`Meta`], and the value if it is inline.
+/// The header of a cell: the lengths of the three parts of its key. The middle of the key follows, then [`Meta`], and
+/// the value if it is inline.
 #[derive(Serialize, Deserialize)]
 struct KeyLengths {
-    /// Shared with the beginning of the sample's key.
+    /// The length of the prefix that the key shares with the sample's key.
     head: usize,
     middle: usize,
-    /// Shared with its end.
+    /// The length of the suffix that the key shares with the sample's key.
     tail: usize,
 }
 
@@ -52,9 +55,9 @@ struct Meta {
 #[derive(Clone, Copy, Serialize, Deserialize)]
 enum Codec {
     Plain,
-    /// LZ4, with the length of the value.
+    /// Compressed with LZ4; holds the uncompressed length.
     Lz4(usize),
-    /// The same, with the sample as its dictionary.
+    /// Compressed with LZ4, using the sample as its dictionary; holds the uncompressed length.
     Sampled(usize),
 }
 
@@ -93,7 +96,7 @@ impl Sample {
         Encoded { cell, apart }
     }
 
-    /// The same row for this sample. A value that does not depend on the old sample is not touched.
+    /// Encodes a row again for this sample. A value that does not depend on the old sample is not touched.
     pub(crate) fn recode(&self, old: &Cell<'_>) -> Encoded {
         let (key, (meta, inline)) = (old.key(), old.meta());
         let is_sampled = match meta.codec {
@@ -134,7 +137,7 @@ impl Sample {
     }
 }
 
-/// A cell that is read as far as its key.
+/// An encoded row whose key has been located. The rest is decoded on demand.
 pub(crate) struct Cell<'a> {
     sample: &'a Sample,
     key: [&'a [u8]; 3],
@@ -151,7 +154,7 @@ impl Cell<'_> {
         String::from_utf8(self.key()).expect("keys are text")
     }
 
-    /// Compares its key with another one.
+    /// Compares the cell's key with another key.
     pub(crate) fn compare(&self, mut other: &[u8]) -> Ordering {
         for part in self.key {
             let (facing, rest) = other.split_at(part.len().min(other.len()));

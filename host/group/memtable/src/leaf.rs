@@ -1,4 +1,4 @@
-//! Some neighbouring rows, in one allocation.
+//! A leaf of the table: some neighbouring rows, packed into one allocation.
 
 use std::cmp::Ordering;
 use std::iter::zip;
@@ -17,44 +17,44 @@ pub(crate) const MAX_ROWS: usize = 64;
 pub struct Row<'a>(Cell<'a>);
 
 impl Row<'_> {
-    /// Its key.
+    /// The row's key.
     pub fn key(&self) -> String {
         self.0.text_of_key()
     }
 
-    /// When it was written.
+    /// The revisions at which the row was created and last written.
     pub fn revisions(&self) -> Revisions {
         self.0.revisions()
     }
 
-    /// The length of its value, in bytes.
+    /// The length of the row's value, in bytes.
     pub fn value_len(&self) -> usize {
         self.0.value_len()
     }
 
-    /// Its value. A long one that is not compressed shares the table's bytes.
+    /// The row's value. A long value that is not compressed is shared with the table and not copied.
     pub fn value(&self) -> Bytes {
         self.0.value()
     }
 }
 
-/// Rows in the order of their keys. No part has spare capacity.
+/// Packed rows in the order of their keys. None of its buffers has spare capacity.
 #[derive(Clone)]
 pub(crate) struct Leaf {
-    /// One byte of each key's hash. A binary search would wait for the memory at each step.
+    /// One byte of each key's hash, which a lookup scans. A binary search would take a cache miss at each step.
     fingerprints: [u8; MAX_ROWS + 1],
     sample: Sample,
     cells: Box<[u8]>,
-    /// Where each cell ends.
+    /// The offset in `cells` at which each cell ends.
     ends: Box<[u32]>,
-    /// For each row, its value unless that is inline. Empty if all are.
+    /// For each row, its value unless that is stored inline. Empty if all values are inline.
     apart: Box<[Option<Bytes>]>,
     /// How many rows were replaced since the sample was taken.
     replaced: usize,
 }
 
 impl Leaf {
-    /// Takes the values of at most [`MAX_ROWS`] rows, whose keys ascend.
+    /// Builds a leaf from at most [`MAX_ROWS`] rows with ascending keys, taking their values.
     pub(crate) fn of(rows: &mut [NewRow], compresses: bool) -> Self {
         let sample = rows.get(rows.len() / 2).map_or_else(Sample::default, |row| {
             Sample::new(row.key.as_bytes(), compresses.then_some(&row.value))
@@ -79,7 +79,7 @@ impl Leaf {
         let ends = rows.iter().map(append).collect();
         let mut apart = Vec::new();
         if rows.iter().any(|it| it.apart.is_some()) {
-            // Not collected, which would keep the room of `rows`.
+            // Do not use `collect`, which would reuse the larger allocation of `rows`.
             apart.reserve_exact(rows.len());
             apart.extend(rows.into_iter().map(|it| it.apart));
         }
@@ -95,14 +95,14 @@ impl Leaf {
         Row(self.sample.read(self.cell(at), apart))
     }
 
-    /// Where a key is.
+    /// The index of a key in this leaf.
     pub(crate) fn find(&self, key: &str) -> Option<usize> {
         let wanted = fingerprint(key);
         let mut alike = (0..self.len()).filter(|at| self.fingerprints[*at] == wanted);
         alike.find(|at| self.row(*at).0.compare(key.as_bytes()).is_eq())
     }
 
-    /// How many of its keys are less than this one.
+    /// How many keys of this leaf are less than `key`.
     pub(crate) fn rank(&self, key: &str) -> usize {
         let (mut low, mut high) = (0, self.len());
         while low < high {
@@ -128,7 +128,8 @@ impl Leaf {
         let new = self.sample.encode(key.as_bytes(), revisions, value);
         self.splice(at..at + 1, Some(new));
         self.replaced += 1;
-        // Documents change their shape together, and the sample must follow.
+        // Take a new sample once half of the rows were replaced: documents change their shape together, and an old
+        // sample would compress them badly.
         if self.sample.compresses() && self.replaced > self.len() / 2 {
             *self = self.part(0..self.len(), at);
         }
@@ -139,7 +140,7 @@ impl Leaf {
         self.splice(at..at + 1, None);
     }
 
-    /// Keeps the first half, and returns the second.
+    /// Splits the leaf: keeps the first half of its rows, and returns the second.
     pub(crate) fn split(&mut self) -> Self {
         let half = self.len() / 2;
         let second = self.part(half..self.len(), half + half / 2);
@@ -147,7 +148,7 @@ impl Leaf {
         second
     }
 
-    /// A leaf with some of these rows, and with the row at `sampled` as its sample.
+    /// A new leaf with a range of this leaf's rows, and with the row at `sampled` as its sample.
     fn part(&self, rows: Range<usize>, sampled: usize) -> Self {
         let Row(sampled) = self.row(sampled);
         let value = self.sample.compresses().then(|| sampled.value());
@@ -158,7 +159,7 @@ impl Leaf {
         Self::packed(sample, fingerprints, encoded)
     }
 
-    /// Puts a cell, or nothing, in the place of some rows.
+    /// Replaces a range of rows with one cell, or removes them.
     fn splice(&mut self, rows: Range<usize>, new: Option<Encoded>) {
         let (start, end) = (self.start(rows.start), self.start(rows.end));
         let (cell, apart) = new.map(|it| (it.cell, it.apart)).unzip();

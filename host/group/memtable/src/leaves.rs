@@ -11,11 +11,11 @@ use crate::order::{head, shared};
 /// A branch with more leaves is split. The root has no limit: ten million rows give it about a thousand branches.
 const MAX_LEAVES: usize = if cfg!(test) { 3 } else { 256 };
 
-/// Every key belongs to one leaf, so there is at least one.
+/// The ordered leaves of a table. Every key belongs to one leaf, so there is always at least one.
 #[derive(Clone)]
 pub(crate) struct Leaves(Arc<Branch<Branch<Leaf>>>);
 
-/// Where a leaf is, until one is added or removed.
+/// The position of a leaf in the tree. It is valid until a leaf is added or removed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Place {
     branch: usize,
@@ -50,7 +50,7 @@ impl Leaves {
         Arc::make_mut(&mut branch.children[place.leaf])
     }
 
-    /// Gives a new leaf the keys from `least` on, of those that belong to the one at `place`.
+    /// Inserts a leaf after the one at `place`. The new leaf takes over that leaf's key range from `least` on.
     pub(crate) fn insert_after(&mut self, place: Place, least: &str, leaf: Leaf) {
         let root = Arc::make_mut(&mut self.0);
         let branch = Arc::make_mut(&mut root.children[place.branch]);
@@ -61,7 +61,7 @@ impl Leaves {
         }
     }
 
-    /// Removes a leaf, unless it is the only one. Its keys belong to a neighbour from now on.
+    /// Removes a leaf, unless it is the only one. A neighbour takes over its key range.
     pub(crate) fn remove(&mut self, place: Place) -> Option<Arc<Leaf>> {
         let root = Arc::make_mut(&mut self.0);
         let removed = Arc::make_mut(&mut root.children[place.branch]).remove(place.leaf);
@@ -83,9 +83,10 @@ struct Branch<T> {
     children: Vec<Arc<T>>,
     /// The least key that each child but the first may have.
     bounds: Vec<SmolStr>,
-    /// The length of what all bounds begin with.
+    /// The length of the prefix that all bounds share.
     shared: usize,
-    /// The next eight bytes of each bound. A search among these reads few lines of memory, and calls nothing.
+    /// The eight bytes of each bound that follow the shared prefix. Searching these touches few cache lines, and calls
+    /// no comparison function.
     heads: Vec<u64>,
 }
 
@@ -122,7 +123,7 @@ impl<T> Branch<T> {
         }
     }
 
-    /// None for its only child, which stays.
+    /// Removes a child. Returns `None`, and removes nothing, if it is the only child.
     fn remove(&mut self, at: usize) -> Option<Arc<T>> {
         if self.bounds.is_empty() {
             return None;
@@ -132,7 +133,7 @@ impl<T> Branch<T> {
         Some(self.children.remove(at))
     }
 
-    /// Keeps the first half, and returns the second with its least key.
+    /// Splits the branch: keeps the first half of its children, and returns the second half with its least key.
     fn split(&mut self) -> (SmolStr, Self) {
         let half = self.children.len() / 2;
         let second = Self::new(self.children.split_off(half), self.bounds.split_off(half));

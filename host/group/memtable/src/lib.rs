@@ -1,8 +1,9 @@
 //! An ordered table in memory whose rows take little more room than their data, or less. Clones share their structure.
 //!
 //! Neighbouring rows are alike: they have the same folders in their keys and, if they are documents, the same fields.
-//! So a *leaf* packs some dozen of them into one allocation, each as its difference from one sample. A row is read and
-//! written without touching its neighbours. Nothing of this reaches the disk or another member.
+//! So a *leaf* packs a few dozen of them into one allocation, each as its difference from one sample row. A row is read
+//! and written without touching its neighbours. This format exists only in memory, and never reaches the disk or
+//! another member.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Rows by their keys.
+//! The table: rows ordered by their keys.
 
 use std::mem::take;
 use std::sync::Arc;
@@ -9,10 +9,10 @@ use crate::cell::Revisions;
 use crate::leaf::{Leaf, MAX_ROWS, Row};
 use crate::leaves::{Leaves, Place};
 
-/// A leaf that shrinks below this gives its rows to a neighbour.
+/// A leaf with fewer rows than this is merged into its neighbours.
 const MIN_ROWS: usize = 8;
 
-/// Rows in the order of their keys' bytes.
+/// An in-memory table of rows, in the byte order of their keys.
 #[derive(Clone)]
 pub struct Table {
     leaves: Leaves,
@@ -24,7 +24,7 @@ pub struct Table {
 pub struct NewRow {
     pub key: Arc<str>,
     pub revisions: Revisions,
-    /// As for [`Table::put`].
+    /// The row's value. As for [`Table::put`], it should not be a slice of a larger buffer.
     pub value: Bytes,
 }
 
@@ -35,7 +35,7 @@ impl Default for Table {
 }
 
 impl Table {
-    /// An empty table. If it `compresses` its values, each read of one makes a copy.
+    /// Creates an empty table. With `compresses`, values are compressed, and each read of a value makes a copy.
     pub fn new(compresses: bool) -> Self {
         Self { leaves: Leaves::new(Leaf::of(&mut [], compresses)), len: 0, compresses }
     }
@@ -45,7 +45,6 @@ impl Table {
         self.len
     }
 
-    /// Whether it has no rows.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
@@ -62,7 +61,8 @@ impl Table {
         Rows { leaves: &self.leaves, place, at: self.leaves.get(place).rank(key) }
     }
 
-    /// Writes a row. It may keep `value`, which should be no slice of a larger buffer. `revisions` gets the row that it replaces.
+    /// Writes a row. The table may keep `value`, so it should not be a slice of a larger buffer. `revisions` is called
+    /// with the row being replaced, and returns the new row's revisions.
     pub fn put(
         &mut self,
         key: &str,
@@ -76,7 +76,8 @@ impl Table {
                 let revisions = revisions(Some(leaf.row(at)));
                 self.leaves.get_mut(place).replace(at, key, revisions, value);
             }
-            // Keys that come in order, as those of a snapshot do, leave full leaves behind.
+            // Start a new leaf instead of splitting, so that keys that come in order, as a snapshot's do, leave full
+            // leaves behind.
             Err(at) if at == MAX_ROWS || leaf.len() == 0 => {
                 let row = NewRow { key: key.into(), revisions: revisions(None), value };
                 self.add_leaf(place, &mut [row]);
@@ -93,8 +94,8 @@ impl Table {
         }
     }
 
-    /// Writes rows whose keys ascend. Those that fill a leaf of their own are packed at once. `replaced` gets each key that
-    /// had a row, and the length of its old value.
+    /// Writes rows with ascending keys. Runs that fill a whole leaf are packed at once. `replaced` is called with each
+    /// key that already had a row, and the length of its old value.
     pub fn put_ascending(&mut self, mut rows: Vec<NewRow>, replaced: &mut dyn FnMut(&str, usize)) {
         let mut rest = &mut rows[..];
         while !rest.is_empty() {
@@ -114,14 +115,14 @@ impl Table {
         }
     }
 
-    /// The leaf that both keys belong to, if they come after all of its rows.
+    /// The leaf that `first` and `last` both belong to, if they come after all of its rows.
     fn gap(&self, first: &str, last: &str) -> Option<Place> {
         let place = self.leaves.place(first);
         let leaf = self.leaves.get(place);
         (self.leaves.place(last) == place && leaf.rank(first) == leaf.len()).then_some(place)
     }
 
-    /// Makes a leaf of rows that come after all of those at `place`.
+    /// Adds a leaf with `rows`, which must come after all rows of the leaf at `place`.
     fn add_leaf(&mut self, place: Place, rows: &mut [NewRow]) {
         let (before, leaf) = (self.leaves.get(place), Leaf::of(rows, self.compresses));
         self.len += rows.len();

@@ -21,7 +21,7 @@ fn put(table: &mut Table, key: &str, value: &str) {
     table.put(key, value.to_owned().into(), &mut |_| Revisions { created, modified });
 }
 
-/// Of each size that is stored in another way, and more or less compressible.
+/// Generates values of every size class that is stored differently, more or less compressible.
 fn value() -> impl Strategy<Value = Vec<u8>> {
     let piece = prop_oneof![
         prop::collection::vec(0..3_u8, 0..20),
@@ -34,9 +34,9 @@ fn value() -> impl Strategy<Value = Vec<u8>> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
 
-    /// `é` and `è` share their first byte, `é` and `©` their last.
+    /// The keys include multi-byte characters: `é` and `è` share their first byte, `é` and `©` their last.
     #[test]
-    fn it_behaves_like_a_map_and_its_clones_stay_as_they_were(
+    fn a_table_behaves_like_a_map_and_its_clones_do_not_change(
         compresses: bool,
         is_sorted: bool,
         mut changes in prop::collection::vec(("[aéè©/]{0,5}", prop::option::weighted(0.8, value()), any::<u64>()), 0..900),
@@ -73,9 +73,10 @@ proptest! {
         }
     }
 
-    /// The keys share more than the eight bytes that a branch compares at once. Runs fall before, between and onto others.
+    /// The keys share more than the eight bytes that a branch compares at once. Runs fall before, between and on top of
+    /// earlier runs.
     #[test]
-    fn runs_of_ascending_rows_are_like_single_ones(
+    fn put_ascending_has_the_same_result_as_single_puts(
         compresses: bool,
         runs in prop::collection::vec(("(|a/|a/long/folder/|b)", 0..900_u64, 0..400_usize, 1..4_usize), 1..8),
     ) {

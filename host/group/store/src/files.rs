@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::reserve;
 
-/// What follows the name of a file that is being written.
+/// The suffix of a file that is still being written.
 pub const UNFINISHED: &str = ".new";
 
 /// Replaces a file's content, with these permissions: after a crash it has either the old content or the
@@ -32,8 +32,8 @@ fn replace(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     sync_parent(path)
 }
 
-/// Creates the file that is renamed to `path` once it is whole, and returns it with its own path. It replaces one that
-/// a crash left behind.
+/// Creates the temporary file that is renamed to `path` once it is complete, and returns it with its own path. A
+/// temporary file left by a crash is replaced.
 pub fn create_unfinished(path: &Path, mode: u32) -> io::Result<(File, PathBuf)> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(UNFINISHED);
@@ -45,7 +45,7 @@ pub fn create_unfinished(path: &Path, mode: u32) -> io::Result<(File, PathBuf)> 
     Ok((file, temporary.into()))
 }
 
-/// Puts a file's name on the disk.
+/// Fsyncs the directory that contains `path`, so that the file's name is durable.
 pub fn sync_parent(path: &Path) -> io::Result<()> {
     // The parent of a bare file name is empty, which cannot be opened.
     let parent = path.parent().filter(|it| !it.as_os_str().is_empty());

@@ -7,7 +7,8 @@ use schemars::JsonSchema;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// An identity of 16 random bytes: raw bytes between members, hex for people and files.
+/// Defines an identity type of 16 random bytes, serialised as raw bytes between members and as hexadecimal for people
+/// and files.
 macro_rules! drawn {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
@@ -16,7 +17,7 @@ macro_rules! drawn {
         pub struct $name([u8; 16]);
 
         impl $name {
-            /// A new one.
+            /// Generates a new random identity.
             pub fn random() -> Self {
                 Self(rand::random())
             }
@@ -69,13 +70,14 @@ macro_rules! drawn {
 }
 
 drawn! {
-    /// A group's identity, drawn when it is founded. Members of different groups refuse each other.
+    /// A group's identity, generated at random when the group is founded. Members of different groups refuse each
+    /// other.
     ClusterId
 }
 
 drawn! {
-    /// A data directory's identity, drawn when it is first used. A directory that lost its data is no
-    /// longer the same member: the votes and the acknowledged entries of the old one are gone.
+    /// A data directory's identity, generated at random when it is first used. A directory that lost its data is a
+    /// different member, because the old one's votes and acknowledged entries are gone.
     Incarnation
 }
 
@@ -83,7 +85,7 @@ drawn! {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Boot {
     number: u64,
-    /// Drawn at the start, because two copies of one directory reach the same number.
+    /// A random number chosen at the start. It tells apart two copies of one directory that reach the same boot number.
     token: u64,
 }
 

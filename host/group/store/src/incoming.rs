@@ -12,10 +12,11 @@ use crate::raft::SnapshotMeta;
 use crate::snapshot::{Assembler, Chunk, Image, SnapshotError};
 use crate::state::State;
 
-/// A sender does not say that it has given up. Long enough for a chunk on a link of a few kilobytes a second.
+/// How long after its last chunk a snapshot transfer is dropped, because a sender does not say that it has given up.
+/// This is long enough for a chunk on a link of a few kilobytes a second.
 const ABANDONED_AFTER: Duration = Duration::from_secs(15 * 60);
 
-/// Collects the chunks of one transfer at a time.
+/// Collects the chunks of an incoming snapshot, one transfer at a time.
 #[derive(Default)]
 pub struct IncomingSnapshot(Arc<Mutex<Option<Transfer>>>);
 
@@ -26,7 +27,8 @@ struct Transfer {
 }
 
 impl IncomingSnapshot {
-    /// Adds a chunk. That of a new transfer ends the one before, and begins [over](Assembler::over) the `present` state.
+    /// Adds a chunk. The first chunk of a new transfer discards the previous transfer, and starts assembling
+    /// [over](Assembler::over) the `present` state.
     ///
     /// # Errors
     /// As [`Assembler::push`].
@@ -38,7 +40,7 @@ impl IncomingSnapshot {
     ) -> Result<(), SnapshotError> {
         let mut current = self.0.lock().await;
         let begun = current.take();
-        // One chunk may remove millions of rows, and the caller's thread answers heartbeats.
+        // Use a blocking thread: one chunk may remove millions of rows, and the caller's thread answers heartbeats.
         let pushed = spawn_blocking(move || {
             let begun = begun.filter(|it| it.number == number);
             let mut assembler = begun.map_or_else(|| Assembler::over(present), |it| it.assembler);
@@ -59,7 +61,7 @@ impl IncomingSnapshot {
     /// Ends a transfer, and returns its image.
     ///
     /// # Errors
-    /// When its last chunk has not arrived.
+    /// When the transfer's last chunk has not arrived.
     pub async fn finish(&self, number: u64, meta: &SnapshotMeta) -> Result<Image, SnapshotError> {
         let transfer = self.0.lock().await.take().filter(|it| it.number == number);
         transfer.ok_or(SnapshotError::Incomplete)?.assembler.finish(meta)

@@ -7,8 +7,8 @@
 //! - the *checkpoint* (`checkpoint`): a copy of the state on disk, written in the background;
 //! - the *snapshot* (`snapshot`, `incoming`, `retention`): the state as it is sent to a member that lags.
 //!
-//! `types` has what all of Portolan reads and writes, and [`raft`] has what the
-//! entries consist of. Only `portolan-consensus` imports this crate. The others get what they need from there.
+//! `types` has the types that all of Portolan reads and writes, and [`raft`] has the contents of log entries. Only
+//! `portolan-consensus` imports this crate; other crates use its re-exports.
 
 #![forbid(unsafe_code)]
 

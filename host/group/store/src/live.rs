@@ -2,7 +2,7 @@
 
 use crate::types::Space;
 
-/// Where the space `system` has the users' leases.
+/// The key prefix of the users' leases in the space `system`.
 const LEASES: &str = "leases/";
 
 /// Whom a row belongs to.
@@ -14,17 +14,17 @@ pub enum Owner {
     Daemon,
 }
 
-/// Keys, values and their overhead, in bytes.
+/// The size of the live data by owner: keys, values and their overhead, in bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LiveBytes {
-    /// Those of [`Owner::Users`].
+    /// The bytes of rows that belong to [`Owner::Users`].
     pub users: u64,
-    /// Those of [`Owner::Daemon`].
+    /// The bytes of rows that belong to [`Owner::Daemon`].
     pub daemon: u64,
 }
 
 impl LiveBytes {
-    /// Both together.
+    /// The bytes of the users' and the daemon's rows together.
     pub fn total(self) -> u64 {
         self.users + self.daemon
     }

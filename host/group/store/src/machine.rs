@@ -1,11 +1,11 @@
-//! Errors of the machine, as opposed to damaged data: a full disk says nothing about the data on it.
+//! Tells system errors from damaged data: a full disk says nothing about the data on it.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-/// The free space that a member needs to start. sled grows its files by half of this at a time, and handles
-/// it badly when it cannot.
+/// The free space that a member needs to start. sled grows its files by half of this at a time, and copes badly with a
+/// full disk.
 pub const MIN_FREE_BYTES: usize = 1 << 20;
 
 /// The system refused access to a file or directory. This says nothing about the data in it.
@@ -18,7 +18,7 @@ pub struct IoError {
 }
 
 impl IoError {
-    /// For `map_err`: adds what was tried, as a verb, and on which file or directory.
+    /// For `map_err`: adds to an I/O error the action that was tried, as a verb, and its file or directory.
     pub fn context(
         action: &'static str,
         path: impl Into<PathBuf>,
@@ -28,8 +28,8 @@ impl IoError {
     }
 }
 
-/// Whether an error is about the data that was read. Any other is an error of the machine: no space, no
-/// file descriptor, no permission, a disk that does not answer.
+/// Whether an error means that the data read is damaged. Any other error comes from the system: no space, no file
+/// descriptor, no permission, a disk that does not answer.
 pub fn is_damage(error: &io::Error) -> bool {
     let about_data = matches!(
         error.kind(),
@@ -41,7 +41,7 @@ pub fn is_damage(error: &io::Error) -> bool {
     about_data && os_code(error).is_none()
 }
 
-/// What the operator can do about an error of the machine, as the end of a sentence that names the file.
+/// What the operator can do about a system error, worded as the end of a sentence that names the file.
 pub fn remedy(error: &io::Error) -> &'static str {
     const EIO: i32 = 5;
     const ENFILE: i32 = 23;
@@ -63,7 +63,8 @@ pub fn remedy(error: &io::Error) -> &'static str {
     }
 }
 
-/// The system's number for an error. Libraries that add text to an error keep the number in that text only.
+/// The `errno` of an error. It is also parsed from the text, because libraries that add context keep the number only
+/// there.
 fn os_code(error: &io::Error) -> Option<i32> {
     error.raw_os_error().or_else(|| {
         let text = error.to_string();
@@ -77,14 +78,14 @@ fn os_code(error: &io::Error) -> Option<i32> {
 pub fn size_and_free(dir: &Path) -> io::Result<(u64, u64)> {
     let system = rustix::fs::statvfs(dir)?;
     let bytes = |blocks: u64| blocks.saturating_mul(system.f_frsize);
-    // Some file systems of networks and of user space report no size.
+    // Some network and FUSE file systems report no size. Treat them as unlimited.
     Ok(match system.f_blocks {
         0 => (1 << 60, 1 << 60),
         blocks => (bytes(blocks), bytes(system.f_bavail)),
     })
 }
 
-/// Checks that files can be created and filled in `dir`, and removes them again.
+/// Checks that a file of `bytes` can be written in `dir`, and removes that file again.
 pub fn probe(dir: &Path, bytes: usize) -> io::Result<()> {
     let path = dir.join("probe");
     let written = File::create(&path).and_then(|mut file| file.write_all(&vec![0; bytes]));
@@ -111,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_decoder_says_is_damage() {
+    fn decoding_errors_count_as_damage() {
         for kind in [ErrorKind::InvalidData, ErrorKind::UnexpectedEof, ErrorKind::Other] {
             assert!(is_damage(&io::Error::new(kind, "a wrong checksum")));
         }

@@ -1,4 +1,4 @@
-//! What the membership knows of a member: its address and its data directory.
+//! A member's entry in the Raft membership: its address and the identity of its data directory.
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -8,7 +8,7 @@ use crate::identity::Incarnation;
 /// Separates address and incarnation in the log, the checkpoint and messages. No address contains it.
 const SEPARATOR: char = '#';
 
-/// openraft's `Node`.
+/// A member's address and the identity of its data directory, used as openraft's `Node`.
 ///
 /// The API and the KV contract show `{"addr": "host:port"}`. The log, the checkpoint and messages hold
 /// `host:port#incarnation`. A membership that was written before there were incarnations has only the
@@ -17,23 +17,23 @@ const SEPARATOR: char = '#';
 pub struct MemberNode {
     /// `host:port` where the member is reached.
     pub addr: String,
-    /// Its data directory; none if it was added before there were incarnations.
+    /// The identity of the member's data directory; `None` if the member was added by a release without incarnations.
     pub incarnation: Option<Incarnation>,
 }
 
 impl MemberNode {
-    /// A member with this data directory.
+    /// Creates the entry for a member at `addr` with this data directory.
     pub fn new(addr: impl Into<String>, incarnation: Incarnation) -> Self {
         Self { addr: addr.into(), incarnation: Some(incarnation) }
     }
 
-    /// Whether this is the data directory that the group added.
+    /// Whether `incarnation` is that of the data directory that the group added. True if the group recorded none.
     pub fn is(&self, incarnation: Incarnation) -> bool {
         self.incarnation.is_none_or(|known| known == incarnation)
     }
 }
 
-/// The form for JSON.
+/// The JSON form of a `MemberNode`, which shows only the address.
 #[derive(Serialize, Deserialize)]
 struct JsonNode<T> {
     addr: T,

@@ -40,7 +40,7 @@ pub enum Outcome {
         space: Space,
         /// The guard's key.
         key: Key,
-        /// The revision that the transaction was decided on.
+        /// The revision that the transaction's guard expected.
         expected: Revision,
         /// The revision found; zero where the key does not exist.
         actual: Revision,
@@ -49,17 +49,17 @@ pub enum Outcome {
 
 /// Names a log entry: its index, and the leader that wrote it.
 pub type LogId = openraft::alias::LogIdOf<TypeConfig>;
-/// Whom a member has promised to follow.
+/// A Raft vote: the term, and the candidate or leader that a member has promised to follow.
 pub type Vote = openraft::alias::VoteOf<TypeConfig>;
 /// A log entry.
 pub type Entry = openraft::alias::EntryOf<TypeConfig>;
 /// The content of a log entry.
 pub type Payload = openraft::alias::PayloadOf<TypeConfig>;
-/// Who votes, who learns, and where all of them are.
+/// A Raft membership: the voters, the learners and their addresses.
 pub type Membership = openraft::Membership<MemberId, MemberNode>;
-/// A membership and the entry that brought it.
+/// A membership, and the id of the log entry that introduced it.
 pub type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
-/// What a snapshot reflects.
+/// The last log entry and the membership that a snapshot reflects.
 pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
-/// Why the core did not write an entry.
+/// Why the Raft core did not write an entry.
 pub type ClientWriteError = openraft::errors::ClientWriteError<TypeConfig>;

@@ -1,7 +1,7 @@
-//! The recent changes of the users' keys after a restart, so that their watches can resume.
+//! Rebuilds the recent changes of the users' keys from the log after a restart, so that watches can resume.
 //!
-//! The log has the transactions, but not what became of them: a guard may have failed, and a delete may have found
-//! nothing. The checkpoint keeps those exceptions for the last entries.
+//! The log has the transactions, but not their effects: a guard may have failed, and a delete may have found no key.
+//! The checkpoint records these *void* operations for the most recent entries.
 
 use std::collections::VecDeque;
 
@@ -11,17 +11,19 @@ use crate::raft::{Entry, Payload};
 use crate::types::{Event, Op, Record, Revision, Space};
 use crate::watch::{MAX_BYTES, MAX_EVENTS};
 
-/// With more exceptions, the history after a restart is shorter.
+/// The most operations without effect that are recorded. If there are more, the watch history after a restart is
+/// shorter.
 const MAX_VOID: usize = 2_048;
-/// How much of the log a start reads for it, in bytes.
+/// The most bytes of the log that are read at a start to rebuild the watch history.
 const MAX_READ: u64 = 2 * MAX_BYTES as u64;
 
 /// The operations on users' keys that had no effect.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct VoidOps {
-    /// Nothing is known about this entry and earlier ones.
+    /// The index after which the record of void operations is complete. Nothing is known about this entry and earlier
+    /// ones.
     after: u64,
-    /// The index of the entry, and the place in its transaction; in order.
+    /// The operations without effect, in order: each is the index of its entry and its position in the transaction.
     ops: VecDeque<(u64, usize)>,
 }
 
@@ -30,14 +32,14 @@ impl VoidOps {
         Self { after: revision.0, ops: VecDeque::new() }
     }
 
-    /// Forgets those of later entries, which are applied again.
+    /// Forgets the void operations of entries after `applied`, which will be applied again.
     pub(crate) fn up_to(mut self, applied: Revision) -> Self {
         self.ops.retain(|(index, _)| *index <= applied.0);
         self.after = self.after.min(applied.0);
         self
     }
 
-    /// Notes which operations of an entry are missing among its events.
+    /// Records the operations of an entry that produced no event as void.
     pub(crate) fn note(&mut self, entry: &Entry, events: &[Event]) {
         let index = entry.log_id.index;
         let mut events = events.iter().filter(|it| it.space == Space::User).peekable();
@@ -58,8 +60,8 @@ impl VoidOps {
         }
     }
 
-    /// The last changes up to `applied`, oldest first, and the revision after which they are complete. The log does not
-    /// say when a key was created, so `created` is zero in their records.
+    /// Rebuilds the last changes up to `applied`, oldest first. Also returns the revision after which they are
+    /// complete. The log does not say when a key was created, so `created` is zero in their records.
     pub(crate) fn replay(
         &self,
         applied: Revision,
@@ -108,7 +110,7 @@ mod tests {
     use crate::raft::{Command, LogId, Vote};
     use crate::{State, Txn};
 
-    /// Puts and deletes of few keys, some under a guard that mostly fails.
+    /// Generates a log of random puts and deletes on a few keys, some under a guard that mostly fails.
     fn log(entries: u64) -> Vec<Entry> {
         let mut rng = StdRng::seed_from_u64(1);
         let entry = |index: u64| {
@@ -131,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_gives_the_changes_that_happened_as_far_back_as_it_says() {
+    fn replay_yields_the_real_changes_after_the_revision_it_reports() {
         for (entries, purged, reaches) in [(500, 0, 0..1), (500, 99, 99..100), (9_000, 0, 1..8_000)]
         {
             let (log, mut state) = (log(entries), State::default());

@@ -1,6 +1,7 @@
 //! A file in the data directory whose space the member uses when another program has filled the disk.
 //!
-//! The member gives up only what it is about to write, because that program would take the rest.
+//! The member frees only as much of its reserve file as it is about to write, because the program that filled the disk
+//! would take the rest.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -11,12 +12,12 @@ use rustix::fs::{FallocateFlags, fallocate};
 use crate::machine::size_and_free;
 
 const NAME: &str = "portolan.reserve";
-/// The size of a whole reserve.
+/// The full size of the reserve file.
 pub const BYTES: u64 = 8 << 20;
-/// What a file system may need for itself with each write.
+/// The space that a file system may need for its own metadata with each write.
 const OVERHEAD: u64 = 64 << 10;
 
-/// Whether an error says that there is no room.
+/// Whether an error says that the disk or the quota is full.
 pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
@@ -26,7 +27,8 @@ pub fn left(data: &Path) -> u64 {
     fs::metadata(data.join(NAME)).map_or(0, |it| it.len())
 }
 
-/// Makes the reserve whole, if as much stays free. A file system that cannot allocate ahead has none.
+/// Restores the reserve file to its full size, if as much space again stays free. On a file system without `fallocate`,
+/// there is no reserve.
 pub fn refill(data: &Path) -> io::Result<()> {
     let missing = BYTES.saturating_sub(left(data));
     if missing > 0 && size_and_free(data)?.1 >= missing + BYTES {
@@ -37,11 +39,12 @@ pub fn refill(data: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Gives up room for `bytes` in `dir`, which is a data directory or directly in one. Returns whether any was left.
+/// Shrinks the reserve file to free `bytes` for `dir`, which is a data directory or directly in one. Returns whether
+/// any reserve was left.
 pub fn draw(dir: &Path, bytes: u64) -> bool {
     let Some(data) = dir.ancestors().take(2).find(|it| left(it) > 0) else { return false };
     let rest = left(data).saturating_sub(bytes + OVERHEAD);
-    // Freed blocks can be used again only once that is on the disk.
+    // Sync the file, because the freed blocks can be reused only once the truncation is on disk.
     let drawn = File::options()
         .write(true)
         .open(data.join(NAME))

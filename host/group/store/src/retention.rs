@@ -1,6 +1,7 @@
 //! Keeps the log for a member that is getting a snapshot.
 //!
-//! It needs the entries that were written meanwhile. If they were purged, it would get one snapshot after another.
+//! A member that is getting a snapshot needs the entries that were written meanwhile. If they were purged, it would get
+//! one snapshot after another.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +9,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// For the member's next step: to take a chunk, to write its checkpoint, or to catch up.
+/// How long the log is kept for the receiving member's next step: to take a chunk, to write its checkpoint, or to catch
+/// up.
 const KEPT_FOR: Duration = Duration::from_secs(30);
 
 /// Says whether the log may be purged. Clones share it.
@@ -16,12 +18,13 @@ const KEPT_FOR: Duration = Duration::from_secs(30);
 pub struct LogRetention(Arc<Mutex<Option<Instant>>>);
 
 impl LogRetention {
-    /// A member has taken a part of a snapshot.
+    /// Records that a member has received a part of a snapshot, which keeps the log from being purged for a while.
     pub fn renew(&self) {
         *self.0.lock() = Some(Instant::now());
     }
 
-    /// A log that has outgrown the data is not worth keeping: the next snapshot is shorter.
+    /// Whether the log must be kept for a snapshot transfer. A log that is larger than the live data is not kept,
+    /// because another snapshot would be smaller.
     pub(crate) fn is_needed(&self, log_bytes: u64, live_bytes: u64) -> bool {
         let renewed = *self.0.lock();
         renewed.is_some_and(|at| at.elapsed() < KEPT_FOR) && log_bytes < live_bytes

@@ -18,24 +18,24 @@ const CHUNK_BYTES: usize = 1 << 20;
 pub struct Image(pub Arc<State>);
 
 impl Image {
-    /// The entry and the membership that it reflects.
+    /// The last log entry and the membership that the image reflects.
     pub fn meta(&self) -> SnapshotMeta {
         SnapshotMeta { last_log_id: self.0.applied, last_membership: (*self.0.membership).clone() }
     }
 }
 
-/// An image as openraft carries it.
+/// A snapshot of the store in openraft's wrapper type.
 pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, Image>;
 
-/// One chunk of an image: rows in order.
+/// One chunk of a snapshot, with rows in key order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chunk {
     rows: Vec<(Space, Key, Record)>,
-    /// Whether this is the last one; it then carries the sums of all.
+    /// The row count and checksum of the whole snapshot; set only in the last chunk.
     end: Option<Sums>,
 }
 
-/// The totals that a whole image must match.
+/// The row count and checksum that a complete snapshot must match.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Sums {
     rows: u64,
@@ -106,10 +106,10 @@ impl Iterator for Chunker {
     }
 }
 
-/// Why the chunks of a snapshot make no image.
+/// Why the chunks of a snapshot cannot be assembled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
-    /// The checksum differs: with the number of rows that arrived, and the number that was sent.
+    /// The checksum does not match. Holds the number of rows that arrived, and the number that was sent.
     #[error("its checksum is wrong: {0} rows came, {1} were sent")]
     Checksum(u64, u64),
     /// The last chunk has not arrived.
@@ -128,7 +128,8 @@ pub struct Assembler {
 }
 
 impl Assembler {
-    /// Begins with the state that the image is to replace. The rows that both have are in memory once.
+    /// Starts assembling on top of the state that the snapshot will replace, so that rows that both have are in memory
+    /// only once.
     pub fn over(state: State) -> Self {
         Self { state, ..Self::default() }
     }

@@ -15,7 +15,7 @@ use crate::raft::{Entry, LogId, Outcome, Payload, StoredMembership};
 use crate::replay::VoidOps;
 use crate::types::{Event, Key, KeyInfo, Op, Page, Record, Revision, Scan, Space, Txn};
 
-/// About what a key costs in memory besides its bytes; counted as live data.
+/// About how many bytes a row costs in memory besides its key and value; counted as live data.
 pub(crate) const ROW_OVERHEAD: u64 = 96;
 
 /// The result of all applied log entries.
@@ -36,16 +36,17 @@ pub(crate) struct Changes {
     pub rows: HashMap<(Space, Key), Option<Record>>,
     /// The last entry that these changes include.
     pub applied: Option<LogId>,
-    /// The membership as of that entry.
+    /// The membership as of the entry `applied`.
     pub membership: StoredMembership,
-    /// As of that entry, too.
+    /// The recent operations without effect, as of the entry `applied`.
     pub void: VoidOps,
 }
 
 impl Default for State {
     fn default() -> Self {
         Self {
-            // Steering has several documents for each record set, and parses them whenever it reads them.
+            // Compress only the values of steering, which has several documents for each record set, and parses them on
+            // every read anyway.
             spaces: Space::ALL.map(|space| Table::new(space == Space::Steering)),
             live: LiveBytes::default(),
             applied: None,
@@ -55,24 +56,24 @@ impl Default for State {
 }
 
 impl State {
-    /// The revision that it shows.
+    /// The revision of this state: the index of its last applied entry.
     pub fn revision(&self) -> Revision {
         Revision(self.applied.map_or(0, |id| id.index))
     }
 
-    /// Keys, values and their overhead, in bytes.
+    /// The size of the live data in bytes: keys, values and their overhead.
     pub fn live_bytes(&self) -> u64 {
         self.live.total()
     }
 
-    /// The same, by whom they belong to.
+    /// The size of the live data in bytes, by owner.
     pub(crate) fn live(&self) -> LiveBytes {
         self.live
     }
 
     /// Whose live data a transaction would increase.
     pub(crate) fn grown_by(&self, txn: &Txn) -> Option<Owner> {
-        // The last change of a key counts.
+        // Only the last change of each key counts.
         let mut rows = HashMap::new();
         for op in &txn.ops {
             match op {
@@ -110,7 +111,7 @@ impl State {
         self.spaces[space as usize].get(key).as_ref().map(record)
     }
 
-    /// When a key was last put; zero if it does not exist.
+    /// The revision at which a key was last written; zero if the key does not exist.
     pub fn modified(&self, space: Space, key: &str) -> Revision {
         let row = self.spaces[space as usize].get(key);
         Revision(row.map_or(0, |row| row.revisions().modified))
@@ -127,7 +128,7 @@ impl State {
         rows.map(|(key, row)| (key, record(&row)))
     }
 
-    /// The keys that begin with `prefix`, in order, without the cost of their values.
+    /// The keys that begin with `prefix`, in order, without decoding their values.
     pub fn list<'a>(&'a self, space: Space, prefix: &'a str) -> impl Iterator<Item = KeyInfo> {
         self.rows_in(space, prefix, "").map(|(key, row)| KeyInfo {
             key,
@@ -183,9 +184,9 @@ impl State {
         }
     }
 
-    /// As [`State::set`] for each of many rows, but in the order of their keys, which is several times as fast.
+    /// Like [`State::set`] for many rows. It sorts them by key first, which is several times as fast.
     pub(crate) fn set_all(&mut self, space: Space, mut rows: Vec<(Key, Option<Record>)>) {
-        // The sort is stable, so the last row of each key comes first, and stays.
+        // Reverse before the stable sort, so that the last row of each key comes first and survives `dedup_by`.
         rows.reverse();
         sort_rows(&mut rows);
         rows.dedup_by(|one, other| one.0 == other.0);
@@ -204,7 +205,8 @@ impl State {
         });
     }
 
-    /// Returns the revision of the key's creation. Unless that is given, an existing key keeps it.
+    /// Writes a row, and returns the revision at which the key was created. Unless `created` is given, an existing key
+    /// keeps that revision.
     fn put(
         &mut self,
         space: Space,
@@ -225,7 +227,7 @@ impl State {
         created.unwrap_or(modified)
     }
 
-    /// Returns whether the key existed.
+    /// Removes a row, and returns whether the key existed.
     fn remove(&mut self, space: Space, key: &str) -> bool {
         let length = self.spaces[space as usize].remove(key);
         *self.live.of(space, key) -= length.map_or(0, |length| row_bytes(key, length));
@@ -379,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn spaces_do_not_meet() {
+    fn equal_keys_in_different_spaces_are_independent() {
         let mut state = State::default();
         put(&mut state, 1, "k", "v");
         assert_eq!(state.get(Space::System, "k"), None);

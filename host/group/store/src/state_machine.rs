@@ -1,4 +1,4 @@
-//! The state machine as openraft sees it.
+//! Implements openraft's state machine traits.
 
 use std::io;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ pub struct StateMachine {
 }
 
 impl StateMachine {
-    /// Changes `store`, whose checkpoint `checkpointer` writes.
+    /// Creates the state machine for `store`, whose checkpoint `checkpointer` writes.
     pub fn new(
         store: Arc<Store>,
         checkpointer: Checkpointer,
@@ -40,7 +40,8 @@ impl StateMachine {
         Self { store, checkpointer, log, retention }
     }
 
-    /// A snapshot lets the log be purged up to its entry, so the checkpoint must cover that entry durably.
+    /// Takes a snapshot after committing a checkpoint. A snapshot lets the log be purged up to its entry, so the
+    /// checkpoint must cover that entry durably.
     async fn durable_snapshot(&self) -> io::Result<Snapshot> {
         let image = self.checkpointer.commit().await.map_err(io::Error::other)?;
         Ok(Snapshot { meta: image.meta(), snapshot: image })
@@ -80,7 +81,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok(())
     }
 
-    /// The log is purged only after a new snapshot.
+    /// Declines a snapshot while a snapshot transfer needs the log, because the log is purged only after a new
+    /// snapshot.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Self::SnapshotBuilder> {
         let (log_bytes, live_bytes) = (self.log.disk_bytes(), self.store.live_bytes());
         (force || !self.retention.is_needed(log_bytes, live_bytes)).then(|| self.clone())

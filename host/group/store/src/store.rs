@@ -19,17 +19,17 @@ use crate::watch::{Watch, WatchHistory};
 /// The state in memory. Only the Raft core applies entries, one batch at a time; everybody else reads.
 pub struct Store {
     state: RwLock<State>,
-    /// Locked after `state`, never before it.
+    /// The changes that the checkpoint does not have yet. Lock this after `state`, never before it.
     unwritten: Mutex<HashMap<(Space, Key), Option<Record>>>,
-    /// Locked after `state`, too.
+    /// The recent operations without effect. Lock this after `state`, never before it.
     void: Mutex<VoidOps>,
     history: WatchHistory,
     applied: watch::Sender<u64>,
 }
 
 impl Store {
-    /// A store that goes on from the `state` of a checkpoint. Watches of the users' keys can begin earlier, as far as the
-    /// log reaches.
+    /// Creates a store that continues from the `state` of a checkpoint. Watches of the users' keys can begin earlier,
+    /// as far back as the log reaches.
     pub fn new(state: State, checkpoint: &Checkpoint, log: &LogStore) -> Arc<Self> {
         let revision = state.revision();
         let void = checkpoint.void_ops();
@@ -51,7 +51,7 @@ impl Store {
         self.state.read().get(space, key)
     }
 
-    /// When a key was last put; zero if it does not exist.
+    /// The revision at which a key was last written; zero if the key does not exist.
     pub fn modified(&self, space: Space, key: &str) -> Revision {
         self.state.read().modified(space, key)
     }
@@ -61,7 +61,7 @@ impl Store {
         self.state().scan(space, scan)
     }
 
-    /// The state as it is now. Watches already have every change that it shows.
+    /// A clone of the current state. Every change in it is already available to watches.
     pub fn state(&self) -> State {
         self.state.read().clone()
     }
@@ -71,17 +71,18 @@ impl Store {
         self.history.watch(space, prefix, from)
     }
 
-    /// Keys, values and their overhead, in bytes.
+    /// The size of the live data in bytes: keys, values and their overhead.
     pub fn live_bytes(&self) -> u64 {
         self.state.read().live_bytes()
     }
 
-    /// The same, by whom they belong to.
+    /// The size of the live data in bytes, by owner.
     pub fn live(&self) -> LiveBytes {
         self.state.read().live()
     }
 
-    /// Whose live data a transaction would increase; the users', if that of both.
+    /// Whose live data a transaction would increase. If it increases both the users' and the daemon's, the users are
+    /// returned.
     pub fn grown_by(&self, txn: &Txn) -> Option<Owner> {
         self.state.read().grown_by(txn)
     }
@@ -121,7 +122,7 @@ impl Store {
     /// Waits until the entry at `index` is applied here.
     pub async fn applied_to(&self, index: u64) {
         let mut applied = self.applied.subscribe();
-        // The sender is in `self`, which is borrowed: it cannot be gone.
+        // `wait_for` cannot fail, because `self` holds the sender.
         let _ = applied.wait_for(|applied| *applied >= index).await;
     }
 
@@ -160,7 +161,7 @@ impl Store {
         (Image(Arc::new(state.clone())), changes)
     }
 
-    /// Puts back changes that could not be written.
+    /// Puts back changes that could not be written to the checkpoint, for the next attempt.
     pub(crate) fn give_back(&self, changes: Changes) {
         let mut unwritten = self.unwritten.lock();
         for (key, record) in changes.rows {

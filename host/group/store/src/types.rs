@@ -48,11 +48,11 @@ pub type Key = Arc<str>;
 /// A value and its revisions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// The bytes as they were put.
+    /// The value, exactly as it was written.
     pub value: Bytes,
-    /// When the key was created (its first put, or the first one after a delete).
+    /// The revision at which the key was created (its first put, or the first one after a delete).
     pub created: Revision,
-    /// When the value was last put. This is what a [`Guard`] compares.
+    /// The revision at which the value was last written. This is what a [`Guard`] compares.
     pub modified: Revision,
 }
 
@@ -60,19 +60,19 @@ pub struct Record {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyInfo {
     pub key: Key,
-    /// When the value was last put.
+    /// The revision at which the value was last written.
     pub modified: Revision,
     /// The length of the value.
     pub value_bytes: usize,
 }
 
-/// A condition of a transaction: the key's `modified` revision is still this one.
+/// A condition of a transaction: the key's `modified` revision still equals `expected`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Guard {
     /// The key's space.
     pub space: Space,
     pub key: Key,
-    /// The revision that the decision was based on; [`Revision::ZERO`] for "does not exist".
+    /// The revision that the key must have; [`Revision::ZERO`] for "does not exist".
     pub expected: Revision,
 }
 
@@ -96,7 +96,7 @@ pub enum Op {
 }
 
 impl Op {
-    /// The key that it changes, if that is in this space.
+    /// The key that this operation changes, if it is in the space `wanted`.
     pub fn key_in(&self, wanted: Space) -> Option<&Key> {
         let (Self::Put { space, key, .. } | Self::Delete { space, key }) = self;
         (*space == wanted).then_some(key)
@@ -106,9 +106,9 @@ impl Op {
 /// Changes that happen together, at one revision, if every guard holds; otherwise none happens.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Txn {
-    /// All must hold when the transaction is applied.
+    /// The conditions, all of which must hold when the transaction is applied.
     pub guards: Vec<Guard>,
-    /// Applied in order; a later one wins over an earlier one on the same key.
+    /// The changes, applied in order. A later change of a key wins over an earlier one.
     pub ops: Vec<Op>,
 }
 
@@ -117,12 +117,13 @@ impl Txn {
     pub fn new() -> Self {
         Self {
             guards: Vec::new(),
-            // Most have one change, and the log keeps thousands of them in memory.
+            // Reserve room for exactly one change: most transactions have one, and the log keeps thousands of them in
+            // memory.
             ops: Vec::with_capacity(1),
         }
     }
 
-    /// Adds "`key` still has revision `expected`" ([`Revision::ZERO`]: does not exist).
+    /// Adds a guard that `key` still has the revision `expected`; [`Revision::ZERO`] means that it must not exist.
     #[must_use]
     pub fn guard(mut self, space: Space, key: impl Into<Key>, expected: Revision) -> Self {
         self.guards.push(Guard { space, key: key.into(), expected });
@@ -136,7 +137,7 @@ impl Txn {
         self
     }
 
-    /// About how many bytes it carries: keys and values.
+    /// The approximate size of the transaction in bytes: its keys and values.
     pub fn bytes(&self) -> u64 {
         let ops = self.ops.iter().map(|op| match op {
             Op::Put { key, value, .. } => key.len() + value.len(),
@@ -162,18 +163,18 @@ pub enum Consistency {
     /// check, shared by all reads that wait at the time.
     #[default]
     Linearizable,
-    /// Whatever this member has applied; works without a leader.
+    /// Reads whatever this member has applied, which may be outdated. Works without a leader.
     Stale,
 }
 
 /// Which keys a scan returns, in key order.
 #[derive(Debug, Clone, Default)]
 pub struct Scan {
-    /// Only keys that begin with this.
+    /// Only keys that begin with this prefix are returned.
     pub prefix: String,
-    /// Only keys greater than this one: the last key of the page before.
+    /// Only keys after this one are returned. For paging, pass the last key of the previous page.
     pub after: Option<Key>,
-    /// At most this many; all without a limit.
+    /// The most keys to return; `None` for no limit.
     pub limit: Option<usize>,
 }
 
@@ -198,7 +199,7 @@ pub struct Page {
 /// A change of one key, as a watch reports it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    /// When it happened.
+    /// The revision at which the change happened.
     pub revision: Revision,
     /// The key's space.
     pub space: Space,

@@ -11,7 +11,7 @@ use crate::types::{Event, Revision, Space};
 
 /// How many changes of one space are kept.
 pub(crate) const MAX_EVENTS: usize = 16_384;
-/// How many bytes of keys and values they may hold.
+/// The most bytes of keys and values in the kept changes of one space.
 pub(crate) const MAX_BYTES: usize = 16 << 20;
 
 /// Why a watch cannot go on.
@@ -21,7 +21,7 @@ pub enum WatchError {
     /// scan's revision.
     #[error("changes up to revision {oldest} are no longer kept; read the prefix again")]
     Compacted {
-        /// All later changes can still be watched.
+        /// The oldest revision from which a watch can still begin.
         oldest: Revision,
     },
     /// The member is stopping.
@@ -32,9 +32,9 @@ pub enum WatchError {
 struct EventRing {
     events: VecDeque<Event>,
     bytes: usize,
-    /// The number of the first event in `events`.
+    /// The sequence number of the first event in `events`.
     first: u64,
-    /// No change after this revision has been dropped.
+    /// The ring has every change after this revision.
     complete_after: Revision,
     closed: bool,
 }
@@ -50,7 +50,7 @@ impl EventRing {
 
     fn push(&mut self, event: Event) {
         self.bytes += event_bytes(&event);
-        // Room is made first: one event too many would double the ring.
+        // Drop old events before pushing, because one event too many would double the ring's capacity.
         while (self.events.len() >= MAX_EVENTS || self.bytes > MAX_BYTES)
             && let Some(dropped) = self.events.pop_front()
         {
@@ -62,7 +62,8 @@ impl EventRing {
     }
 }
 
-/// The recent changes, by space: a busy one neither wakes the watches of the others, nor pushes their changes out.
+/// The recent changes, kept separately for each space, so that a busy space neither wakes the watches of the others nor
+/// pushes their changes out.
 pub(crate) struct WatchHistory([watch::Sender<EventRing>; Space::ALL.len()]);
 
 impl WatchHistory {
@@ -71,7 +72,7 @@ impl WatchHistory {
         Self(Space::ALL.map(|_| watch::Sender::new(EventRing::starting_after(revision, 0))))
     }
 
-    /// Adds changes, oldest first. The watches of a space get all of theirs at once.
+    /// Adds changes, oldest first. The watches of each space get all changes of that space at once.
     pub(crate) fn extend(&self, events: impl Into<Vec<Event>>) {
         let mut events = events.into();
         while let Some(space) = events.first().map(|event| event.space) {
@@ -80,13 +81,14 @@ impl WatchHistory {
         }
     }
 
-    /// Lets the history of the users' keys begin with these changes, which follow `revision`. Nobody watches yet.
+    /// Replaces the history of the users' keys with these changes, which follow `revision`. Must be called before any
+    /// watch begins.
     pub(crate) fn restore(&self, events: Vec<Event>, revision: Revision) {
         self.0[Space::User as usize].send_replace(EventRing::starting_after(revision, 0));
         self.extend(events);
     }
 
-    /// Drops everything: a snapshot has moved the state to `revision`.
+    /// Drops the whole history, because a snapshot has moved the state to `revision`.
     pub(crate) fn restart_after(&self, revision: Revision) {
         for space in &self.0 {
             space.send_modify(|ring| *ring = EventRing::starting_after(revision, ring.next() + 1));
@@ -130,7 +132,7 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// Waits for the next change. Dropping the future loses nothing.
+    /// Waits for the next change. Cancel-safe.
     ///
     /// # Errors
     /// [`WatchError::Compacted`] when the watch fell too far behind, [`WatchError::Closed`] when the
@@ -144,8 +146,8 @@ impl Watch {
         }
     }
 
-    /// Waits until anything may have changed since the last call, for a caller that then reads the state itself. It
-    /// cannot fall behind. When the member stops, it waits for ever.
+    /// Waits until any watched key may have changed since the last call, for a caller that then reads the state itself.
+    /// Such a caller cannot fall behind. When the member stops, this waits forever.
     pub async fn changed(&mut self) {
         if self.next().await == Err(WatchError::Closed) {
             std::future::pending::<()>().await;
@@ -161,7 +163,8 @@ impl Watch {
         self.take_next(|ring, offset| ring[offset].clone())
     }
 
-    /// The same, with its place among all changes of its revision, from 1; none for the last one.
+    /// Like `try_next`, and also returns the change's position among all changes of its revision, counted from 1;
+    /// `None` for the last one.
     ///
     /// # Errors
     /// As [`Watch::next`].
@@ -220,7 +223,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_watch_waits_for_what_comes() {
+    async fn a_watch_waits_for_the_next_change() {
         let history = WatchHistory::starting_after(Revision(0));
         let mut watch = history.watch(Space::User, String::new(), Revision(0));
         let waiting = tokio::spawn(async move { watch.next().await });
@@ -244,7 +247,7 @@ mod tests {
             history.extend([event(revision, Space::User, "k")]);
         }
         assert_eq!(watch.next().await, Err(WatchError::Compacted { oldest: Revision(5) }));
-        // The next one can begin right there.
+        // A new watch can begin at the revision that the error names.
         let mut again = history.watch(Space::User, String::new(), Revision(5));
         assert_eq!(again.next().await.unwrap().revision, Revision(6));
     }

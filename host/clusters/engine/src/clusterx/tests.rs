@@ -1,4 +1,4 @@
-//! Pushes to a former master on a slow machine.
+//! Tests of pushing a topology to a former master on a slow machine.
 
 use std::sync::Arc;
 

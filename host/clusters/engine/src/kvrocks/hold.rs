@@ -1,4 +1,4 @@
-//! Keeps a replica from its master.
+//! Holds a Kvrocks replica: keeps it from connecting to its master.
 //!
 //! The replica gets its own topology again, at the same version, in which it follows a made-up master without slots
 //! at port 0, where nothing can listen. It stays a replica and keeps its sequence number, and still sends clients to
@@ -10,7 +10,7 @@ use crate::info::field;
 use crate::names::NodeId;
 use crate::topology::{Role, Topology};
 
-/// The id of the made-up master.
+/// The id of the made-up master that a held replica follows.
 pub(super) const NOBODY: &str = "0000000000000000000000000000000000000000";
 
 /// Whether a node's `INFO` shows that it is held.
@@ -18,7 +18,8 @@ pub(super) fn is_held(info: &str) -> bool {
     field(info, "master_port") == Some("0")
 }
 
-/// The argument of `SETNODES` for the node `id`, which stays held if it `is_held` and a replica in the topology.
+/// The argument of `SETNODES` for the node `id`. If `is_held` is set and the node is a replica in the topology, the
+/// lines keep it from its master.
 pub(super) fn lines_for(topology: &Topology, id: &NodeId, is_held: bool) -> String {
     if !is_held {
         return lines(topology);

@@ -13,21 +13,22 @@ const PAGE: &str = "256";
 const PAGES: usize = 40;
 /// Part of the error for a sequence number beyond the end of the log.
 const BEYOND_THE_END: &str = "out of range";
-/// The key `replication_id_`. A node with `use-rsid-psync` writes it whenever it starts.
+/// The key `replication_id_`, in hexadecimal. A node with `use-rsid-psync` writes this key whenever it starts.
 const REPLICATION_ID: &str = "7265706C69636174696F6E5F69645F";
 
 /// One of RocksDB's write batches.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct WriteBatch {
-    /// The sequence number of its first write.
+    /// The sequence number of the batch's first write.
     first: u64,
     writes: u64,
-    /// Its records, in hexadecimal digits.
+    /// The batch's records, in hexadecimal.
     pub(super) records: String,
 }
 
 impl WriteBatch {
-    /// Reads hexadecimal digits: the sequence number in 8 bytes, the count in 4, both little-endian, and the records.
+    /// Parses a batch from hexadecimal: the sequence number in 8 bytes, the count in 4 (both little-endian), then the
+    /// records.
     fn parse(hex: &str) -> Option<Self> {
         let first = u64::from_str_radix(hex.get(..16)?, 16).ok()?;
         let writes = u32::from_str_radix(hex.get(16..24)?, 16).ok()?;
@@ -70,7 +71,8 @@ impl Kvrocks {
         Ok(batch.map(|it| format!("{:.32x}", Sha256::digest(&it.records))))
     }
 
-    /// The batches from the one with this sequence number on, or from the oldest one that is kept.
+    /// Reads up to `most` batches of a node's log, starting at the sequence number `from`, or at the oldest batch that
+    /// the log still has.
     pub(super) async fn batches(
         &self,
         node: &NodeAccess,
@@ -87,7 +89,7 @@ impl Kvrocks {
         from: u64,
         most: &str,
     ) -> Result<(Vec<WriteBatch>, u64), NodeError> {
-        // `next_sequence`, `latest_sequence` and `updates`, each after its name.
+        // The reply holds `next_sequence`, `latest_sequence` and `updates`, each preceded by its name.
         type Updates = (String, i64, String, u64, String, Vec<String>);
         let poll = command(&["POLLUPDATES", &from.saturating_sub(1).to_string(), "MAX", most]);
         let (.., latest, _, updates) = match self.links.ask::<Updates>(node, &poll).await {
@@ -109,7 +111,7 @@ impl Kvrocks {
         replica: &NodeAccess,
         mut from: u64,
     ) -> Result<Option<LogComparison>, NodeError> {
-        // Back to where the logs agree, in growing steps.
+        // Step back, in growing steps, to a point where the logs agree.
         let (mut page, mut step) = (self.page(master, replica, from).await?, 64);
         if page.is_none() {
             return Ok(None);
@@ -140,18 +142,20 @@ impl Kvrocks {
         })
     }
 
-    /// None if a node no longer has this part of its log, or is too old to show it.
+    /// Compares one page of the two logs, starting at `from`. `None` if a node no longer has this part of its log, or
+    /// its release cannot show the log.
     async fn page(
         &self,
         master: &NodeAccess,
         replica: &NodeAccess,
         from: u64,
     ) -> Result<Option<LogPage>, NodeError> {
-        // The replica first: what it has from its master is in the master's log by then.
+        // Read the replica's log first, so that every write it got from its master is in the master's log when that is
+        // read.
         let compared = async {
             let (ours, latest) = self.poll(replica, from, PAGE).await?;
             let page = LogPage::of(&ours, &self.batches(master, from, PAGE).await?);
-            // The log of a linked replica grows as fast as it is read.
+            // Stop at the replica's latest sequence number: the log of a linked replica grows as fast as it is read.
             Ok(LogPage { next: page.next.filter(|next| *next <= latest), ..page })
         };
         match compared.await {
@@ -161,23 +165,25 @@ impl Kvrocks {
     }
 }
 
-/// The comparison of a part of two logs.
+/// The result of comparing one page of a replica's log with its master's.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct LogPage {
-    /// The last write that both have, before the first that the master lacks.
+    /// The sequence number of the last write that both nodes have, before the first write that the master lacks.
     shared: Option<u64>,
     /// How many of the replica's writes the master lacks.
     missing: u64,
-    /// Where the next part begins; none if a log has ended.
+    /// The sequence number at which the next page begins; `None` if a log has ended.
     next: Option<u64>,
 }
 
 impl LogPage {
-    /// Compares what both parts cover; all of the replica's if the master's log has ended.
+    /// Compares the range that both pages of batches cover. If the master's log has ended, all of the replica's batches
+    /// are compared.
     fn of(ours: &[WriteBatch], theirs: &[WriteBatch]) -> Self {
         let start = theirs.first().map_or(0, |batch| batch.first);
         let end = theirs.last().map_or(u64::MAX, WriteBatch::end);
-        // The log of a replica that was made by a full copy begins late.
+        // The log of a replica that was made by a full copy may begin after the master's page. Continue at its
+        // beginning.
         let mut page = Self {
             next: ours.first().map(|batch| batch.first).filter(|first| *first >= end),
             ..Self::default()

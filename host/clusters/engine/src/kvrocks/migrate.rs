@@ -28,8 +28,8 @@ impl Kvrocks {
         }
     }
 
-    /// The target remembers its last import until it restarts. It serves the slots that have arrived until a
-    /// topology names their owner.
+    /// Asks the target whether the slots have arrived. The target remembers its last import until it restarts, and
+    /// serves the imported slots until a topology names their owner.
     pub(super) async fn has_arrived(&self, transfer: &Transfer) -> Result<Arrival, NodeError> {
         let info = match self.text(&transfer.target, &["CLUSTER", "INFO"]).await {
             Err(NodeError::Refused(_)) => return Ok(Arrival::No),
@@ -49,8 +49,8 @@ impl Kvrocks {
         }
     }
 
-    /// Writes can be forbidden only to the slots that were sent away last. Deleting a key that does not exist
-    /// shows whether they are: it changes nothing if writes are accepted.
+    /// Finds the slots to which a node refuses writes. Only the range that the node migrated away last can be affected.
+    /// The test deletes a key that does not exist, which changes nothing if writes are accepted.
     pub(super) async fn find_write_forbidden(
         &self,
         node: &NodeAccess,

@@ -12,16 +12,16 @@ use crate::link::command;
 use crate::node::{ClusterState, NodeAccess, NodeError, Probe, WriteRefusal};
 use crate::topology::Role;
 
-/// A disk with less room than this may refuse the next write, in bytes.
+/// Free disk space, in bytes, below which a node may refuse the next write.
 const LITTLE_ROOM: u64 = 1 << 20;
-/// Commands that nearly always write, as `INFO` counts their calls.
+/// Commands that nearly always write, named as in `INFO commandstats`.
 const WRITING: [&str; 16] = [
     "set", "setex", "psetex", "mset", "incr", "incrby", "append", "hset", "hmset", "hincrby",
     "lpush", "rpush", "sadd", "zadd", "xadd", "json.set",
 ];
 
-/// What the last probe of a master has shown about its writes. No line of `INFO` says that it refuses them: the count
-/// of errors misses some causes, and stays when RocksDB has recovered.
+/// The write counters from the last probe of a master, used to guess whether it refuses writes. `INFO` does not report
+/// that directly: its error count misses some causes, and is not reset when RocksDB recovers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct WriteProbe {
     calls: u64,
@@ -40,7 +40,7 @@ impl WriteProbe {
         }
     }
 
-    /// Whether writes may fail now.
+    /// Whether the master may be refusing writes, judged by comparing these counters with those of the previous probe.
     fn are_doubtful(self, before: Self) -> bool {
         let go_nowhere = self.calls > before.calls && self.sequence == before.sequence;
         before.is_refused || go_nowhere || self.errors > before.errors
@@ -55,7 +55,7 @@ impl Kvrocks {
         commands.cmd("INFO");
         let (id, version, info): (String, String, String) =
             self.links.ask_all(node, &commands).await?;
-        // While it replaces its data with a full copy, it leaves out the section on replication.
+        // While a node replaces its data with a full copy, its `INFO` has no replication section.
         if field(&info, "loading") == Some("1") {
             return Err(NodeError::Loading);
         }
@@ -66,7 +66,7 @@ impl Kvrocks {
         self.complete(node, probe, &info).await
     }
 
-    /// Adds to a probe what does not depend on cluster mode.
+    /// Completes a probe with the fields that do not depend on cluster mode: the process and any refusal of writes.
     pub(crate) async fn complete(
         &self,
         node: &NodeAccess,
@@ -76,13 +76,14 @@ impl Kvrocks {
         probe.process = process(info);
         let mut writes = WriteProbe::of(info, probe.sequence);
         let before = self.writes.lock().get(&node.addr).copied().unwrap_or_default();
-        // A server in no cluster may be somebody else's, so nothing is written there.
+        // A server outside any cluster may belong to somebody else, so it gets no trial write.
         let is_doubtful = probe.cluster_state != ClusterState::Outside
             && !node.is_read_only
             && (writes.are_doubtful(before) || no_room(info).is_some());
         let reason = match probe.role {
             Role::Master if is_doubtful => self.try_write(node, &probe, info).await?,
-            // Without a trial write, it takes both a cause and writes that go nowhere.
+            // A read-only node gets no trial write. Report a refusal only if it has no room and its writes do not
+            // advance the sequence number.
             Role::Master
                 if node.is_read_only
                     && writes.are_doubtful(before)
@@ -99,7 +100,8 @@ impl Kvrocks {
         Ok(probe)
     }
 
-    /// Why a master refuses a write. A message goes through its log like any write, and leaves no key.
+    /// Sends a trial write to a master, and returns the reason if it is refused. The write is a `PUBLISH`, which goes
+    /// through the log like any write but leaves no key.
     async fn try_write(
         &self,
         node: &NodeAccess,
@@ -123,7 +125,7 @@ impl Kvrocks {
     }
 }
 
-/// Why a node has no room for more data.
+/// The reason why a node has no room for more data, or `None` if it has room.
 fn no_room(info: &str) -> Option<Message> {
     let count = |name| number::<u64>(info, name).unwrap_or(0);
     let is_full = |used, total, room| count(total) > 0 && count(used) + room >= count(total);

@@ -1,8 +1,8 @@
 //! Makes a replica copy all of its master's data again.
 //!
-//! Kvrocks has no command for that, and `FLUSHALL` does not reset the sequence number. But a replica whose sequence
-//! number is beyond its master's gets a full copy. So the replica becomes a master without slots for a moment, and
-//! logs padding until it is well ahead. It keeps its data until the copy has arrived.
+//! Kvrocks has no command to force a full copy, and `FLUSHALL` does not reset the sequence number. But a replica whose
+//! sequence number is beyond its master's gets a full copy. So the replica becomes a master without slots for a moment,
+//! and logs padding until it is well ahead. It keeps its data until the copy has arrived.
 
 use portolan_types::message;
 use redis::Cmd;
@@ -13,15 +13,17 @@ use crate::engine::Engine;
 use crate::node::{ClusterState, NodeAccess, NodeError};
 use crate::topology::{Role, Topology};
 
-/// How far the replica gets ahead: more than a master writes while the replica connects.
+/// How many writes of padding put the replica ahead of its master: more than a master writes while the replica
+/// connects.
 const LEAD: u32 = 100_000;
-/// How many batches of padding it may take to get that far ahead.
+/// The most batches of padding that are logged to get the replica ahead of its master.
 const BATCHES: usize = 50;
 /// Part of the error for a command that a release does not have.
 const NO_COMMAND: &str = "unknown command";
 
 impl Kvrocks {
-    /// Returns the sequence number of the last padding.
+    /// Forces a full copy by padding the replica's log beyond its master's. Returns the sequence number of the last
+    /// padding.
     pub(super) async fn force_full_sync(
         &self,
         replica: &NodeAccess,
@@ -53,7 +55,7 @@ impl Kvrocks {
     ) -> Result<u64, NodeError> {
         for _ in 0..BATCHES {
             self.pad(replica, LEAD).await?;
-            // The last batch is small, because it is read again and again.
+            // End with a small batch, because the check for a finished copy reads the last batch repeatedly.
             self.pad(replica, 1).await?;
             let ours = self.sequence(replica).await?;
             if ours >= self.sequence(master).await? + u64::from(LEAD / 2) {
@@ -76,7 +78,8 @@ impl Kvrocks {
         self.links.ask::<redis::Value>(node, &apply).await.map(drop)
     }
 
-    /// A full copy replaces the replica's log, too.
+    /// Whether the padding at `mark` is gone from the replica's log. That shows that the full copy has arrived, because
+    /// a full copy also replaces the log.
     pub(super) async fn has_lost_padding(
         &self,
         replica: &NodeAccess,

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_migration_is_read_as_newer_and_older_servers_tell_it() {
+    fn migration_info_of_newer_and_older_servers_is_parsed() {
         let text = |slots: &str, state: &str| {
             format!("{slots}\r\ndestination_node: {REPLICA}\r\nmigrating_state: {state}\r\n")
         };

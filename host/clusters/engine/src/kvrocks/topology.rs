@@ -28,7 +28,7 @@ impl Clusterx for Kvrocks {
     ) -> Result<Applied, NodeError> {
         let mut commands = Pipeline::new();
         commands.cmd("INFO").arg("replication");
-        // The id comes first: a node that does not find itself by its address serves nothing without it.
+        // Set the id first: without it, a node that does not find its own address in the topology serves nothing.
         commands.cmd("CLUSTERX").arg("SETNODEID").arg(id.as_str());
         let set = commands.cmd("CLUSTERX").arg("SETNODES");
         set.arg(lines_for(topology, id, mode.is_held));
@@ -57,8 +57,9 @@ impl Clusterx for Kvrocks {
 }
 
 impl Kvrocks {
-    /// A node with keys refuses to forget its cluster. So it first learns who owns its slots now, and then
-    /// that it is alone: slots that a topology does not name stay with their old owner.
+    /// Makes a node leave its cluster. A node with keys refuses `CLUSTER RESET`, so it gets two topologies instead: the
+    /// first names the new owners of its slots, and the second has only the node itself. One would not do, because
+    /// slots that a topology does not name stay with their old owner.
     pub(super) async fn forget_cluster(
         &self,
         node: &NodeAccess,

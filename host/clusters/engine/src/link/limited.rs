@@ -1,4 +1,4 @@
-//! A limit on what a node sends before an answer is complete. The library would read an answer of any length.
+//! Limits the size of a node's answers. The Redis client library would read an answer of any length.
 
 use std::io;
 use std::pin::Pin;
@@ -10,13 +10,13 @@ use portolan_types::message;
 use redis::{Arg, Cmd};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The longest answer, in MiB. Parsed, it can take sixteen times as much.
+/// The longest answer, in MiB. Once parsed, an answer can take sixteen times as much memory.
 const MAX_ANSWER: usize = 16;
-/// The same once the connection has asked for users' values, with these commands.
+/// The longest answer, in MiB, once the connection has sent a command that returns users' values (`OF_VALUES`).
 const MAX_VALUES: usize = 2_048;
 const OF_VALUES: [&[u8]; 2] = [b"DUMP", b"POLLUPDATES"];
 
-/// How many bytes have arrived since the last whole answer, and whether values were asked for.
+/// How many bytes have arrived since the last complete answer, and whether the connection has asked for users' values.
 #[derive(Clone, Default)]
 pub(super) struct Unanswered(Arc<(AtomicUsize, AtomicBool)>);
 
@@ -44,7 +44,7 @@ impl Unanswered {
     }
 }
 
-/// A connection that breaks beyond the limit.
+/// A stream whose reads fail once an answer exceeds the size limit.
 pub(super) struct Limited<S>(pub(super) S, pub(super) Unanswered);
 
 impl<S: AsyncRead + Unpin> AsyncRead for Limited<S> {

@@ -1,4 +1,5 @@
-//! What a node's port tells without a login: whether it is open, whether it speaks TLS, and why it hangs up.
+//! Checks on a node's port that need no login: whether the port is open, whether it speaks TLS, and why the server
+//! closes connections.
 
 use std::future::pending;
 use std::io;
@@ -23,7 +24,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a machine may take to accept a connection.
 const ACCEPT_TIMEOUT: Duration = Duration::from_millis(500);
 const ACCEPT_ATTEMPTS: u32 = 3;
-/// How much of a line is read, in bytes.
+/// The most bytes that are read of one reply line.
 const MAX_LINE: u64 = 1_024;
 
 async fn read_line(stream: impl AsyncRead + Unpin) -> io::Result<String> {
@@ -35,12 +36,12 @@ async fn read_line(stream: impl AsyncRead + Unpin) -> io::Result<String> {
 }
 
 async fn ping(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<String> {
-    // A server that has hung up may have said why, so the read tells more than a failed write.
+    // Ignore a failed write: a server that has closed the connection may have sent its reason, which the read returns.
     let _ = stream.write_all(b"PING\r\n").await;
     read_line(stream).await
 }
 
-/// Connects as the node expects. The errors are those of [`open_tls`].
+/// Connects to a node, over TLS if its `NodeAccess` says so. The errors are those of [`open_tls`].
 pub(super) async fn open(node: &NodeAccess) -> Result<io::Result<Box<dyn Stream>>, NodeError> {
     Ok(match &node.tls {
         Some(tls) => open_tls(tls, &node.addr).await?.map(|it| Box::new(it) as _),
@@ -48,17 +49,19 @@ pub(super) async fn open(node: &NodeAccess) -> Result<io::Result<Box<dyn Stream>
     })
 }
 
-/// Connects over TLS. The inner error is one of the connection, and says nothing about the server.
+/// Connects over TLS. The inner error is a connection failure, which says nothing about the server's configuration.
 pub(super) async fn open_tls(
     tls: &NodeTls,
     addr: &NodeAddr,
 ) -> Result<io::Result<TlsStream<TcpStream>>, NodeError> {
-    // In TLS 1.3, a server judges the client's certificate after the client has finished its handshake.
+    // Send a `PING` after the handshake: in TLS 1.3, the server checks the client's certificate only after the client
+    // has finished.
     let greeted = async {
         let mut stream = tls.connect(addr).await?;
         io::Result::Ok((ping(&mut stream).await?, stream))
     };
-    // A port in clear takes the handshake for the start of a command, and may wait for the rest.
+    // A plaintext port takes the handshake for the start of a command and may wait for the rest, so also try a
+    // plaintext `PING`.
     let answers_in_clear = async {
         sleep(GREETING_TIMEOUT).await;
         let answer = async { ping(dial(addr).await?).await };
@@ -89,15 +92,15 @@ pub(super) async fn open_tls(
     }
 }
 
-/// Why a server closes connections in clear that it has accepted: it has too many, or accepts none from other hosts.
-/// It says so before it gets a command, and a command that was already sent hides that.
+/// Reads why a server closes plaintext connections right after accepting them: it has too many clients, or accepts none
+/// from other hosts. This sends no command, because a command that was already sent hides the server's message.
 pub(super) async fn turned_away(addr: &NodeAddr) -> Option<NodeError> {
     let greeting = timeout(GREETING_TIMEOUT, async { read_line(dial(addr).await?).await });
     let words = greeting.await.ok()?.ok()?;
     Some(NodeError::Refused(Message::verbatim(words.strip_prefix('-')?)))
 }
 
-/// The error for a port that was addressed in clear, if it speaks TLS.
+/// Returns an error to report if a port that was addressed in plaintext turns out to speak TLS.
 pub(super) async fn expects_tls(addr: &NodeAddr) -> Option<NodeError> {
     let text = message!(
         "node-port-speaks-tls-addressed-clear",
@@ -116,7 +119,8 @@ pub(crate) async fn has_ended(addr: &NodeAddr) -> bool {
 
 /// Whether an address accepts no connection: its server has ended, or its machine is gone.
 pub(crate) async fn is_silent(addr: &NodeAddr) -> bool {
-    // TCP repeats a lost packet too late, so one attempt would take a single loss for silence.
+    // Make several staggered attempts. TCP retransmits too late for this timeout, so with one attempt a single lost
+    // packet would look like a dead machine.
     let attempts = (0..ACCEPT_ATTEMPTS).map(|earlier| {
         Box::pin(async move {
             sleep(ACCEPT_TIMEOUT * earlier / (ACCEPT_ATTEMPTS + 1)).await;
@@ -126,8 +130,8 @@ pub(crate) async fn is_silent(addr: &NodeAddr) -> bool {
     !timeout(ACCEPT_TIMEOUT, select_all(attempts)).await.is_ok_and(|(is_accepted, ..)| is_accepted)
 }
 
-/// Returns when a server closes an idle connection, or does not accept one. Whatever it says unasked is the reason
-/// for which it closes the connection.
+/// Returns when a server closes an idle connection, or does not accept one. Unsolicited data counts as a close, because
+/// a server sends only its reason for closing without being asked.
 pub(crate) async fn wait_for_close(node: &NodeAccess) {
     let _ = match &node.tls {
         Some(tls) => Box::pin(async { tls.connect(&node.addr).await?.read_u8().await }).await,

@@ -1,4 +1,4 @@
-//! In what a replica would serve clients otherwise than its master does. Pure.
+//! Finds the differences that would make a promoted replica serve clients differently from its master. Does no I/O.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -7,9 +7,10 @@ use portolan_types::{Joined as _, Message, message};
 use super::Profile;
 use super::harmless::is_harmless;
 
-/// Data that fills more of the successor's limit leaves no room for the buffers of its clients and replicas.
+/// The share of a replica's limit, in percent, above which the data leaves no room for client and replica buffers after
+/// a promotion.
 const FULL_PERCENT: u64 = 90;
-/// Settings whose values are words, and no secrets.
+/// Settings whose text values are known not to be secrets, and so may be shown.
 const WORDS: [&str; 16] = [
     "acl-pubsub-default",
     "appendfsync",
@@ -29,25 +30,25 @@ const WORDS: [&str; 16] = [
     "tls-auth-clients",
 ];
 
-/// Something in which a replica is not its master's equal.
+/// A difference between the configuration of a replica and that of its master.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Difference {
-    /// What an operator accepts it by: the name of a setting, `users`, `modules`, `commands`, `version` or `settings`.
+    /// The name by which an operator accepts the difference: the name of a setting, or `users`, `modules`, `commands`,
+    /// `version` or `settings`.
     pub name: String,
-    /// As the end of a sentence about the replica. It has no secret.
+    /// The description, worded as the end of a sentence about the replica. It contains no secret.
     pub text: Message,
-    /// How bad it is.
     pub severity: Severity,
 }
 
-/// How bad a difference is.
+/// How serious a difference between a replica and its master is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// One of the two nodes does not show it.
+    /// The nodes cannot be compared, because one of them does not show this part of its configuration.
     Unknown,
-    /// Clients may notice it.
+    /// Clients may notice the difference after a failover.
     Differs,
-    /// As a master, the replica would evict data or refuse writes. Nobody can accept that.
+    /// As a master, the replica would evict data or refuse writes. An operator cannot accept this difference.
     NoRoom,
 }
 
@@ -62,7 +63,7 @@ impl Difference {
 }
 
 impl Profile {
-    /// All differences from its master that are not known to be harmless, the worst first.
+    /// All differences between this replica and its master that are not known to be harmless, the worst first.
     pub fn differences_from(&self, master: &Self) -> Vec<Difference> {
         let mut found = Vec::from_iter(self.lack_of_room(master));
         if self.version != master.version {
@@ -94,7 +95,7 @@ impl Profile {
             .unwrap_or_else(|| hidden("users", "+acl|list")),
             both(&self.modules, &master.modules, modules)
                 .unwrap_or_else(|| hidden("modules", "+module|list")),
-            // Another release has other commands anyway.
+            // Compare commands only within one release: different releases have different commands anyway.
             both(&self.commands, &master.commands, |ours, theirs| {
                 match self.version == master.version {
                     true => commands(ours, theirs),
@@ -108,8 +109,8 @@ impl Profile {
         found
     }
 
-    /// What the clients of `source` would miss at this master of another shard: `users`, `modules` or `commands`, each
-    /// with their names.
+    /// The `users`, `modules` and `commands` that clients of `source` would miss at this node, the master of another
+    /// shard. Each part comes with the missing names.
     pub fn lacks_of(&self, source: &Self) -> Vec<(&'static str, Message)> {
         let is_same_release = self.version == source.version;
         let missing = |ours: &Option<Named>, theirs: &Option<Named>| {
@@ -132,13 +133,15 @@ impl Profile {
         all.into_iter().filter_map(|(part, names)| Some((part, names?))).collect()
     }
 
-    /// The names of the settings in which it differs from another node, unless that is known to be harmless.
+    /// The names of the settings in which this node differs from another, except for differences that are known to be
+    /// harmless.
     pub fn settings_unlike(&self, other: &Self) -> Vec<String> {
         let differences = both(&self.settings, &other.settings, settings).unwrap_or_default();
         differences.into_iter().map(|it| it.name).collect()
     }
 
-    /// A replica ignores its limit until it becomes a master. A cache that is as full as its master's is no news.
+    /// Reports a replica that has too little room for the data. A replica ignores its limit until it becomes a master.
+    /// A limit no lower than the master's is not reported, because a cache is normally full.
     fn lack_of_room(&self, master: &Self) -> Option<Difference> {
         let needed = self.room.used.max(master.room.used);
         let is_lower = |limit: &u64| master.room.limit.is_none_or(|it| *limit < it);
@@ -164,7 +167,8 @@ fn both<T>(
 
 type Named = BTreeMap<String, String>;
 
-/// A setting that only one of them has comes with its release or a module.
+/// Finds the harmful differences between a replica's settings and its master's. A setting that only one node has is
+/// skipped, because it comes with a release or a module.
 fn settings(ours: &Named, master: &Named) -> Vec<Difference> {
     let is_alias =
         |name: &str| name.contains("slave") && ours.contains_key(&name.replace("slave", "replica"));
@@ -185,7 +189,8 @@ fn settings(ours: &Named, master: &Named) -> Vec<Difference> {
     differing.collect()
 }
 
-/// Modules bring settings of their own, so any text may be a secret.
+/// Whether a setting's value may appear in a message. Modules add their own settings, so any unknown text may be a
+/// secret.
 fn can_be_shown(name: &str, value: &str) -> bool {
     let name = name.strip_prefix("rocksdb.").unwrap_or(name);
     let is_secret =
@@ -196,7 +201,7 @@ fn can_be_shown(name: &str, value: &str) -> bool {
             && value.split_whitespace().all(|it| it.trim_end_matches('%').parse::<f64>().is_ok())
 }
 
-/// The names that the master has, and that the replica lacks or has otherwise.
+/// Lists the names that the master has and that the replica lacks or has with another value.
 fn unlike(ours: &Named, master: &Named) -> Option<Message> {
     let unlike = master.iter().filter(|(name, it)| ours.get(*name) != Some(it));
     listed(unlike.map(|(name, _)| name.as_str()))
@@ -224,7 +229,8 @@ fn unlike_with_values(ours: &Named, master: &Named) -> Option<Message> {
     (!each.is_empty()).then(|| each.first_few(10, ", "))
 }
 
-/// The users of Kvrocks are namespaces, whose values `are_tokens`.
+/// Finds the differences between a replica's users and its master's. For Kvrocks, the users are namespaces whose values
+/// are secret tokens (`are_tokens`), so the values are not shown.
 fn users(ours: &Named, master: &Named, are_tokens: bool) -> Vec<Difference> {
     let text = |names| {
         message!(
@@ -317,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_lower_limit_that_the_data_fills_loses_it() {
+    fn a_replica_lacks_room_only_if_its_limit_is_lower_and_full() {
         let node = |used, limit| Profile { room: Room { used, limit, machine: None }, ..with(&[]) };
         let lacks =
             |master, successor| node(1_000, successor).lack_of_room(&node(1_000, master)).is_some();
@@ -330,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_node_does_not_show_is_not_taken_to_be_equal() {
+    fn a_hidden_part_of_a_profile_is_reported_as_unknown() {
         let silent = Profile { users: None, ..with(&[]) };
         assert_eq!(silent.differences_from(&with(&[]))[0].severity, Severity::Unknown);
     }

@@ -1,16 +1,16 @@
 //! The differences in settings that clients do not notice after a failover. A setting that is not listed here must be equal.
 
-/// A `*` at either end of a name stands for any text.
+/// A list of setting names. A `*` at either end of a name matches any text.
 type Names = &'static [&'static str];
 
-/// What belongs to one machine.
+/// Settings that are specific to one machine, such as ports and paths.
 #[rustfmt::skip]
 const PLACE: Names = &[
     "bind", "bind-source-addr", "port", "cluster-port", "unixsocket*", "socket-*", "rdma-*", "mptcp", "*dir",
     "*filename", "appenddirname", "*-file", "*-file-pass", "aclfile", "pidfile", "db-name", "daemonize", "supervised",
     "availability-zone", "cluster-announce-human-nodename", "*cpulist", "oom-score-*", "disable-thp", "ignore-warnings",
 ];
-/// What only its operator sees.
+/// Settings for logging and diagnostics, which only the operator notices.
 #[rustfmt::skip]
 const DIAGNOSTICS: Names = &[
     "log*", "syslog-*", "slowlog-*", "commandlog-*", "latency-*", "crash-*", "profiling-*", "histogram-*",
@@ -18,7 +18,7 @@ const DIAGNOSTICS: Names = &[
     "cluster-slot-stats-enabled", "key-memory-histograms", "enable-debug-command", "enable-module-command",
     "enable-protected-configs",
 ];
-/// What trades speed for memory or disk.
+/// Settings that trade speed for memory or disk.
 #[rustfmt::skip]
 const TUNING: Names = &[
     "*hz", "io-threads*", "workers", "active*", "lazyfree-*", "jemalloc-*", "tcp-*", "max-new-*", "prefetch-*", "lookahead",
@@ -28,7 +28,8 @@ const TUNING: Names = &[
     "tls-session-*", "*-cron", "compaction-*", "force-compact-*", "max-backup-*", "purge-backup-*", "max-io-mb",
     "rocksdb.block_*", "rocksdb.max_*", "rocksdb.level*", "rocksdb.compression*", "*_cache_size", "*_buffer_size",
 ];
-/// What matters only to a replica or to a migration, follows the role, or is part of the forecast of the failover itself.
+/// Settings that matter only to a replica or a migration, that change with the role, or that the failover forecast
+/// checks separately.
 #[rustfmt::skip]
 const ROLE: Names = &[
     "replicaof", "slaveof", "masterauth", "masteruser", "primaryauth", "primaryuser", "repl-backlog-*", "repl-diskless-*",
@@ -36,9 +37,9 @@ const ROLE: Names = &[
     "*-serve-stale-data", "*-no-failover", "min-replicas-*", "min-slaves-*", "cluster-allow-replica-migration",
     "migrate-*", "persist-cluster-nodes-enabled",
 ];
-/// Each node has a value of its own, or none has one.
+/// Settings whose values may differ between nodes, as long as both nodes set them or neither does.
 const OWN: Names = &["cluster-announce-*", "tls-port", "save"];
-/// Limits, of which a higher one does no harm. 0 is no limit.
+/// Limits that may be higher on the replica than on its master without harm. 0 means no limit.
 #[rustfmt::skip]
 const LIMITS: Names = &[
     "maxmemory", "max-db-size", "maxclients", "databases", "cluster-databases", "proto-max-bulk-len",
@@ -54,7 +55,7 @@ fn is_among(names: Names, name: &str) -> bool {
     })
 }
 
-/// Whether it does no harm that a master has one value, and its successor another.
+/// Whether it is harmless that a setting has one value on a master and another on its successor.
 pub(super) fn is_harmless(name: &str, master: &str, successor: &str) -> bool {
     let is_unset = |value| matches!(value, "" | "0");
     let limit = |value: &str| value.parse::<u64>().ok().map(|it| it.wrapping_sub(1));

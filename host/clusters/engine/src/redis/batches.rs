@@ -1,4 +1,5 @@
-//! The batches of keys that are on their way. Neither end of a batch answers anybody meanwhile.
+//! Tracks the batches of keys that are being migrated. Neither the source nor the target answers any request during a
+//! batch.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -10,16 +11,16 @@ use crate::names::NodeAddr;
 
 pub(super) struct Batch {
     ends: [NodeAddr; 2],
-    /// When a healthy source has sent it at the latest.
+    /// The time by which a healthy source will have sent the batch.
     deadline: Instant,
 }
 
-/// Clones share them.
+/// The batches of keys that are being migrated. Clones share the list.
 #[derive(Clone, Default)]
 pub(super) struct Batches(Arc<Mutex<Vec<Weak<Batch>>>>);
 
 impl Batches {
-    /// Notes a batch until the result is dropped.
+    /// Registers a batch as under way until the returned value is dropped.
     #[must_use]
     pub(super) fn begin(&self, ends: [NodeAddr; 2], time: Duration) -> Arc<Batch> {
         let batch = Arc::new(Batch { ends, deadline: Instant::now() + time });

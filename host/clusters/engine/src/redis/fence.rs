@@ -1,9 +1,10 @@
 //! Keeps a replaced master in cluster mode from taking writes.
 //!
-//! `CLIENT PAUSE` is no option there: a master that hears of another owner of some of its slots deletes their keys, and
-//! Redis 8 aborts if it is paused at that moment. The master instead has to wait for all other nodes of its shard to
-//! follow it (`min-replicas-to-write`). Its successor never does. If the node becomes the rightful master again, all of them
-//! do, so the fence ends even without Portolan. The low bits of `min-replicas-max-lag` keep the operator's settings.
+//! `CLIENT PAUSE` cannot fence a master in cluster mode: a master that hears of another owner of some of its slots
+//! deletes their keys, and Redis 8 aborts if it is paused at that moment. Instead, `min-replicas-to-write` is set to
+//! require all other nodes of the shard as replicas. The successor never follows the old master, so writes are refused.
+//! If the node becomes the rightful master again, all nodes follow it, so the fence ends even without Portolan. The
+//! operator's own values are saved in the low bits of `min-replicas-max-lag`.
 
 use redis::Cmd;
 
@@ -12,7 +13,7 @@ use crate::link::{NodeConnections, command};
 use crate::node::{NodeAccess, NodeError};
 use crate::settings::{MAX_LAG, MIN_REPLICAS, OWN_NUMBERS, REPLICA_QUORUM};
 
-/// What the operator requires of replicas.
+/// The operator's own values of `min-replicas-to-write` and `min-replicas-max-lag`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ReplicaQuorum {
     count: u8,
@@ -20,7 +21,8 @@ pub(crate) struct ReplicaQuorum {
 }
 
 impl ReplicaQuorum {
-    /// The operator's settings, whether or not the node is fenced; none if it does not show them.
+    /// Reads the operator's own values, whether or not the node is fenced; `None` if the node does not show its
+    /// settings.
     pub(crate) async fn read(
         links: &NodeConnections,
         node: &NodeAccess,
@@ -35,11 +37,12 @@ impl ReplicaQuorum {
         }))
     }
 
-    /// The commands that fence a master whose shard has so many other nodes.
+    /// The commands that fence a master whose shard has `others` other nodes.
     pub(crate) fn fence(self, others: usize) -> [Cmd; 2] {
         [
             set_quorum(others.max(1), self.encode()),
-            // After a cut, it still counts the connection of its successor.
+            // Drop the replica connections: after a network partition, the master would still count its successor as
+            // connected.
             command(&["CLIENT", "KILL", "TYPE", "slave"]),
         ]
     }
@@ -76,7 +79,8 @@ impl Redis {
     }
 }
 
-/// One command sets both, so that nobody takes the count of a fence for the operator's.
+/// Sets `min-replicas-to-write` and `min-replicas-max-lag` in one command, so that a fence's count is never mistaken
+/// for the operator's.
 fn set_quorum(count: usize, max_lag: u64) -> Cmd {
     command(&["CONFIG", "SET", MIN_REPLICAS, &count.to_string(), MAX_LAG, &max_lag.to_string()])
 }

@@ -1,4 +1,4 @@
-//! Keeps a replica from its master.
+//! Holds a Redis replica: keeps it from connecting to its master.
 //!
 //! A replica in cluster mode cannot be detached without losing its data. So its `masterauth` gets a prefix, and the
 //! master refuses its next connection. The prefix shows any leader that the node is held, and what to restore.
@@ -12,7 +12,7 @@ use crate::node::{NodeAccess, NodeError};
 const PREFIX: &str = "held-by-portolan:";
 const SETTING: &str = "masterauth";
 
-/// The operator's part of a `masterauth`.
+/// The operator's own password in a `masterauth` value, without the prefix that a hold adds.
 pub(crate) fn own_password(password: &str) -> &str {
     password.strip_prefix(PREFIX).unwrap_or(password)
 }

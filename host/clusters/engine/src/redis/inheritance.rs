@@ -1,5 +1,5 @@
-//! Corrects the slots that a successor inherits. A replica takes over those that it *believes* its master to have, under the
-//! highest epoch, and it may have missed the end of a migration.
+//! Corrects the slots that a promoted replica inherits. A replica claims the slots that it *believes* its master to
+//! have, under the highest epoch, but it may have missed the end of a migration.
 
 use futures_util::future::join_all;
 use tokio::time::timeout;
@@ -14,8 +14,9 @@ use crate::slots::SlotSet;
 use crate::topology::{Pushed, Role, Topology, TopologyNode};
 
 impl Redis {
-    /// Has a replica forget its master's claim on slots that a migration has taken to another shard, if a node of that shard
-    /// agrees. The takeover would win them back, and their owner would delete its keys.
+    /// Makes a replica forget its master's claim on slots that have migrated to another shard, if a node of that shard
+    /// confirms the move. Otherwise the takeover would win the slots back, and their owner would delete its keys in
+    /// them.
     pub(super) async fn disclaim_lost_slots(
         &self,
         replica: &NodeAccess,
@@ -44,7 +45,8 @@ impl Redis {
         Ok(())
     }
 
-    /// Gives a new master the slots that had just arrived at the old one. The old one would stay a master for their sake.
+    /// Gives a new master the slots that had just migrated to the old master. Otherwise the old master would stay a
+    /// master for those slots.
     pub(super) async fn claim_late_slots(
         &self,
         node: &NodeAccess,
@@ -68,7 +70,7 @@ impl Redis {
             let theirs = self.view_beside(node, old).await.filter(has_yielded);
             let late = theirs.map(|it| it.me().slots.common(&missing)).unwrap_or_default();
             for slot in late.iter() {
-                // The end of an import raises the node's epoch.
+                // Begin and end an import, because the end of an import raises the node's epoch.
                 self.links
                     .run(
                         node,
@@ -81,7 +83,7 @@ impl Redis {
         Ok(pushed)
     }
 
-    /// The view of another member, if it answers at once.
+    /// The cluster view of another node in the topology; `None` unless that node answers promptly.
     pub(super) async fn view_beside(
         &self,
         node: &NodeAccess,

@@ -1,10 +1,10 @@
-//! Moves slots key by key, one slot after the other. The target marks the slot as *importing*, and the source
-//! as *migrating*: it answers for the keys that it still has, and redirects clients to the target for the
-//! others. `MIGRATE` moves the keys. At last the target and then the source learn the slot's new owner.
+//! Moves slots key by key, one slot after the other. The target marks the slot as *importing*, and the source as
+//! *migrating*: the source answers for the keys that it still has, and redirects clients to the target for the others.
+//! `MIGRATE` moves the keys. Finally the target and then the source learn the slot's new owner.
 //!
-//! Every step can be repeated, so a migration can continue from wherever it stopped. If both have a key, the
-//! source's copy counts: as long as the source has one, it answers for it. [`open_slots`](super::open_slots) sees to
-//! it that this holds for a successor of the source, too.
+//! Every step can be repeated, so a migration can continue from wherever it stopped. If source and target both have a
+//! key, the source's copy wins, because the source answers for every key that it has. [`open_slots`](super::open_slots)
+//! keeps this true after the source is replaced.
 
 use std::time::Duration;
 
@@ -21,20 +21,20 @@ use crate::slots::{SlotRange, SlotSet};
 
 /// How long keys are moved before the engine returns to its caller.
 pub(super) const SLICE: Duration = Duration::from_millis(300);
-/// How many keys one command moves. Both servers do nothing else meanwhile.
+/// How many keys one `MIGRATE` moves. Source and target are blocked meanwhile.
 const KEYS_AT_ONCE: usize = 100;
-/// How many bytes one command moves, if it moves more than one key.
+/// The most bytes that one `MIGRATE` moves, unless it moves a single key.
 const BYTES_AT_ONCE: u64 = 4 << 20;
-/// How long the target may be silent while keys move, at least and at most. The source serves nobody meanwhile. A target
-/// that receives a huge key says nothing until it has all of it, so it gets more time for more bytes.
+/// The minimum and maximum timeout of `MIGRATE`, during which the source serves no client. The timeout grows with the
+/// batch's size, because a target that receives a huge key does not answer until it has the whole key.
 const SILENCE_MS: (u64, u64) = (1_500, 20_000);
 const BYTES_PER_MS: u64 = 8 << 10;
 /// The error of a target that has one of the keys already.
 const BUSY_KEY: &str = "BUSYKEY";
-/// Part of the error of a source that is to give up a slot and still has keys of it.
+/// Part of the error of a source that is told to give up a slot in which it still has keys.
 const HAS_KEYS: &str = "still hold keys";
 
-/// The result of one turn at a slot.
+/// The result of working on one slot for one time slice.
 pub(super) struct SlotProgress {
     keys: u64,
     /// Whether the target has the whole slot, and both nodes know that.
@@ -42,7 +42,7 @@ pub(super) struct SlotProgress {
 }
 
 impl Redis {
-    /// Moves keys of these slots (the transfer's, or some of them) for a while.
+    /// Moves keys of `slots` (all or some of the transfer's slots) for one time slice.
     pub(super) async fn key_by_key(
         &self,
         transfer: &Transfer,
@@ -51,7 +51,8 @@ impl Redis {
         let (source, target) = self.both_views(transfer).await?;
         let deadline = Instant::now() + SLICE;
         let (mut moved, mut keys) = (SlotSet::default(), 0);
-        // If these are not all slots of the transfer, the server's own migration moves the rest.
+        // If `slots` is only part of the transfer, the server's atomic migration moves the rest, so the transfer is not
+        // finished here.
         let mut state = match *slots == transfer.slots.into() {
             true => MigrationState::Succeeded,
             false => MigrationState::Running,
@@ -126,7 +127,7 @@ impl Redis {
         }
         match self.execute(&transfer.source, &words).await {
             Err(NodeError::Refused(reason)) if reason.contains(HAS_KEYS) => {
-                // The next turn moves these keys too.
+                // The source still has keys in the slot. The next call moves them.
                 let is_whole = false;
                 return Ok(SlotProgress { keys, is_whole });
             }
@@ -138,7 +139,7 @@ impl Redis {
 
     /// Moves some keys of a slot and returns how many; 0 if there are none left in any database.
     async fn move_keys(&self, transfer: &Transfer, slot: u16) -> Result<u64, NodeError> {
-        // Both questions go together: there are many slots, and most servers use only the first database.
+        // Pipeline both requests to save a round trip: there are many slots, and most servers use only database 0.
         let mut look = Pipeline::new();
         look.cmd("INFO").arg("keyspace");
         look.add_command(keys_in_slot(slot));
@@ -170,10 +171,10 @@ impl Redis {
             size.arg("MEMORY").arg("USAGE").arg(key);
             size
         };
-        // None for a key that has expired or was deleted meanwhile.
+        // A size is `None` for a key that has expired or was deleted meanwhile.
         let sizes: Vec<Option<u64>> =
             match self.links.within(source, database, keys.iter().map(size)).await {
-                // A user who may not ask moves one key at a time, as if each were huge.
+                // If the user may not run `MEMORY USAGE`, move one key at a time, as if each were huge.
                 Err(NodeError::Refused(_)) => vec![Some(u64::MAX)],
                 sizes => sizes?,
             };
@@ -204,7 +205,8 @@ impl Redis {
             migrate.arg(options).arg("KEYS").arg(&keys);
             self.slow_links.within::<(Value,)>(source, database, [migrate]).await
         };
-        // What the source sends before it times out may arrive much later, and must not replace anything then.
+        // Try without `REPLACE` first: after a timeout, the keys may arrive much later, and must not overwrite newer
+        // values then.
         match send(&[]).await {
             Err(NodeError::Refused(reason)) if reason.contains(BUSY_KEY) => {
                 send(&["REPLACE"]).await?
@@ -238,7 +240,7 @@ fn keys_in_slot(slot: u16) -> Cmd {
     list
 }
 
-/// How many keys of these sizes move at once: at least one.
+/// How many of the keys with these sizes fit into one `MIGRATE`; at least one.
 fn batch_size(sizes: &[Option<u64>]) -> usize {
     let mut sum = 0;
     let fitting = sizes.iter().take_while(|size| {

@@ -1,8 +1,8 @@
 //! Introduces nodes to one another.
 //!
-//! `CLUSTER MEET` names an address and no id. The node calls there until its `cluster-node-timeout` ends, and merges with
-//! the cluster of whichever server answers. So the server is identified first, and the handshake is called off if that
-//! process ends or does not answer soon.
+//! `CLUSTER MEET` names an address and no id. The node keeps connecting to that address until its
+//! `cluster-node-timeout` ends, and merges with the cluster of whichever server answers. So the server is identified
+//! first, and the handshake is cancelled if that process ends or does not answer soon.
 
 use std::time::Duration;
 
@@ -18,17 +18,17 @@ use crate::link::command;
 use crate::node::{NodeAccess, NodeError};
 use crate::topology::{Role, Topology, TopologyNode};
 
-/// How long a handshake may take. The next push begins another.
+/// How long a `CLUSTER MEET` handshake may take before it is cancelled. The next push starts a new one.
 const HANDSHAKE: Duration = Duration::from_secs(2);
 
-/// The introduction of a node to a member of its topology.
+/// A `CLUSTER MEET` handshake that introduces a node to another node of its topology.
 pub(super) struct Handshake {
     ip: String,
     port: u16,
     bus_port: Option<u16>,
-    /// The id under which the node lists the handshake, while it does.
+    /// The provisional id under which `CLUSTER NODES` lists the handshake; `None` while it is not listed.
     id: Option<String>,
-    /// Returns when the member closes the connection on which it was identified.
+    /// Completes when the other node closes the connection on which it was identified.
     member_ended: BoxFuture<'static, ()>,
 }
 
@@ -41,8 +41,9 @@ impl Handshake {
 }
 
 impl Redis {
-    /// Introduces a node to those members that it does not know, or looks for at an old address. A member that does not answer
-    /// introduces itself when it is back. The result is for [`Redis::watch_handshakes`].
+    /// Introduces a node to the nodes of the topology that it does not know, or knows under an old address. A node that
+    /// does not answer is skipped: it introduces itself when it is back. Pass the result to
+    /// [`Redis::watch_handshakes`].
     pub(super) async fn meet(
         &self,
         node: &NodeAccess,
@@ -67,7 +68,7 @@ impl Redis {
         Ok(due)
     }
 
-    /// Returns when each handshake is complete or was called off.
+    /// Returns when each handshake is complete or was cancelled.
     pub(super) async fn watch_handshakes(
         &self,
         node: &NodeAccess,
@@ -90,7 +91,7 @@ impl Redis {
         }
     }
 
-    /// Introduces a node that was reset to all members.
+    /// Introduces a node that was reset to all nodes of its topology.
     pub(super) async fn rejoin(
         &self,
         node: &NodeAccess,
@@ -104,7 +105,7 @@ impl Redis {
         let ids = open.into_iter().filter_map(|it| it.id);
         let commands = Vec::from_iter(ids.map(|id| command(&["CLUSTER", "FORGET", &id])));
         match self.links.run(node, commands).await {
-            // The id of a complete handshake is unknown.
+            // `CLUSTER FORGET` is refused if the handshake has completed meanwhile, because its provisional id is gone.
             Err(NodeError::Refused(_)) => Ok(()),
             forgotten => forgotten,
         }
@@ -126,7 +127,8 @@ impl Redis {
         };
         let access = node.to(&member.addr);
         let member_ended = self.links.closed(&access).boxed();
-        // The member's own push may come later, and a node that knows another takes no first epoch.
+        // Set the other node's first epoch now. Its own push may come later, and a node accepts no first epoch once it
+        // knows another node.
         if self.set_first_epoch(&access, &there, topology).await.is_err() {
             return Ok(None);
         }
@@ -142,8 +144,8 @@ impl Redis {
         }))
     }
 
-    /// Distinct epochs from the start save the masters from resolving collisions. Replicas get the lower ones: Valkey ignores
-    /// a replica whose master has a lower epoch than it once had.
+    /// Gives a new node a distinct configuration epoch, so that the masters need not resolve epoch collisions. Replicas
+    /// get the lower epochs: Valkey ignores a replica whose master has a lower epoch than the replica once had.
     async fn set_first_epoch(
         &self,
         node: &NodeAccess,
@@ -163,7 +165,7 @@ impl Redis {
     }
 }
 
-/// `listed` is the node's answer to `CLUSTER NODES`.
+/// Updates the provisional id of each open handshake from `listed`, the node's answer to `CLUSTER NODES`.
 fn note_ids(open: &mut [Handshake], listed: &str) {
     let listed = Vec::from_iter(handshakes(listed));
     for handshake in open {

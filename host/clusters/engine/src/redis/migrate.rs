@@ -1,9 +1,9 @@
 //! Moves slots with their keys from one master to another.
 //!
-//! If the source can migrate slots on its own (`CLUSTER MIGRATESLOTS`, Valkey 9), it does, and all slots
-//! change their owner at once. Otherwise they are moved [key by key](super::key_by_key). The same happens if the
-//! server's own migration has failed several times (it does if clients write much to the slots), and for
-//! slots of which some keys have already moved, and if the user for replication may not write at the target.
+//! If the source supports atomic migration (`CLUSTER MIGRATESLOTS`, Valkey 9), that is used, and all slots change their
+//! owner at once. Otherwise they are moved [key by key](super::key_by_key). Keys are also moved one by one if the
+//! atomic migration has failed several times (as it does under heavy writes to the slots), if some keys of a slot have
+//! already moved, or if the replication user may not write at the target.
 
 use std::collections::HashMap;
 
@@ -20,7 +20,7 @@ use crate::node::NodeError;
 use crate::rehearsal::may_import;
 use crate::slots::{SlotRange, SlotSet};
 
-/// After this many failures of the server's own migration, the engine moves the keys itself.
+/// After this many failed atomic migrations, the engine moves the slots key by key.
 const OWN_ATTEMPTS: u32 = 3;
 
 /// Part of the error for a subcommand that the server does not know.
@@ -64,7 +64,8 @@ impl Redis {
     }
 
     async fn start_atomic(&self, transfer: &Transfer) -> Result<(), NodeError> {
-        // The source logs in to the target with its `masterauth`. If it was promoted while it was held, that is wrong.
+        // The source logs in to the target with its `masterauth`, which still has the hold's prefix if the source was
+        // promoted while held.
         self.restore_password(&transfer.source).await?;
         let (first, last) = (transfer.slots.first(), transfer.slots.last());
         let mut command = Cmd::new();
@@ -83,7 +84,7 @@ impl Redis {
             Err(NodeError::Refused(_)) => return Ok(()),
             setting => setting?,
         };
-        // Servers without that setting have one database.
+        // A server without the setting `cluster-databases` has one database.
         let has = setting.get(1).and_then(|text| text.parse().ok());
         let has: u32 = has.unwrap_or(1);
         for database in databases(&info).into_iter().filter(|at| *at >= has) {
@@ -101,7 +102,7 @@ impl Redis {
         Ok(())
     }
 
-    /// Whether some keys of the open slots have already moved: the rest must follow them.
+    /// Whether the target already has keys of the open (half-moved) slots. If so, the remaining keys must follow them.
     async fn is_under_way(&self, transfer: &Transfer, open: &SlotSet) -> Result<bool, NodeError> {
         if open.is_empty() {
             return Ok(false);
@@ -115,8 +116,8 @@ impl Redis {
         Ok(false)
     }
 
-    /// Closes slots that were opened for moving key by key: open slots keep a server from migrating on its
-    /// own.
+    /// Clears the migrating and importing marks of slots that were opened for moving key by key. These marks block an
+    /// atomic migration.
     async fn close(&self, transfer: &Transfer, open: &SlotSet) -> Result<(), NodeError> {
         for slot in open.iter() {
             let words = ["CLUSTER", "SETSLOT", &slot.to_string(), "STABLE"];
@@ -134,7 +135,8 @@ impl Redis {
             if self.is_under_way(transfer, &only).await? {
                 continue;
             }
-            // The target first, and then a second look: until now, clients could create keys there.
+            // Close the slot at the target first, and then check again for keys: until the close, clients could create
+            // keys there.
             let number = slot.to_string();
             let stable = ["CLUSTER", "SETSLOT", &number, "STABLE"];
             self.execute(&transfer.target, &stable).await?;
@@ -165,7 +167,7 @@ impl Redis {
         if self.is_under_way(transfer, &open).await? {
             return self.key_by_key(transfer, &open).await.map(Some);
         }
-        // All open slots are complete, or the source has restarted: it migrates the rest on its own.
+        // All open slots are complete, or the source has restarted. Move the rest with an atomic migration.
         self.start_atomic(transfer).await?;
         let (slots, to) = (transfer.slots, transfer.target_id.clone());
         Ok(Some(Migration::new(slots, to, MigrationState::Running)))
@@ -192,7 +194,8 @@ impl Redis {
         Ok(Stopped::Yes)
     }
 
-    /// The migrations that the source runs on its own; none if it cannot, or if that is no longer tried.
+    /// The atomic migrations that the source lists; `None` if atomic migration is not possible, or has failed too
+    /// often.
     async fn atomic_migrations(
         &self,
         transfer: &Transfer,
@@ -224,7 +227,7 @@ impl Redis {
         if there.is_some_and(|target| target.slots.contains(slots)) {
             return Ok(Some(Migration::new(slots, to, MigrationState::Succeeded)));
         }
-        // The newest comes first.
+        // The server lists the newest migration first.
         let newest = own.iter().find(|own| ours(own, transfer));
         Ok(newest.map(|own| Migration {
             bytes_left: own.bytes_left,
@@ -234,14 +237,14 @@ impl Redis {
                 to,
                 match own.state.as_str() {
                     "failed" | "cancelled" => MigrationState::Failed,
-                    // The migration is done, and the source is about to learn that.
+                    // A successful migration also counts as running, until the source's view shows the new owner.
                     _ => MigrationState::Running,
                 },
             )
         }))
     }
 
-    /// The views of both masters, if each knows the other.
+    /// The cluster views of a transfer's source and target. Fails unless each of them knows the other.
     pub(super) async fn both_views(
         &self,
         transfer: &Transfer,

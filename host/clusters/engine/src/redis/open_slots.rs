@@ -1,8 +1,8 @@
-//! Keeps a slot that is half moved in order when its source is replaced.
+//! Keeps a half-moved slot consistent when the source of its migration is replaced.
 //!
-//! The replicas of Redis do not hear that a slot is *migrating*. A successor without that mark tells clients that the
-//! keys which have moved do not exist, and lets them create these anew. And a target ignores what the other nodes say
-//! about a slot that it imports, so it goes on waiting for the old source.
+//! A Redis replica is not told that a slot is *migrating*. Promoted without that mark, it tells clients that the moved
+//! keys do not exist, and lets them create those keys again. Also, a target ignores gossip about a slot that it
+//! imports, so it keeps waiting for the old source.
 
 use std::time::Duration;
 
@@ -27,8 +27,9 @@ const KEYS_AT_ONCE: usize = 1_000;
 const MARK_SOURCE: Duration = Duration::from_secs(1);
 
 impl Redis {
-    /// The commands that mark those slots of a replica's master which the target of a migration is importing. Other masters
-    /// do not count: Redis also calls a slot *importing* if it starts with keys of it, as from an old snapshot.
+    /// The commands that mark slots as migrating at a replica that takes over: those of its master's slots that a
+    /// migration's target is importing. Only targets are asked, because Redis also marks a slot as *importing* if it
+    /// starts up with keys of that slot, as from an old snapshot.
     pub(super) async fn marks_for(
         &self,
         replica: &NodeAccess,
@@ -48,8 +49,8 @@ impl Redis {
         join_all(asked).await.into_iter().flatten().flatten().collect()
     }
 
-    /// Tells a master who owns the slots that it imports, where their owner has been replaced. Closes those that it only
-    /// seems to import or to send.
+    /// Tells a master the new owner of each slot that it imports, if the previous owner was replaced. Also clears
+    /// importing and migrating marks that are left over from finished migrations.
     pub(super) async fn follow_sources(
         &self,
         node: &NodeAccess,
@@ -57,7 +58,7 @@ impl Redis {
         topology: &Topology,
     ) -> Result<Pushed, NodeError> {
         let (mut pushed, marked_by) = (Pushed::Unchanged, Instant::now() + MARK_SOURCE);
-        // The replicas of Valkey show the marks of their master, and refuse to change them.
+        // Only masters are changed: a Valkey replica shows the marks of its master, and refuses to change them.
         for slot in view.me().importing.iter().filter(|_| view.me().role == Role::Master) {
             let range = SlotRange::single(slot);
             let mut members = topology.members.iter();
@@ -74,7 +75,7 @@ impl Redis {
                 pushed = Pushed::Changed;
             }
         }
-        // A source that was away when its slot was assigned keeps the mark.
+        // A source that was down when its slot was assigned to the target still has the migrating mark, so clear it.
         let gone = view.me().migrating.common(&topology.migrated).without(&view.me().slots);
         for slot in gone.iter().filter(|_| view.me().role == Role::Master) {
             self.execute(node, &["CLUSTER", "SETSLOT", &slot.to_string(), "STABLE"]).await?;
@@ -83,8 +84,9 @@ impl Redis {
         Ok(pushed)
     }
 
-    /// Whether a node imports a slot that the owner is not sending. Its keys are from before the slot has left the node, and a
-    /// migration that took them for moved keys would prefer them to the owner's.
+    /// Whether a node marks a slot as importing although the owner is not sending it. The node's keys in that slot date
+    /// from before the slot left the node. A migration would mistake them for moved keys and prefer them to the
+    /// owner's.
     async fn is_leftover(
         &self,
         node: &NodeAccess,
@@ -93,7 +95,7 @@ impl Redis {
         marked_by: Instant,
     ) -> Result<bool, NodeError> {
         if self.keys_in(node, 0, &slot.into()).await? == 0 {
-            // A migration that is just beginning marks its source next.
+            // A migration that is just beginning marks its target first, so give it time to mark its source.
             sleep_until(marked_by).await;
         }
         let theirs = self.view_beside(node, owner).await;
@@ -101,8 +103,8 @@ impl Redis {
             .is_some_and(|it| it.me().slots.contains(slot) && !it.me().migrating.contains(slot)))
     }
 
-    /// Empties a former master that has no slots and no replica, if all of its keys are old ones of slots that have migrated.
-    /// With them, it refuses to become a replica. Returns whether it was emptied.
+    /// Flushes a former master that has no slots and no replica, if all its keys are stale keys of slots that have
+    /// migrated away. With keys, it refuses to become a replica. Returns whether it was flushed.
     pub(super) async fn drop_migrated_keys(
         &self,
         node: &NodeAccess,
@@ -119,7 +121,8 @@ impl Redis {
         if !is_idle || keys == 0 || self.keys_in(node, 0, &elsewhere).await? != keys {
             return Ok(false);
         }
-        // If an owner has lost its data, the old keys are the last copy.
+        // Keep the stale keys if the slots' owner has none: the owner may have lost its data, and they would be the
+        // last copy.
         for owner in &topology.members {
             let slots = elsewhere.common(&owner.slots);
             if !slots.is_empty()
@@ -133,7 +136,8 @@ impl Redis {
         self.execute(node, &["FLUSHDB"]).await.map(|()| true)
     }
 
-    /// Returns whether the target had to be told.
+    /// Tells the target of a migration that `source` owns a slot that it imports. Returns whether the target had to be
+    /// told.
     async fn name_source(
         &self,
         target: &NodeAccess,
@@ -168,13 +172,14 @@ impl Redis {
             if moved.is_empty() {
                 continue;
             }
-            // First, so that no further key is created anew.
+            // Mark the slot as migrating first, so that clients cannot create any more moved keys again at the source.
             let mark = set_slot(slot, "MIGRATING", &transfer.target_id);
             self.links.ask::<Value>(&transfer.source, &mark).await?;
             match self.set_conflicts_aside(transfer, slot, &moved).await {
                 Ok(count) => conflicts += count,
                 Err(error) => {
-                    // With the mark, the source's copies would replace the originals.
+                    // Remove the mark again: with it, the migration would overwrite the target's originals with the
+                    // source's copies.
                     let _ = self
                         .execute(
                             &transfer.source,
@@ -188,7 +193,8 @@ impl Redis {
         Ok(conflicts)
     }
 
-    /// Moves those of the keys that the source has, too, to other names at the target. Returns how many had other values.
+    /// Finds the moved keys that also exist at the source with another value, and stores the source's copies under
+    /// other names at the target. Returns how many there were.
     async fn set_conflicts_aside(
         &self,
         transfer: &Transfer,

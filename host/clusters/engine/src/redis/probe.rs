@@ -27,7 +27,7 @@ impl Redis {
         self.complete(node, probe, &info).await
     }
 
-    /// Adds to a probe what does not depend on cluster mode.
+    /// Completes a probe with the fields that do not depend on cluster mode.
     pub(crate) async fn complete(
         &self,
         node: &NodeAccess,
@@ -50,7 +50,8 @@ impl Redis {
         Ok(probe)
     }
 
-    /// Whether a failed snapshot stops writes depends on settings. `PING` gets the error that a write would get.
+    /// The error with which a node refuses writes after a failed snapshot or append. Whether such a failure stops
+    /// writes depends on settings, so this sends `PING`, which gets the same error as a write.
     async fn storage_error(
         &self,
         node: &NodeAccess,
@@ -67,7 +68,7 @@ impl Redis {
     }
 }
 
-/// The limit of the operator's at which a master refuses writes.
+/// The refusal of a master that has hit a limit set by its operator: `maxmemory` or `min-replicas-to-write`.
 fn limit_error(info: &str) -> Option<WriteRefusal> {
     let bytes = |name| number::<u64>(info, name).unwrap_or(0);
     let used = bytes("used_memory").saturating_sub(bytes("mem_not_counted_for_evict"));
@@ -98,7 +99,7 @@ fn log_bytes(info: &str) -> Option<u64> {
 }
 
 fn lineage(info: &str) -> Option<Lineage> {
-    // The first offset that is not the parent's; -1 without a parent.
+    // `second_repl_offset` is the first offset that does not belong to the parent history; -1 without a parent.
     let own = number::<u64>(info, "second_repl_offset");
     let parent = field(info, "master_replid2").zip(own);
     Some(Lineage {
@@ -118,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_master_that_has_loaded_a_snapshot_names_the_history_of_that() {
+    fn a_master_that_loaded_a_snapshot_has_its_history_as_parent() {
         let info = |own: i64| {
             format!(
                 "master_replid:new\r\nmaster_replid2:old\r\nsecond_repl_offset:{own}\r\n\
@@ -131,7 +132,7 @@ mod tests {
         assert_eq!(lineage(&info(-1)).unwrap().parent, None);
     }
 
-    /// The sizes are those of Redis 7.0.
+    /// The file sizes in this test are those that Redis 7.0 reports.
     #[test]
     fn a_file_keeps_its_size_however_the_server_counts_an_empty_base() {
         let with = |size: u64, base: u64| {

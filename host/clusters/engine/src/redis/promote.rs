@@ -1,11 +1,13 @@
 //! Makes a replica the master.
 //!
-//! A majority of Portolan's voters has decided, so the replica does not depend on the votes of the other masters. They
-//! vote for a shard only once in twice their `cluster-node-timeout`, and for one shard per epoch. And Redis 7 counts the
-//! votes of its last election again, becomes the master under its old epoch, and loses to the old master a moment later.
+//! The replica is promoted without the votes of the other masters, because a majority of Portolan's voters has already
+//! decided. Their election is unreliable: masters vote for a shard only once in twice their `cluster-node-timeout`, and
+//! for one shard per epoch. And Redis 7 counts the votes of its last election again, becomes the master under its old
+//! epoch, and loses to the old master a moment later.
 //!
-//! Valkey 9 tries an election first all the same. If it deletes keys of a migration as it becomes the master, it
-//! replicates the `TAKEOVER` that made it one, and its replicas carry that out and crash (seen with 9.1.2).
+//! On Valkey 9, an election is tried before `TAKEOVER`. If a Valkey 9 node deletes keys of a migration as it becomes
+//! the master, it replicates the `TAKEOVER` that promoted it, and its replicas execute that and crash (seen with
+//! 9.1.2).
 
 use std::time::Duration;
 
@@ -29,44 +31,44 @@ use crate::topology::{Pushed, Role, Topology};
 pub(super) const PING: Duration = Duration::from_millis(500);
 /// How long the master may take to hand over to its replica.
 const HAND_OVER: Duration = Duration::from_secs(4);
-/// How long the old master's writes are paused at most: until it has heard that it is replaced.
+/// The longest pause of the old master's writes. The pause has to last until that master hears that it is replaced.
 const PAUSE: Duration = Duration::from_secs(10);
 /// How long the other masters may take to vote.
 const VOTE: Duration = Duration::from_millis(400);
 /// How long a replica may take to become the master without votes.
 const TAKE_OVER: Duration = Duration::from_secs(1);
 
-/// The pause between two looks while clients wait.
+/// The polling interval while the master is paused and its clients wait.
 const WHILE_PAUSED: Duration = Duration::from_millis(10);
 
-/// Which server answers at a node's address.
+/// Which server answers at the old master's address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum OldMaster {
-    /// The expected node.
+    /// The old master itself answers.
     Itself,
-    /// Another server.
+    /// A different server answers at the old master's address.
     Another,
-    /// One that loads its data or is stuck in a script. It still answers the other nodes.
+    /// The server is loading its data or is stuck in a script. It still answers the other nodes.
     Stuck,
-    /// None, or one that does not say who it is.
+    /// No server answers, or the server does not return its id.
     Silent,
 }
 
 /// A replica that is about to take over.
 struct Successor {
     view: GossipView,
-    /// Whether it should try an election first.
+    /// Whether the replica should try an election before a `TAKEOVER`.
     tries_election: bool,
-    /// The migrations whose half-moved slots it has to be told: see [`Topology::imports`].
+    /// The migrations whose half-moved slots have to be marked at the replica: see [`Topology::imports`].
     imports: Vec<(SlotRange, NodeId)>,
 }
 
 impl Redis {
-    /// Makes a replica the master in place of its own master. `is_decided` says that Portolan has chosen this
-    /// node. Then the old master, if it can be reached, is paused until the replica has all of its writes.
+    /// Promotes a replica in place of its master. `is_decided` means that Portolan has chosen this node. In that case
+    /// the old master, if reachable, is paused until the replica has all of its writes.
     ///
-    /// Without `is_decided`, this node was the master until the nodes replaced it. It stays a replica as long
-    /// as the master that they chose is up, because the nodes' decision is newer than Portolan's.
+    /// Without `is_decided`, this node was the master until the nodes replaced it in their own election. It stays a
+    /// replica as long as the elected master is up, because the nodes' decision is newer than Portolan's.
     pub(super) async fn promote(
         &self,
         node: &NodeAccess,
@@ -85,7 +87,8 @@ impl Redis {
         let is_given_up = has_given_up_master(view, topology);
         let is_gone = async { is_given_up && self.is_silent(addr).await };
         let (found, is_gone) = tokio::join!(self.who_is_at(addr, &old.id, node), is_gone);
-        // A machine that has just returned accepts connections, too. Unlike a busy master, it has reset its replica's link.
+        // A rebooted machine accepts connections, as a busy master does. The difference is that the reboot has broken
+        // the replica's link.
         let is_lost = is_gone
             || is_given_up && found == OldMaster::Silent && !self.probe(node).await?.is_linked;
         match found {
@@ -98,9 +101,11 @@ impl Redis {
                      failed"
                 )))
             }
-            // Waiting for a master that hangs takes long enough for the nodes to elect another replica.
+            // A stuck master still answers the other nodes, so their choice of master stands unless Portolan has
+            // decided otherwise.
             OldMaster::Stuck if !is_decided => Err(replaced_by(addr)),
             OldMaster::Silent | OldMaster::Stuck | OldMaster::Another => {
+                // Read the view again: the nodes may have elected another replica during the wait for a hung master.
                 let now = self.view(node).await?;
                 let heir = old.slots.iter().next().and_then(|slot| now.get(now.owner(slot)?));
                 match heir.filter(|heir| heir.id != old.id && heir.id != now.me().id) {
@@ -111,7 +116,7 @@ impl Redis {
         }
     }
 
-    /// Which server answers at a node's address. It uses the credentials of `near`.
+    /// Finds out whether the node `id` or another server answers at `addr`, logging in with the credentials of `near`.
     async fn who_is_at(&self, addr: &NodeAddr, id: &NodeId, near: &NodeAccess) -> OldMaster {
         let access = near.to(addr);
         let answer = self.ask::<String>(&access, &["CLUSTER", "MYID"]);
@@ -133,13 +138,14 @@ impl Redis {
         topology: &Topology,
     ) -> Result<Pushed, NodeError> {
         let (ours, theirs) = (self.probe(node).await?, self.probe(old).await);
-        // A master that was restarted hands over only after the replica has copied it, with whatever it has left.
+        // Do not ask a restarted master to hand over: the replica would first copy it, with whatever data it has left.
         let has_restarted = match theirs {
             Err(NodeError::Loading) => true,
             theirs => !ours.shares_history_with(&theirs?),
         };
         if !ours.is_linked && has_restarted {
-            // An election takes long enough for a full copy.
+            // Hold the replica during the failover: an election takes long enough for a full copy from the restarted
+            // master.
             let is_held_here = !ours.is_held && self.invalidate_password(node).await.is_ok();
             let forced = self.force_failover(node, topology).await;
             if is_held_here {
@@ -147,15 +153,15 @@ impl Redis {
             }
             return forced;
         }
-        // A held replica could never get the last writes, and its master would be paused again and again.
+        // Release a held replica. It could never get the last writes, and its master would be paused again and again.
         if ours.is_held {
             self.restore_password(node).await?;
         }
         self.switch_in_turn(node, old, Some(topology), &mut None).await
     }
 
-    /// Pauses a master, and has its replica take over with all writes. `stall` gets the length of the pause.
-    /// A shard that takes part in no migration needs no `topology`. No election is tried then, because clients
+    /// Pauses a master, and promotes its replica once that has all writes. `stall` receives the length of the pause. A
+    /// shard that takes part in no migration needs no `topology`. Without one, no election is tried, because clients
     /// would wait until most masters have saved a vote.
     pub(super) async fn switch_in_turn(
         &self,
@@ -177,7 +183,8 @@ impl Redis {
         let began = Instant::now();
         let switched = async {
             match self.pause(old, PAUSE).await {
-                // This user may not pause clients. The master does that by itself for an election.
+                // This user may not run `CLIENT PAUSE`. Use a plain `CLUSTER FAILOVER`, in which the master pauses
+                // itself.
                 Err(NodeError::Refused(_)) => {
                     let _epoch = self.turns.take(Turn::Epoch, cluster).await;
                     return self.fail_over(node, &[], vec![], HAND_OVER).await;
@@ -197,7 +204,7 @@ impl Redis {
             };
             let epoch = ready.await;
             if epoch.is_err() {
-                // The pause ends by itself, too.
+                // A failure to resume can be ignored, because the pause also expires by itself.
                 let _ = self.resume(old).await;
             }
             let turns = (pause, epoch?);
@@ -233,8 +240,8 @@ impl Redis {
         }
     }
 
-    /// Waits until a replica has all writes of its paused master, or has become the master. Meanwhile the nodes may
-    /// elect another one, which is not paused, and so must not be replaced.
+    /// Waits until a replica has all writes of its paused master, or has become the master. Fails if the nodes elect
+    /// another master meanwhile: that master is not paused, so it must not be replaced.
     async fn catches_up(&self, node: &NodeAccess, old: &NodeAccess) -> Result<(), NodeError> {
         let deadline = Instant::now() + HAND_OVER;
         loop {
@@ -248,7 +255,8 @@ impl Redis {
                 return Err(replaced_by(addr.unwrap_or(&old.addr)));
             }
             let has_all = ours.has_caught_up_with(&theirs);
-            // An old master that has stepped down is followed by nobody a moment later.
+            // Having caught up counts only while the old master is still a master: once it steps down, its replicas
+            // leave it a moment later.
             if has_all && theirs.role == Role::Master || ours.role == Role::Master {
                 return Ok(());
             }
@@ -263,7 +271,7 @@ impl Redis {
         }
     }
 
-    /// Makes a replica the master under a new epoch, with or without anybody's consent.
+    /// Promotes a replica under a new epoch, even without the consent of its master or the other masters.
     pub(super) async fn force_failover(
         &self,
         node: &NodeAccess,
@@ -309,8 +317,8 @@ impl Redis {
         self.fail_over(node, &["TAKEOVER"], marks, TAKE_OVER).await
     }
 
-    /// Sends `CLUSTER FAILOVER`, and waits until the node is the master. `marks` follow in the same request, so no client
-    /// comes between.
+    /// Sends `CLUSTER FAILOVER`, and waits until the node is the master. The commands in `marks` follow in the same
+    /// pipeline, so that no client's command runs in between.
     async fn fail_over(
         &self,
         node: &NodeAccess,
@@ -323,7 +331,7 @@ impl Redis {
         for mark in marks {
             commands.add_command(mark);
         }
-        // It refuses if it has become the master just now.
+        // The node refuses the command if it has just become the master, so check its role before the result.
         let executed = self.links.ask_all::<Value>(node, &commands).await;
         if self.has_role_within(node, Role::Master, time).await? {
             return Ok(Pushed::Changed);
@@ -354,8 +362,8 @@ impl Redis {
     }
 }
 
-/// Whether an automatic failover has given up the last writes of this replica's master. A manual one must lose none, even if the
-/// master is out of reach just now.
+/// Whether an automatic failover has accepted the loss of the last writes of this replica's master. A manual failover
+/// must lose no write, even if the master is unreachable at the moment.
 pub(super) fn has_given_up_master(view: &GossipView, topology: &Topology) -> bool {
     let master = view.me().master.as_ref();
     topology.histories.iter().any(|it| Some(&it.id) == master && it.shared_up_to.is_some())

@@ -18,7 +18,8 @@ use crate::topology::{Pushed, Role, Topology, TopologyNode};
 
 /// How long gossip may take to tell a node about its master.
 pub(super) const GOSSIP: Duration = Duration::from_secs(5);
-/// A node sends a `MEET` with its next tick, of which there are ten in a second.
+/// How long to wait for `MEET` messages in flight. A node sends a `MEET` on its next tick, and ticks ten times a
+/// second.
 const MEETS_ARRIVE: Duration = Duration::from_millis(300);
 
 impl Redis {
@@ -29,7 +30,7 @@ impl Redis {
         while Instant::now() < deadline {
             self.execute(node, &["CLUSTER", "RESET"]).await?;
             sleep(MEETS_ARRIVE).await;
-            // With the nodes in a handshake, which a view leaves out.
+            // Read the raw `CLUSTER NODES`, because a parsed view leaves out the nodes that are in a handshake.
             let known: String = self.ask(node, &["CLUSTER", "NODES"]).await?;
             if known.trim().lines().count() == 1 {
                 return Ok(());
@@ -57,7 +58,8 @@ impl Redis {
             ))
         })?;
         let view = self.view_of(node, id).await?;
-        // A lost master may start again at any moment, and its successor would copy whatever it has left.
+        // Hold the successor during the push: its lost master may restart at any moment, and the successor would copy
+        // whatever data that master has left.
         let is_exposed = topology.appointed.contains(id) && has_given_up_master(&view, topology);
         let is_held_here = is_exposed
             && self.is_held(node).await == Ok(false)
@@ -94,7 +96,7 @@ impl Redis {
         if met == Pushed::Changed {
             self.hears_of_all(node, topology).await?;
         }
-        // This comes last: an error here does not keep the rest from being repaired.
+        // Forget removed nodes last, so that an error here does not block the other repairs.
         let forgot = self.forget(node, &view, topology, force).await?;
         if force {
             self.serves_clients(node).await?;
@@ -137,7 +139,7 @@ impl Redis {
         Ok(if followed == Pushed::Changed { followed } else { placed })
     }
 
-    /// Lifts a fence, and has the node require as many replicas as the topology says.
+    /// Lifts a node's fence, and sets its `min-replicas-to-write` to the topology's value, if there is one.
     async fn set_write_quorum(
         &self,
         node: &NodeAccess,
@@ -150,7 +152,8 @@ impl Redis {
         }
     }
 
-    /// Has a replica drop its data and copy its master. The reset of a replica begins a new history.
+    /// Makes a replica drop its data and take a full copy of its master. `CLUSTER RESET` on a replica begins a new
+    /// replication history, which forces the copy.
     pub(super) async fn copy_anew(
         &self,
         node: &NodeAccess,
@@ -164,7 +167,7 @@ impl Redis {
         self.push_topology(node, id, topology, false).await.map(drop)
     }
 
-    /// The view of a node, which must have this id.
+    /// Reads the cluster view of a node. Fails unless the node has the id `id`.
     pub(super) async fn view_of(
         &self,
         node: &NodeAccess,
@@ -181,9 +184,9 @@ impl Redis {
         )))
     }
 
-    /// Makes a node forget another cluster that it has met. As long as it knows the nodes of that cluster, it
-    /// takes their claims on its slots for newer than its own. It cannot yet forget the master that it
-    /// follows.
+    /// Makes a node forget the nodes of a foreign cluster that it has met. While it knows them, it treats their claims
+    /// on its slots as newer than its own. The master that the node follows is skipped, because it cannot be forgotten
+    /// yet.
     async fn part(
         &self,
         node: &NodeAccess,
@@ -257,7 +260,7 @@ impl Redis {
                 Err(error @ NodeError::Refused(_)) => error,
                 Err(error) => return Err(error),
             };
-            // Another push may have given them to the node just now: the one of a request, or the leader's.
+            // A concurrent push (from an API request or from the leader) may have just given the node these slots.
             let now = self.view_of(node, &member.id).await?;
             return match free.without(&now.me().slots).is_empty() {
                 true => Ok(Pushed::Unchanged),
@@ -282,14 +285,14 @@ impl Redis {
     async fn disable_replica_migration(&self, node: &NodeAccess) -> Result<(), NodeError> {
         let words = ["CONFIG", "SET", REPLICA_MIGRATION, "no"];
         match self.execute(node, &words).await {
-            // If `CONFIG` is forbidden, the next pushes repair what the node does.
+            // If `CONFIG` is forbidden, later pushes undo any shard change that the node makes by itself.
             Ok(()) | Err(NodeError::Refused(_)) => Ok(()),
             Err(error) => Err(error),
         }
     }
 
-    /// Turns a node that follows a master of another shard into an empty master again. A node that follows
-    /// one that nobody added here is left alone: that one may have replaced it.
+    /// Turns a node that follows a master of another shard into an empty master again. Without `force`, a node that
+    /// follows a master unknown to Portolan is left alone, because that master may have replaced it.
     async fn free(
         &self,
         node: &NodeAccess,
@@ -394,8 +397,9 @@ impl Redis {
         }
     }
 
-    /// A replaced master deletes its keys if its successor has other slots than it had. Redis 7.0 leaves that out of its
-    /// history, so the successor would send it only what has been written since.
+    /// Whether a replaced master would lack keys after a partial resync from its successor. A replaced master deletes
+    /// its keys if its successor has other slots than it had. Redis 7.0 does not record that in its replication
+    /// history, so the successor would send only the writes made since the failover.
     async fn would_miss_keys(
         &self,
         node: &NodeAccess,
@@ -404,7 +408,7 @@ impl Redis {
         topology: &Topology,
     ) -> Result<bool, NodeError> {
         let member = |id: &NodeId| topology.members.iter().find(|it| it.id == *id);
-        // It may have turned to the shard that got its last slots.
+        // The replaced master may already follow the master of the shard that got its last slots.
         let followed = view.me().master.as_ref().and_then(member);
         let is_apart =
             view.me().role == Role::Master || followed.is_some_and(|it| it.role == Role::Master);
@@ -435,7 +439,7 @@ fn is_known(topology: &Topology, id: &NodeId) -> bool {
     topology.removed.contains(id) || topology.members.iter().any(|member| member.id == *id)
 }
 
-/// Whether one of its replicas has replaced this master, as one node sees it.
+/// Whether, in one node's view, `master` has been replaced by one of its replicas.
 fn is_replaced(topology: &Topology, master: &NodeId, view: &GossipView) -> bool {
     let mut replicas =
         topology.members.iter().filter(|member| member.master.as_ref() == Some(master));

@@ -1,4 +1,4 @@
-//! Keeps the handovers that this process makes in one cluster out of each other's way.
+//! Limits how many master handovers this process runs at once in one cluster, so that they do not interfere.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -8,29 +8,30 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::names::NodeId;
 
-/// What a handover waits for, in this order.
+/// The kinds of permit that a handover acquires, in this order.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Turn {
-    /// One at a time for each replica. A request and a repair may both be at work, and one that gives up would end the
-    /// pause on which the other relies.
+    /// One handover at a time for each replica. An API request and a repair may both attempt one, and the first to give
+    /// up would end the pause on which the other relies.
     Replica,
-    /// Two at a time in a cluster, so that no paused master has more than one other before it.
+    /// At most two paused masters at a time in a cluster, so that a paused master waits for at most one other handover.
     Pause,
-    /// One at a time in a cluster. Masters vote once per epoch. Replicas that take the same epoch without votes raise
-    /// it later, and may then outbid a successor that has taken writes.
+    /// One promotion at a time in a cluster, because masters vote once per epoch. Replicas that take the same epoch
+    /// without votes raise it later, and may then outbid a successor that has taken writes.
     Epoch,
 }
 
 type Queues = HashMap<(Turn, NodeId), Weak<Semaphore>>;
 
-/// Queues that exist while somebody is in them. Clones share them.
+/// The queues in which handovers wait for their permits. A queue exists only while it is in use. Clones share the
+/// queues.
 #[derive(Clone, Default)]
 pub(super) struct Turns(Arc<Mutex<Queues>>);
 
 impl Turns {
-    /// Waits for a turn at a replica, or in the cluster for which the node `id` stands.
+    /// Waits for a permit. `id` is the replica's id, or the id of the node that stands for the whole cluster.
     pub(super) async fn take(&self, turn: Turn, id: &NodeId) -> Option<OwnedSemaphorePermit> {
-        // Nobody closes a queue.
+        // Acquiring cannot fail, because these semaphores are never closed.
         self.queue(turn, id).acquire_owned().await.ok()
     }
 

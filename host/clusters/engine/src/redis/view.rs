@@ -7,29 +7,30 @@ use crate::node::Peer;
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Role, Topology, TopologyNode};
 
-/// What a node reports about itself or another node.
+/// One line of `CLUSTER NODES`: what a node reports about itself or a peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct GossipEntry {
     pub(super) id: NodeId,
-    /// None if the node has lost it.
+    /// The peer's address; `None` if the reporting node has lost it (`noaddr`).
     pub(super) addr: Option<NodeAddr>,
-    /// The port for the traffic between nodes.
+    /// The port of the cluster bus, which carries the traffic between nodes.
     pub(super) bus_port: Option<u16>,
     pub(super) role: Role,
-    /// Whether the node suspects that this one is down, or knows that most masters do.
+    /// Whether the peer has the flag `fail?` or `fail`: the reporting node suspects that it is down, or knows that most
+    /// masters do.
     pub(super) is_failing: bool,
     /// See [`Peer::has_failed`].
     has_failed: bool,
-    /// The name that it announces, with its port.
+    /// The host name that the peer announces, with its port.
     name: Option<NodeAddr>,
     /// See [`Peer::pinged_ms`].
     pinged_ms: Option<u64>,
-    /// Whether the node has a connection to this one.
+    /// Whether the reporting node has a connection to this peer.
     pub(super) is_connected: bool,
-    /// Whether it has `cluster-replica-no-failover`.
+    /// Whether the peer has the flag `nofailover`, set by `cluster-replica-no-failover`.
     is_barred: bool,
     pub(super) master: Option<NodeId>,
-    /// The epoch of its claim on its slots: the highest claim wins.
+    /// The configuration epoch of the peer's claim on its slots. The claim with the highest epoch wins.
     pub(super) epoch: u64,
     pub(super) slots: SlotSet,
     /// Slots that are marked as migrating to another node.
@@ -40,7 +41,7 @@ pub(super) struct GossipEntry {
 }
 
 impl GossipEntry {
-    /// Whether the reporting node reaches this one.
+    /// Whether the reporting node can reach this peer.
     pub(super) fn is_there(&self) -> bool {
         !self.is_failing && self.addr.is_some()
     }
@@ -58,7 +59,7 @@ impl GossipView {
     /// <slot>...`.
     ///
     /// # Errors
-    /// The line that does not have this format.
+    /// A message that quotes the first line that does not have this format.
     pub(super) fn parse(text: &str) -> Result<Self, Message> {
         let mut entries = Vec::new();
         for line in text.lines().filter(|line| !line.trim().is_empty()) {
@@ -79,7 +80,7 @@ impl GossipView {
         Ok(Self { entries, me })
     }
 
-    /// The same view, with `addr` as the address of the node itself. A node that has never met another one
+    /// Fills in `addr` as the reporting node's own address if the view lacks it. A node that has never met another node
     /// does not know its own address.
     pub(super) fn reached_at(mut self, addr: &NodeAddr) -> Self {
         self.entries[self.me].addr.get_or_insert_with(|| addr.clone());
@@ -91,12 +92,12 @@ impl GossipView {
         &self.entries[self.me]
     }
 
-    /// Whether it knows other nodes, or serves slots.
+    /// Whether the node knows other nodes, or serves slots.
     pub(super) fn is_in_cluster(&self) -> bool {
         self.entries.len() > 1 || !self.me().slots.is_empty()
     }
 
-    /// What it reports about a node.
+    /// The entry for the node `id` in this view.
     pub(super) fn get(&self, id: &NodeId) -> Option<&GossipEntry> {
         self.entries.iter().find(|entry| entry.id == *id)
     }
@@ -122,7 +123,7 @@ impl GossipView {
         open.copied().collect::<Vec<_>>().into()
     }
 
-    /// What it reports about itself and the others.
+    /// All entries of the view, including the reporting node's own, as peers.
     pub(super) fn peers(&self) -> Vec<Peer> {
         let peers = self.entries.iter().map(|entry| Peer {
             id: entry.id.clone(),
@@ -203,7 +204,7 @@ fn entry(fields: &[&str]) -> Option<GossipEntry> {
         let open = word.strip_prefix('[').and_then(|w| w.strip_suffix(']'));
         match open {
             None => entry.slots.insert(word.parse().ok()?),
-            // `5->-<id>` and `5-<-<id>`.
+            // An open slot is written `5->-<id>` (migrating) or `5-<-<id>` (importing).
             Some(open) => match (open.split_once("->-"), open.split_once("-<-")) {
                 (Some((slots, _)), _) => entry.migrating.insert(slots.parse().ok()?),
                 (_, Some((slots, _))) => entry.importing.insert(slots.parse().ok()?),
@@ -214,7 +215,8 @@ fn entry(fields: &[&str]) -> Option<GossipEntry> {
     Some(entry)
 }
 
-/// Reads `ip:port@bus,name`. The name may be empty, and fields with `=` may follow.
+/// Parses the announced host name and the port from `ip:port@bus,name`. The name may be empty, and fields with `=` may
+/// follow.
 fn announced_name(text: &str) -> Option<NodeAddr> {
     let (socket, rest) = text.split_once('@')?;
     format!("{}:{}", rest.split(',').nth(1)?, socket.rsplit_once(':')?.1).parse().ok()
@@ -235,7 +237,7 @@ mod tests {
     const C: &str = "292f8b365bb7edb5e285caf0b7e6ddc7265d2f4f";
 
     #[test]
-    fn a_view_has_what_the_nodes_claim_and_what_is_on_its_way() {
+    fn a_view_has_owned_migrating_and_importing_slots() {
         let text = format!(
             "{A} 127.0.0.1:30004@31004,db-a slave {B} 0 1426238317239 4 connected\n\
              {B} 127.0.0.1:30002@31002,,shard-id=5 myself,master - 0 1426238316232 2 connected \
@@ -275,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_has_met_nobody_is_where_it_was_reached() {
+    fn a_lone_node_gets_the_address_at_which_it_was_reached() {
         let text = format!("{A} :9702@19702 myself,master - 0 0 0 connected 0-16383");
         let view = GossipView::parse(&text).unwrap();
         let view = view.reached_at(&"10.0.0.7:9702".parse().unwrap());
@@ -285,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_view_says_so() {
+    fn malformed_cluster_nodes_output_is_an_error() {
         assert!(GossipView::parse("").is_err());
         assert!(GossipView::parse("one two").is_err());
         assert!(GossipView::parse(&format!("{A} 127.0.0.1:1@2 master - 0 0 1 connected")).is_err());

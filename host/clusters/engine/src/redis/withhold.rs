@@ -1,21 +1,21 @@
 //! Keeps a master from sending a copy of its data, while it goes on serving its clients.
 //!
 //! A replica keeps its own data until a full copy begins to arrive, and a master waits `repl-diskless-sync-delay`
-//! before it sends one. That gets a value of decades, whose low bits have the operator's settings. So any leader can
-//! restore them.
+//! before it sends one. So that delay is set to decades. The operator's own settings are saved in its low bits, so that
+//! any leader can restore them.
 
 use super::Redis;
 use crate::link::command;
 use crate::node::{NodeAccess, NodeError};
 
 const DELAY: &str = "repl-diskless-sync-delay";
-/// The delay applies only if this is on.
+/// `repl-diskless-sync-delay` applies only if this setting is on.
 const DISKLESS: &str = "repl-diskless-sync";
-/// So many waiting replicas end the delay. Redis 6 does not have it.
+/// The setting for how many waiting replicas end `repl-diskless-sync-delay` early. Redis 6 does not have it.
 const MAX_REPLICAS: &str = "repl-diskless-sync-max-replicas";
 const WITHHELD: u32 = 1 << 30;
 
-/// What the operator has set.
+/// The operator's own values of the `repl-diskless-sync*` settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct SyncSettings {
     delay_s: u16,
@@ -76,7 +76,7 @@ impl Redis {
         self.links.run(node, commands).await
     }
 
-    /// 0 if the node does not show the setting.
+    /// Reads a numeric setting; 0 if the node does not show it.
     async fn number(&self, node: &NodeAccess, name: &str) -> Result<u32, NodeError> {
         let value = self.links.setting(node, name).await?;
         Ok(value.and_then(|it| it.parse().ok()).unwrap_or(0))

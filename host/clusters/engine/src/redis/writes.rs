@@ -1,4 +1,4 @@
-//! Tells the writes of a node from the rest of its replication stream, which also has pings and messages.
+//! Distinguishes a node's writes from the pings and Pub/Sub messages in its replication stream.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -10,15 +10,16 @@ use crate::info::{command_calls, number};
 use crate::names::NodeAddr;
 use crate::node::{NodeAccess, NodeError, Probe, SinceStart};
 
-/// What changes with every write: the process, its keys, the size of its log, and its count of unsaved changes.
+/// A fingerprint of a node's data that changes with every write: the process, the number of keys, the size of the
+/// append-only file, and the count of unsaved changes.
 type DataState = (Option<String>, u64, Option<u64>, u64);
 
-/// The state of each node's data, and the sequence number at which that was first seen. Clones share them.
+/// The last fingerprint of each node's data, and the sequence number at which it was first seen. Clones share the map.
 #[derive(Clone, Default)]
 pub(super) struct LastWrites(Arc<Mutex<HashMap<NodeAddr, (DataState, u64)>>>);
 
 impl LastWrites {
-    /// Notes a probe, and returns its [`Probe::last_write`].
+    /// Records a probe, and returns its [`Probe::last_write`].
     pub(super) fn note(&self, addr: &NodeAddr, probe: &Probe) -> Option<u64> {
         let data = probe.lineage.as_ref()?;
         let state = (probe.process.clone(), data.keys, data.log_bytes, data.unsaved);
@@ -43,7 +44,7 @@ impl Redis {
             self.ask::<HashSet<String>>(node, &["ACL", "CAT", "write"])
         );
         let info = info?;
-        // Without the list, any command may have written, but for those of Portolan and of replicas.
+        // If `ACL CAT write` failed, count every command as a write, except those that Portolan and replicas send.
         let is_writing = |name: &str| match &writing {
             Ok(writing) => writing.contains(name),
             Err(_) => !NEVER_WRITING.contains(&name.split('|').next().unwrap_or(name)),
@@ -65,7 +66,7 @@ impl Redis {
     }
 }
 
-/// The common writes that leave their key in place.
+/// Common write commands that never remove their key.
 const NEVER_REMOVING: [&str; 20] = [
     "append", "decr", "decrby", "getset", "hincrby", "hmset", "hset", "hsetnx", "incr", "incrby",
     "lpush", "mset", "psetex", "rpush", "sadd", "set", "setex", "setnx", "xadd", "zadd",

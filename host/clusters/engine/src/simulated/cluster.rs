@@ -1,7 +1,7 @@
 //! Cluster mode: what a node knows of the others, and which keys it serves.
 //!
-//! `gossip` spreads that knowledge, `election` replaces a failed master, `commands` is `CLUSTER`, and `export` is the
-//! atomic migration of Valkey 9.
+//! `gossip` spreads what nodes know of one another, `election` replaces a failed master, `commands` implements
+//! `CLUSTER`, and `export` is the atomic migration of Valkey 9.
 
 mod commands;
 mod election;
@@ -21,9 +21,10 @@ use super::server::{PORT, Server};
 use super::state::State;
 use crate::slots::{SLOTS, SlotRange, SlotSet};
 
-/// A master that has started takes no writes for so long.
+/// How long a master refuses writes after it has started.
 const WRITABLE_DELAY: Duration = Duration::from_secs(2);
-/// A master that was in a minority waits for its node timeout, within these bounds.
+/// Bounds for the delay, normally the node timeout, before a master that was in a minority partition serves clients
+/// again.
 const REJOIN_DELAY: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 
 /// The mark of a slot that is half moved, with the node at the other end.
@@ -33,7 +34,7 @@ pub(super) enum OpenSlot {
     Importing(HexId),
 }
 
-/// What `CLUSTER SETSLOT` does.
+/// The change that a `CLUSTER SETSLOT` command makes to a slot.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum SlotChange {
     Open(OpenSlot),
@@ -41,23 +42,23 @@ pub(super) enum SlotChange {
     Assign(HexId),
 }
 
-/// What a node believes about the health of another. It is not stored.
+/// What a node believes about the health of a peer. This is not saved in `nodes.conf`.
 #[derive(Debug, Clone, Default)]
 struct Contact {
-    /// The process at the other end of the link: its server and its run id.
+    /// The process at the other end of the cluster bus link: its server's index and its run id.
     link: Option<(usize, HexId)>,
-    /// When the ping was sent that is not answered yet.
+    /// When the ping was sent that the peer has not answered yet.
     pinged_at: Option<Instant>,
     answered_at: Option<Instant>,
-    /// Whether the other node has not got the last broadcast yet.
+    /// Whether the peer has not received this node's last broadcast yet.
     is_behind: bool,
-    /// `fail?`.
+    /// Whether the peer has the flag `fail?`: this node suspects that it is down.
     is_suspected: bool,
-    /// `fail`, and since when.
+    /// When the peer got the flag `fail`; `None` if it does not have that flag.
     failed_at: Option<Instant>,
-    /// The masters that suspect it, and when each has last said so.
+    /// The masters that suspect the peer of being down, and when each last reported that.
     reports: BTreeMap<HexId, Instant>,
-    /// When this node has last voted for one of its replicas.
+    /// When this node last voted for one of the peer's replicas.
     voted_at: Option<Instant>,
     offset: u64,
 }
@@ -66,14 +67,14 @@ struct Contact {
 #[derive(Debug, Clone, Default)]
 pub(super) struct KnownNode {
     id: HexId,
-    /// None after another node has answered there.
+    /// The node's address; `None` after a different node has answered there.
     ip: Option<IpAddr>,
     master: Option<HexId>,
-    /// The same for a master and its replicas. Only Valkey acts on it.
+    /// The shard id, which a master and its replicas share. Only Valkey acts on it.
     shard: HexId,
     epoch: u64,
     pub(super) slots: SlotSet,
-    /// `nofailover`.
+    /// Whether the node has the flag `nofailover`.
     abstains: bool,
     contact: Contact,
 }
@@ -95,23 +96,25 @@ impl KnownNode {
 /// A node's view of its cluster.
 #[derive(Debug, Default)]
 pub(super) struct NodeTable {
-    /// The node itself comes first.
+    /// All known nodes. The node that owns this table comes first.
     nodes: Vec<KnownNode>,
     current_epoch: u64,
     voted_in_epoch: u64,
     pub(super) open: BTreeMap<u16, OpenSlot>,
-    /// Whether it is about to tell all others about itself.
+    /// Whether the node has a change of its own to broadcast to all other nodes.
     pub(super) has_news: bool,
-    /// It broadcasts once in an instant at most, so that nodes which keep correcting one another let time pass.
+    /// When the node last broadcast. It broadcasts at most once per simulated instant, so that time still advances when
+    /// nodes keep correcting one another.
     news_sent_at: Option<Instant>,
-    /// `cluster_state:ok`.
+    /// Whether the node reports `cluster_state:ok`.
     is_ok: bool,
     in_minority_at: Option<Instant>,
-    /// The addresses of its `MEET`s, and the nodes that it was told to forget, each with its time.
+    /// The addresses of pending `MEET` handshakes, each with its start time. `forgotten` likewise has the nodes that
+    /// `CLUSTER FORGET` removed, each with its time.
     meetings: Vec<(IpAddr, Instant)>,
     forgotten: BTreeMap<HexId, Instant>,
     election: Option<Election>,
-    /// The newest comes first.
+    /// The node's atomic migrations, newest first.
     exports: Vec<Export>,
 }
 
@@ -136,7 +139,7 @@ impl NodeTable {
         self.nodes.iter().find(|node| node.id == id)
     }
 
-    /// The master of a node, or the node itself.
+    /// The master of a replica, or the node itself if it is a master.
     fn head_of<'a>(&'a self, node: &'a KnownNode) -> &'a KnownNode {
         node.master.and_then(|id| self.get(id)).unwrap_or(node)
     }
@@ -145,7 +148,7 @@ impl NodeTable {
         self.nodes.iter().find(|node| node.slots.contains(single(slot)))
     }
 
-    /// The host that it replicates; empty if it has lost its master's address.
+    /// The host of this node's master; an empty string if the node has lost that address.
     pub(super) fn master_host(&self) -> Option<String> {
         let ip = self.get(self.me().master?).and_then(|master| master.ip);
         Some(ip.map_or(String::new(), |ip| ip.to_string()))
@@ -181,7 +184,7 @@ impl NodeTable {
         };
     }
 
-    /// Takes the highest epoch without anybody's consent, unless it has that.
+    /// Gives this node a new, highest epoch without a vote, unless it already has the highest epoch.
     fn bump_epoch(&mut self) {
         let highest = self.nodes.iter().map(|node| node.epoch).fold(self.current_epoch, u64::max);
         if self.me().epoch == 0 || self.me().epoch != highest {
@@ -197,7 +200,8 @@ impl Server {
         Duration::from_millis(self.process.settings.number("cluster-node-timeout"))
     }
 
-    /// Keeps of its table what `nodes.conf` has, and compares that with the keys that it has loaded.
+    /// After a restart, keeps only the part of the node table that `nodes.conf` saves, and reconciles the slots with
+    /// the loaded keys.
     pub(super) fn rejoin_cluster(&mut self) {
         let NodeTable { mut nodes, current_epoch, voted_in_epoch, open, .. } =
             std::mem::take(&mut self.table);
@@ -237,7 +241,7 @@ impl Server {
         keys_in(&self.process.keys, slot).next().is_some()
     }
 
-    /// Becomes a replica of a node that it knows.
+    /// Makes this node a replica of a master that it knows.
     fn replicate(&mut self, master: HexId) {
         let table = &mut self.table;
         if table.me().master.is_none() {
@@ -249,7 +253,8 @@ impl Server {
         self.set_master(host);
     }
 
-    /// The redirection or the error for a command on this key.
+    /// Checks that this node serves a key. The error is the redirection (`MOVED`, `ASK`) or `CLUSTERDOWN` that a client
+    /// gets.
     pub(super) fn check_slot(
         &self,
         key: &str,
@@ -271,7 +276,7 @@ impl Server {
         }
     }
 
-    /// Decides whether it answers `CLUSTERDOWN`.
+    /// Updates the cluster state, which decides whether the node answers `CLUSTERDOWN`.
     fn update_cluster_state(&mut self, now: Instant) {
         let (is_master, timeout) = (self.is_master(), self.node_timeout());
         let needs_all = self.process.settings.is_on("cluster-require-full-coverage");

@@ -1,5 +1,5 @@
-//! Checks whether a server takes a command, and carries it out. The texts of errors are recorded, as far as the engines
-//! read them.
+//! Checks whether a simulated server accepts a command, and executes it. The error texts that the engines read were
+//! recorded from real servers.
 
 mod admin;
 mod info;
@@ -12,7 +12,8 @@ use super::server::Server;
 use super::state::{ReceivedChange, ServerId, State};
 
 const WRITES: [&str; 6] = ["set", "del", "flushdb", "restore", "restore-asking", "migrate"];
-/// The other commands that change a server or its clients, each with its subcommands that do; none for all.
+/// The commands, other than writes to keys, that change a server or its clients. Each lists its subcommands that do so;
+/// an empty list means all.
 const CHANGES: [(&str, &[&str]); 9] = [
     ("slaveof", &[]),
     ("replicaof", &[]),
@@ -39,7 +40,8 @@ const CHANGES: [(&str, &[&str]); 9] = [
         ],
     ),
 ];
-/// What a server takes while it loads its data. Valkey also describes its cluster then.
+/// The commands that a server accepts while it loads its data. Valkey also accepts the read-only `CLUSTER` commands
+/// then.
 const WHILE_LOADING: [&str; 14] = [
     "acl",
     "auth",
@@ -63,9 +65,9 @@ pub(super) struct Session {
     id: u64,
     is_portolan: bool,
     is_logged_in: bool,
-    /// Whether its last command was `ASKING`.
+    /// Whether the connection's last command was `ASKING`.
     is_asking: bool,
-    /// Whether it has sent `READONLY`. Guessed: a replica then answers for any slot.
+    /// Whether the client has sent `READONLY`. A guess, not recorded: a replica then answers for any slot.
     reads_replica: bool,
     name: String,
     /// The commands since `MULTI`.
@@ -79,7 +81,7 @@ impl Session {
         Self { id, is_portolan, ..Self::default() }
     }
 
-    /// A session without a connection.
+    /// A logged-in session that belongs to no connection.
     pub(super) fn logged_in() -> Self {
         Self { is_logged_in: true, ..Self::default() }
     }
@@ -129,7 +131,7 @@ impl<'a> Request<'a> {
 }
 
 impl Server {
-    /// Whether a command waits for the end of a pause. A write that the server would refuse does not.
+    /// Whether `CLIENT PAUSE` delays this command. A write that the server would refuse is not delayed.
     pub(super) fn postpones(&self, session: &Session, command: &Command, now: Instant) -> bool {
         if !self.is_paused(now) {
             return false;

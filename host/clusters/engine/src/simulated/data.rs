@@ -44,7 +44,7 @@ pub(super) enum Entry {
     /// Recorded: `SELECT 0` precedes the first write of a stream.
     Select,
     Ping,
-    /// A channel and a message.
+    /// A Pub/Sub message: the channel and the text.
     Publish(Arc<str>, Arc<str>),
     /// `CLUSTER SETSLOT`, which only Valkey replicates.
     SetSlot(u16, SlotChange),
@@ -83,7 +83,7 @@ pub(super) type Position = (HexId, u64);
 pub(super) struct ReplicationHistory {
     pub(super) id: HexId,
     pub(super) offset: u64,
-    /// The history that this one continues, and its last offset.
+    /// The id and the last offset of the history that this one continues.
     pub(super) parent: Option<Position>,
     /// Recorded: a master has no backlog before its first replica, and its offset stands still.
     pub(super) has_backlog: bool,
@@ -106,7 +106,7 @@ impl ReplicationHistory {
         (self.id, self.offset)
     }
 
-    /// Continues under another id.
+    /// Continues the history under a new replication id, with the current position as its parent.
     pub(super) fn fork(&mut self, id: HexId) {
         self.parent = Some(self.position());
         self.id = id;
@@ -124,7 +124,7 @@ impl ReplicationHistory {
         }
     }
 
-    /// What a replica at this position lacks; none if it needs a full copy.
+    /// The stream entries that a replica at this position lacks; `None` if it needs a full copy.
     pub(super) fn since(&self, (id, offset): Position) -> Option<Vec<Entry>> {
         let is_ours = id == self.id || self.parent.is_some_and(|it| it.0 == id && offset <= it.1);
         let mut missing =

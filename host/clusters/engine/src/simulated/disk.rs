@@ -1,28 +1,28 @@
-//! The files that outlast a process.
+//! The files of a simulated server, which survive a restart.
 
 use super::data::{Entry, Keys, Position};
 use super::setup::{Settings, Setup};
 
-/// The size of a snapshot without keys, and what each key adds to it, about.
+/// The approximate size in bytes of an empty snapshot, and of each key in a snapshot.
 const SNAPSHOT_BYTES: (u64, u64) = (89, 48);
 
-/// What a disk loses while its server is down.
+/// The data that a disk loses while its server is down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Damage {
-    /// So many entries at the end of the append-only file.
+    /// This many entries are lost from the end of the append-only file.
     LogTail(usize),
-    /// The snapshot and the append-only file. The configuration stays, and so does `nodes.conf`.
+    /// The snapshot and the append-only file are lost. The configuration and `nodes.conf` stay.
     AllData,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Snapshot {
     pub(super) keys: Keys,
-    /// None if the server had no backlog.
+    /// The replication position saved in the snapshot; `None` if the server had no backlog.
     pub(super) position: Option<Position>,
 }
 
-/// An append-only file. It does not name its replication history.
+/// An append-only file. It does not record its replication id.
 #[derive(Debug, Default)]
 pub(super) struct AppendOnlyFile {
     base: Keys,

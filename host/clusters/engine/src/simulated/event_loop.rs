@@ -1,8 +1,8 @@
 //! The order in which a server reads commands, carries them out, and answers.
 //!
-//! One turn reads the sockets in the order in which they became readable, and sends all replies afterwards. So after a
-//! stall, `CLIENT KILL` drops the replies to the commands that came before it. The kernel accepts connections for a stalled
-//! server, which reads them only in its second turn.
+//! One turn of the event loop reads the sockets in the order in which they became readable, and sends all replies
+//! afterwards. So after a stall, `CLIENT KILL` drops the replies to the commands that came before it. The kernel
+//! accepts connections for a stalled server, which reads them only in its second turn after the stall.
 
 use std::collections::VecDeque;
 use std::task::Waker;
@@ -18,16 +18,17 @@ pub(super) struct Connection {
     pub(super) in_flight: Vec<Command>,
     /// The commands in the server's socket.
     pub(super) received: VecDeque<Command>,
-    /// Orders the connections by their oldest command.
+    /// The serial number at which the connection became readable, which orders connections by their oldest command.
     readable_as: u64,
     /// The replies in the server's buffer.
     pub(super) unsent: Vec<Reply>,
     /// The replies that the client reads as soon as its route is open.
     pub(super) sent: VecDeque<Reply>,
     pub(super) is_accepted: bool,
-    /// Whether the server has closed it.
+    /// Whether the server has closed the connection.
     pub(super) is_closed: bool,
-    /// Whether the client has closed it. Recorded: the server still carries out what has arrived.
+    /// Whether the client has closed the connection. As recorded from real servers, commands that have already arrived
+    /// are still executed.
     pub(super) is_abandoned: bool,
     pub(super) reader: Option<Waker>,
     pub(super) origin: Origin,
@@ -35,7 +36,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// Closes it at the server, which drops what it has not read or sent.
+    /// Closes the connection at the server's end, dropping unread commands and unsent replies.
     pub(super) fn close(&mut self) {
         self.is_closed = true;
         self.received.clear();
@@ -76,7 +77,7 @@ impl State {
         }
     }
 
-    /// Closes a connection at the client.
+    /// Closes a connection at the client's end.
     pub(super) fn abandon(&mut self, at: usize, id: u64) {
         if let Some(connection) = self.servers[at].connections.get_mut(&id) {
             (connection.is_abandoned, connection.reader) = (true, None);
@@ -154,7 +155,8 @@ impl State {
                 (connection.is_accepted, server.is_due) = (true, true);
                 return true;
             }
-            // A write that waits for the end of a pause goes with its client.
+            // Remove connections that the client has closed. A write that waits for the end of a pause is dropped with
+            // its connection.
             !(connection.is_abandoned && (connection.is_closed || is_awake && is_open))
         });
     }

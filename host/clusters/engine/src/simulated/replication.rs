@@ -10,9 +10,9 @@ use super::data::{Entry, HexId, Keys, Position, ReplicationHistory};
 use super::server::{Process, Server};
 use super::state::{Origin, ServerId, State, TICKS_PER_SECOND};
 
-/// `repl-timeout`.
+/// The default of `repl-timeout`.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// `repl-ping-replica-period`.
+/// The default of `repl-ping-replica-period`, in ticks.
 const TICKS_PER_PING: u64 = 10 * TICKS_PER_SECOND;
 
 /// What a master sends to a replica.
@@ -20,7 +20,7 @@ const TICKS_PER_PING: u64 = 10 * TICKS_PER_SECOND;
 pub(super) enum Packet {
     /// The answer to a `PSYNC` that needs no copy, with the master's replication id.
     Continue(HexId),
-    /// A full copy. Valkey's has the marks of open slots.
+    /// A full copy of the data. Valkey's copy includes the migrating and importing marks of slots.
     Copy(Keys, Position, BTreeMap<u16, OpenSlot>),
     Entry(Entry),
 }
@@ -30,11 +30,11 @@ pub(super) enum Packet {
 pub(super) struct Follower {
     pub(super) replica: usize,
     link_id: u64,
-    /// False while it waits for its full copy.
+    /// False while the replica waits for its full copy.
     pub(super) is_online: bool,
     pub(super) unsent: Vec<Packet>,
     pub(super) acknowledged: u64,
-    /// The time of its last acknowledgement, or of its handshake.
+    /// The time of the replica's last acknowledgement, or of its handshake.
     pub(super) heard_at: Instant,
 }
 
@@ -56,7 +56,7 @@ pub(super) struct Link {
 pub(super) struct Upstream {
     pub(super) host: String,
     pub(super) link: Option<Link>,
-    /// After a refusal, the next attempt waits for the next second.
+    /// Whether the master refused the last connection attempt. The replica tries again at the next full second.
     is_refused: bool,
     /// When this process last had a link that was up.
     pub(super) last_up_at: Option<Instant>,
@@ -69,7 +69,7 @@ impl Upstream {
 }
 
 impl Server {
-    /// The link to its master, if that is up.
+    /// This replica's link to its master, if the link is up.
     pub(super) fn link(&self) -> Option<&Link> {
         self.process.upstream.as_ref()?.link.as_ref().filter(|link| link.is_up)
     }
@@ -78,13 +78,15 @@ impl Server {
         self.process.upstream.as_mut()?.link.as_mut()
     }
 
-    /// Recorded: a master that becomes a replica keeps its replication id and its offset until it is linked.
+    /// Makes this server a replica of `host`. As recorded from real servers, a former master keeps its replication id
+    /// and offset until it is linked.
     pub(super) fn set_master(&mut self, host: String) {
         self.process.upstream = Some(Upstream::new(host));
         self.is_due = true;
     }
 
-    /// Recorded: the history goes on under a new id. Its replicas connect again to learn that.
+    /// Makes this replica a master. As recorded from real servers, its history continues under a new id, and its own
+    /// replicas reconnect to learn that id.
     pub(super) fn unset_master(&mut self) {
         if self.process.upstream.take().is_some() {
             let id = self.new_id();
@@ -94,7 +96,7 @@ impl Server {
         }
     }
 
-    /// How many replicas count for `min-replicas-to-write`; none if that is off.
+    /// How many replicas count for `min-replicas-to-write`; `None` if that setting is off.
     pub(super) fn good_replicas(&self, now: Instant) -> Option<u64> {
         let Process { settings, followers, .. } = &self.process;
         (settings.number("min-replicas-to-write") > 0).then_some(())?;
@@ -128,7 +130,7 @@ impl Server {
         }
     }
 
-    /// Sends a full copy to the replicas that wait for one, once the first has waited for the delay.
+    /// Sends a full copy to the replicas that wait for one, once the first has waited for `repl-diskless-sync-delay`.
     fn send_copies(&mut self, now: Instant) {
         let Process { settings, followers, keys, history, .. } = &mut self.process;
         let waiting = || followers.iter().filter(|it| !it.is_online);
@@ -153,7 +155,8 @@ impl Server {
 }
 
 impl State {
-    /// Reads what has come from the master, and connects if there is no link.
+    /// Processes the packets that a replica has received from its master, and connects to the master if there is no
+    /// link.
     pub(super) fn follow_master(&mut self, at: usize) {
         while let Some(packet) = self.next_packet(at) {
             if let Packet::Copy(keys, ..) = &packet {
@@ -193,7 +196,7 @@ impl State {
         Some(packet)
     }
 
-    /// An attempt at a stalled or silent master stays pending.
+    /// Tries to connect a replica to its master. If the master is stalled or unreachable, the attempt stays pending.
     fn connect_to_master(&mut self, at: usize, host: &str) {
         let origin = Origin::Machine(ServerId(at));
         let Some(master) = self.resolve(host).and_then(|ip| self.reached(origin, ip)) else {
@@ -203,7 +206,8 @@ impl State {
         if theirs.is_running && !theirs.is_awake(self.now) {
             return;
         }
-        // Recorded: a server without a password refuses `AUTH`, too.
+        // As recorded from real servers, a server without a password also refuses `AUTH`, so the passwords must be
+        // equal.
         let is_admitted = theirs.is_running
             && ours.process.settings.text("masterauth")
                 == theirs.process.settings.text("requirepass")
@@ -249,7 +253,8 @@ impl State {
         Link { id, master: at, arriving, is_up: false, heard_at: now, acknowledgement: None }
     }
 
-    /// Sends the replicas their buffers, reads their acknowledgements, and drops those that have hung up.
+    /// Sends a master's buffered packets to its replicas, reads their acknowledgements, and drops replicas that have
+    /// disconnected.
     pub(super) fn flush_to_replicas(&mut self, at: usize) {
         let (now, mut followers) =
             (self.now, std::mem::take(&mut self.servers[at].process.followers));
@@ -283,7 +288,7 @@ impl State {
         }
     }
 
-    /// What a server does once a second.
+    /// The replication work that a server does once a second: acknowledgements, pings and full copies.
     pub(super) fn replication_tick(&mut self, at: usize) {
         let server = &mut self.servers[at];
         let Process { upstream, history, followers, ticks, .. } = &mut server.process;

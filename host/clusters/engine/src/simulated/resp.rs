@@ -13,7 +13,7 @@ pub(super) const OK: Answer = Ok(Reply::Status("OK"));
 /// A server's reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reply {
-    /// Such as `OK`.
+    /// A simple string reply, such as `OK`.
     Status(&'static str),
     /// An error, which begins with its code.
     Error(String),
@@ -89,7 +89,7 @@ fn line(bytes: &[u8]) -> Option<(&str, &[u8])> {
     Some((std::str::from_utf8(&bytes[..end]).ok()?, bytes.get(end + 2..)?))
 }
 
-/// The length of a command whose words have these lengths.
+/// The length in RESP of a command whose words have these lengths.
 pub(super) fn encoded_length(words: &[usize]) -> u64 {
     let header = |count: usize| 4 + count.checked_ilog10().unwrap_or(0) as usize;
     (header(words.len()) + words.iter().map(|it| header(*it) + it + 2).sum::<usize>()) as u64

@@ -1,7 +1,8 @@
-//! Redis Sentinel, the other controller of a replica set.
+//! A simulated Redis Sentinel, which can control a replica set alongside Portolan.
 //!
-//! A Sentinel subscribes, says hello and changes roles over connections, as clients do. It reads the state of the nodes
-//! and of the other Sentinels directly, as long as they would answer. Its elections never split.
+//! A simulated Sentinel subscribes, publishes hello messages and changes roles over connections, as clients do. It
+//! reads the state of the nodes and of the other Sentinels directly, as long as they would answer. Its elections never
+//! end in a split vote.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -16,11 +17,11 @@ use super::state::{Origin, ServerId, State, TICKS_PER_SECOND};
 
 const HELLO: &str = "__sentinel__:hello";
 const TICKS_PER_HELLO: u64 = 2 * TICKS_PER_SECOND;
-/// How long a node may have the wrong role or the wrong master before it is corrected.
+/// How long a node may have the wrong role or the wrong master before a Sentinel corrects it.
 const CORRECT_AFTER: Duration = Duration::from_secs(8);
-/// A master that calls itself a replica is down after this time and `down-after-milliseconds`.
+/// A master that reports the role of a replica counts as down after this time plus `down-after-milliseconds`.
 const DEMOTED_FOR: Duration = Duration::from_secs(20);
-/// `failover-timeout`.
+/// The simulated Sentinels' `failover-timeout`.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a Sentinel is told to watch.
@@ -31,7 +32,7 @@ pub struct SentinelSetup {
     pub master: ServerId,
     pub quorum: usize,
     pub down_after: Duration,
-    /// A planted defect: it neither subscribes nor says hello, so the nodes show no sign of it.
+    /// A planted defect: the Sentinel neither subscribes nor publishes hello messages, so the nodes show no sign of it.
     pub is_hidden: bool,
 }
 
@@ -39,22 +40,22 @@ pub struct SentinelSetup {
 #[derive(Debug)]
 struct Watched {
     answered_at: Instant,
-    /// Since when it does not have the role or the master that the Sentinel expects.
+    /// Since when the node has had a role or a master that the Sentinel does not expect.
     astray_since: Option<Instant>,
-    /// The server, and the ids of the connections for commands and for the subscription.
+    /// The server's index, and the ids of the Sentinel's connections to it: one for commands, one for the subscription.
     connections: Option<(usize, [u64; 2])>,
 }
 
-/// A Sentinel's state. It rewrites its file, so this outlasts its process.
+/// A Sentinel's state. It survives a restart, because a Sentinel rewrites its configuration file.
 #[derive(Debug)]
 pub(super) struct Sentinel {
     setup: SentinelSetup,
     master: IpAddr,
     epoch: u64,
     nodes: BTreeMap<IpAddr, Watched>,
-    /// The replica that it has told to take over, and when.
+    /// The replica that the Sentinel has told to take over, and when.
     promoting: Option<(IpAddr, Instant)>,
-    /// When it has last voted for a failover of the current master.
+    /// When the Sentinel last voted for a failover of the current master.
     voted_at: Option<Instant>,
     sees_master_down: bool,
 }
@@ -90,7 +91,7 @@ impl State {
         });
     }
 
-    /// Takes a Sentinel's state out of its server for a moment.
+    /// Runs `act` with a Sentinel's state temporarily taken out of its server, so that both can be borrowed mutably.
     fn with_sentinel<T>(
         &mut self,
         at: usize,
@@ -108,7 +109,7 @@ impl State {
         answering.filter_map(|other| self.servers[other].sentinel.as_ref())
     }
 
-    /// The servers of all other Sentinels. A Sentinel never forgets one.
+    /// The servers of all other Sentinels, including dead ones: a Sentinel never forgets another.
     fn known_sentinels(&self) -> impl Iterator<Item = &Server> {
         self.servers.iter().filter(|server| server.sentinel.is_some())
     }
@@ -141,7 +142,8 @@ impl State {
         }
     }
 
-    /// Connects once a second to the nodes that have closed its connections, and says hello every other second.
+    /// Reconnects once a second to nodes that have closed the Sentinel's connections, and publishes a hello message
+    /// every two seconds.
     fn keep_connections(&mut self, at: usize, sentinel: &mut Sentinel) {
         let Server { process, ip: own_ip, .. } = &self.servers[at];
         let (ticks, Sentinel { setup, master, epoch, nodes, .. }) = (process.ticks, sentinel);
@@ -164,7 +166,8 @@ impl State {
         }
     }
 
-    /// Discards the replies on both connections, and returns whether they are open. Otherwise it closes both.
+    /// Discards the replies on a Sentinel's two connections to a node, and returns whether both are open. If one is
+    /// closed, closes the other too.
     fn drain(&mut self, server: usize, ids: [u64; 2]) -> bool {
         let is_open = ids.iter().all(|id| {
             let connection = self.servers[server].connections.get_mut(id);
@@ -230,7 +233,7 @@ impl State {
         }
     }
 
-    /// A failover needs a quorum that sees the master down, and the votes of a majority.
+    /// Begins a failover if a quorum of Sentinels sees the master down and a majority can vote.
     fn seek_agreement(&mut self, at: usize, sentinel: &mut Sentinel) {
         let now = self.now;
         let is_free = |it: &Sentinel| it.voted_at.is_none_or(|at| now - at > 2 * FAILOVER_TIMEOUT);
@@ -240,7 +243,7 @@ impl State {
         if is_free(sentinel) && agreeing >= sentinel.setup.quorum && has_majority {
             let others = self.servers.iter_mut().filter_map(|server| server.sentinel.as_mut());
             others.for_each(|other| other.voted_at = Some(now));
-            // Without a fit replica, it tries again when the votes have expired.
+            // If no replica is suitable, the Sentinel tries again when the votes have expired.
             let _ = self.begin_failover(at, sentinel);
         }
     }

@@ -17,7 +17,7 @@ use super::resp::Reply;
 use super::sentinel::Sentinel;
 use super::setup::{ConfigFile, Persistence, Settings, Setup};
 
-/// The port of every server, and that of every Sentinel.
+/// The port of every database server (`PORT`) and of every Sentinel (`SENTINEL_PORT`).
 pub(super) const PORT: u16 = 6_379;
 pub(super) const SENTINEL_PORT: u16 = 26_379;
 /// How long a server takes to load its keys, at most.
@@ -30,29 +30,30 @@ pub(super) struct Counters {
     pub(super) deletes: u64,
     pub(super) full_copies: u64,
     pub(super) partial_copies: u64,
-    /// The changes that the last snapshot lacks.
+    /// The number of changes since the last snapshot.
     pub(super) unsaved: u64,
 }
 
-/// The state that ends with the process.
+/// The state of a server that is lost when its process ends.
 #[derive(Debug, Default)]
 pub(super) struct Process {
     pub(super) run_id: HexId,
     pub(super) settings: Settings,
     pub(super) keys: Keys,
     pub(super) history: ReplicationHistory,
-    /// None for a master.
+    /// The master that this server follows; `None` if it is a master itself.
     pub(super) upstream: Option<Upstream>,
     pub(super) followers: Vec<Follower>,
-    /// Whether the stream and the append-only file have had their `SELECT`.
+    /// Whether a `SELECT` has been written to the replication stream. `log_has_select` says the same of the append-only
+    /// file.
     pub(super) stream_has_select: bool,
     pub(super) log_has_select: bool,
     pub(super) paused_until: Option<Instant>,
     pub(super) loading_until: Option<Instant>,
-    /// It answers nobody while `MIGRATE` waits for its target.
+    /// Until when the server answers no client because `MIGRATE` waits for its target.
     pub(super) busy_until: Option<Instant>,
     pub(super) counters: Counters,
-    /// How many times its timer has fired.
+    /// How many times the server's timer has fired.
     pub(super) ticks: u64,
 }
 
@@ -60,18 +61,19 @@ pub(super) struct Server {
     pub(super) setup: Setup,
     pub(super) ip: IpAddr,
     pub(super) disk: Disk,
-    /// Only used in cluster mode. It is always on the disk, too, as `nodes.conf`.
+    /// The node's view of its cluster, used only in cluster mode. It also stands for `nodes.conf`, so it survives a
+    /// restart.
     pub(super) table: NodeTable,
     pub(super) sentinel: Option<Sentinel>,
     pub(super) process: Process,
     pub(super) started_at: Instant,
     pub(super) is_running: bool,
     pub(super) is_stalled: bool,
-    /// Whether its event loop may have something to do.
+    /// Whether the server's event loop may have something to do.
     pub(super) is_due: bool,
-    /// How long its master's stream takes to arrive.
+    /// How long the replication stream takes to arrive from the server's master.
     pub(super) lag: Duration,
-    /// A connection stays here until both ends have closed it.
+    /// The server's connections by id. A connection is removed once both ends have closed it.
     pub(super) connections: BTreeMap<u64, Connection>,
     pub(super) random: StdRng,
 }
@@ -103,7 +105,7 @@ impl Server {
         HexId(self.random.random())
     }
 
-    /// Whether its event loop turns.
+    /// Whether the server's event loop runs: the process is up, and neither stalled nor busy.
     pub(super) fn is_awake(&self, now: Instant) -> bool {
         self.is_running && !self.is_stalled && self.process.busy_until.is_none_or(|it| it <= now)
     }
@@ -120,7 +122,7 @@ impl Server {
         self.process.upstream.is_none()
     }
 
-    /// Starts a process with what is on the disk.
+    /// Starts the server's process with the data and configuration on its disk.
     pub(super) fn start(&mut self, now: Instant) {
         if self.setup.file != ConfigFile::Rewritable {
             self.disk.settings = self.setup.settings();
@@ -183,7 +185,7 @@ impl Server {
         (self.process.keys, self.process.log_has_select) = (keys, false);
     }
 
-    /// Carries out a command of a client. Only a master passes it on.
+    /// Applies a change that originates at this server. Only a master replicates it.
     pub(super) fn originate(&mut self, entry: Entry) {
         self.apply(&entry);
         if !self.is_master() || !self.process.history.has_backlog {
@@ -225,7 +227,8 @@ impl Server {
         history.append(entry, settings.number("repl-backlog-size"));
     }
 
-    /// A pattern matches only the channel of its own name.
+    /// Delivers a message to subscribers. Wildcards are not simulated: a pattern matches only the channel of the same
+    /// name.
     fn publish(&mut self, channel: &str, text: &str) {
         for connection in self.connections.values_mut().filter(|it| !it.is_closed) {
             let session = &connection.session;

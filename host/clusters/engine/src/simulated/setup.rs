@@ -30,9 +30,9 @@ const DEFAULTS: [(&str, &str); 20] = [
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Release {
     Redis7,
-    /// It replicates the marks of open slots, and knows which nodes form a shard.
+    /// Valkey 8, which replicates the migrating and importing marks of slots, and knows which nodes form a shard.
     Valkey8,
-    /// It also migrates slots atomically.
+    /// Valkey 9, which adds atomic slot migration to the features of Valkey 8.
     Valkey9,
 }
 
@@ -45,9 +45,9 @@ impl Release {
 /// What a server writes to its disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Persistence {
-    /// Only the full copies that it gets as a replica.
+    /// The server writes only the full copies that it receives as a replica.
     Nothing,
-    /// A snapshot every ten seconds, and one as it shuts down.
+    /// The server writes a snapshot every ten seconds, and when it shuts down.
     Snapshots,
     AppendOnly,
 }
@@ -59,7 +59,7 @@ pub enum ConfigFile {
     Rewritable,
     /// A file that is generated anew for each start, as in many containers.
     Generated,
-    /// The command line.
+    /// There is no configuration file; the settings come from the command line.
     Absent,
 }
 
@@ -67,15 +67,15 @@ pub enum ConfigFile {
 #[derive(Debug, Clone)]
 pub struct Setup {
     pub release: Release,
-    /// `cluster-enabled`.
+    /// Whether the server runs in cluster mode (`cluster-enabled`).
     pub is_clustered: bool,
     pub persistence: Persistence,
     pub file: ConfigFile,
-    /// `requirepass` and `masterauth`; empty for none.
+    /// The value of both `requirepass` and `masterauth`; empty for no password.
     pub password: &'static str,
     /// Further settings.
     pub settings: Vec<(&'static str, String)>,
-    /// `replicaof`: a host, with the usual port.
+    /// The host in the server's `replicaof` setting. The port is always the default one.
     pub replica_of: Option<String>,
 }
 

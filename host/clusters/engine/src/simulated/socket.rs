@@ -31,7 +31,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Waits for as long as the packets to `socket` are dropped.
+    /// Connects to a simulated server. Keeps retrying for as long as the packets to `to` are dropped.
     pub(super) async fn connect(world: &World, from: Origin, to: SocketAddr) -> io::Result<Self> {
         sleep(HANDSHAKE).await;
         let mut retry = FIRST_RETRY;
@@ -71,7 +71,7 @@ impl Client {
         self.world.ring();
     }
 
-    /// Ready without a reply if the server has closed the connection.
+    /// Polls for replies. Returns ready without a reply if the server has closed the connection.
     fn poll_replies(&mut self, cx: &Context<'_>) -> Poll<()> {
         let state = &mut *self.world.lock();
         let Some(connection) = state.servers[self.at].connections.get_mut(&self.id) else {
@@ -105,7 +105,7 @@ impl Drop for Client {
 pub(super) struct Socket {
     client: Client,
     peer: SocketAddr,
-    /// The beginning of the next command.
+    /// Bytes that were written but do not form a complete command yet.
     written: Vec<u8>,
     unread: Vec<u8>,
 }

@@ -13,19 +13,19 @@ use super::event_loop::Connection;
 use super::server::Server;
 use super::setup::{Persistence, Setup};
 
-/// The timer of every server fires so often, as with `hz 10`.
+/// The interval of every server's timer, as with `hz 10`.
 const TICK: Duration = Duration::from_millis(100);
 pub(super) const TICKS_PER_SECOND: u64 = 10;
 const TICKS_PER_SNAPSHOT: u64 = 10 * TICKS_PER_SECOND;
 /// The network of all addresses, 10.0.0.0/8.
 const NETWORK: u32 = 0x0a00_0000;
 
-/// A machine with its disk, whatever its address is now.
+/// Identifies a simulated machine with its disk, regardless of its current address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ServerId(pub(super) usize);
 
 impl fmt::Display for ServerId {
-    /// Its host name.
+    /// Writes the machine's host name.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "host{}", self.0 + 1)
     }
@@ -34,15 +34,15 @@ impl fmt::Display for ServerId {
 /// Where a connection comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
-    /// The engines.
+    /// The connection comes from Portolan's engines.
     Portolan,
     /// A client on a machine of its own.
     Application,
-    /// The machine of a server. A client there stays with the server during a cut.
+    /// The connection comes from a server's machine. Such a client stays on that server's side of a partition.
     Machine(ServerId),
 }
 
-/// Whose packets a machine no longer gets.
+/// A network partition: the peers from which a machine is cut off.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cut {
     FromPortolan,
@@ -54,11 +54,11 @@ pub enum Cut {
 pub struct ReceivedChange {
     pub at: Instant,
     pub server: ServerId,
-    /// Its words, with spaces between them.
+    /// The command's name and arguments, separated by spaces.
     pub command: String,
 }
 
-/// The cut of each machine.
+/// The network partition, if any, that each machine is in.
 #[derive(Default)]
 pub(super) struct Routes(pub(super) Vec<Option<Cut>>);
 
@@ -76,7 +76,7 @@ impl Routes {
     }
 }
 
-/// What a [`World`](super::World) holds. A parameter `at` is an index of `servers`.
+/// The state of a simulated [`World`](super::World). In its methods, a parameter `at` is an index into `servers`.
 pub(super) struct State {
     pub(super) servers: Vec<Server>,
     pub(super) routes: Routes,
@@ -114,7 +114,7 @@ impl State {
         (self.log)(format!("  {} {line}", ServerId(at)));
     }
 
-    /// A number that is higher than all before.
+    /// Returns a serial number that is higher than all earlier ones.
     pub(super) fn next_serial(&mut self) -> u64 {
         self.serial += 1;
         self.serial
@@ -156,7 +156,7 @@ impl State {
         self.routes.connects(from, to) && self.servers[to].is_awake(self.now)
     }
 
-    /// Closes the connections that a server has made.
+    /// Closes the connections that a server has opened to other servers.
     pub(super) fn hang_up(&mut self, at: usize) {
         let connections = self.servers.iter_mut().flat_map(|it| it.connections.values_mut());
         let own = connections.filter(|it| it.origin == Origin::Machine(ServerId(at)));
@@ -167,7 +167,7 @@ impl State {
         self.servers.iter_mut().for_each(|server| server.is_due = true);
     }
 
-    /// Does all that is due, and returns the time of the next tick.
+    /// Runs all work that is due, and returns the time of the next tick.
     pub(super) fn step(&mut self) -> Instant {
         self.now = Instant::now();
         if self.now < self.next_tick {

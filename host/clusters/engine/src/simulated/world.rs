@@ -1,4 +1,4 @@
-//! The handle by which a test starts servers, breaks them, and looks into them.
+//! The handle with which a test starts simulated servers, injects faults, and inspects them.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ use crate::names::NodeAddr;
 use crate::network::Stream;
 use crate::slots::SlotSet;
 
-/// How long a command is under way, in milliseconds.
+/// The network latency of a command, in milliseconds.
 const LATENCY_MS: std::ops::RangeInclusive<u64> = 1..=2;
 
 thread_local! {
@@ -32,7 +32,7 @@ thread_local! {
 
 struct Shared {
     state: Mutex<State>,
-    /// Rings when something has been sent to a server, or has happened to one.
+    /// Wakes the simulation when a command was sent to a server, or a test has changed a server.
     bell: Notify,
 }
 
@@ -45,19 +45,20 @@ pub struct World(Arc<Shared>);
 pub struct ServerView {
     pub is_running: bool,
     pub is_master: bool,
-    /// The server whose stream it gets.
+    /// The master from which this server receives the replication stream.
     pub linked_to: Option<ServerId>,
     pub is_paused: bool,
     pub settings: BTreeMap<&'static str, String>,
-    /// In cluster mode: the slots that it claims.
+    /// In cluster mode: the slots that the server claims.
     pub slots: SlotSet,
-    /// In cluster mode: the slots that it marks as migrating or importing.
+    /// In cluster mode: the slots that the server marks as migrating or importing.
     pub open_slots: Vec<u16>,
 }
 
 impl World {
-    /// An empty world, which gets all connections that the engines make on this thread until the runtime ends. The
-    /// runtime must have one thread. `log` gets a line for each change that Portolan makes, and each change of a role.
+    /// Creates an empty world, which receives all connections that the engines make on this thread until the runtime
+    /// ends. The runtime must have one thread. `log` gets a line for each change that Portolan makes, and each change
+    /// of a role.
     pub fn install(seed: u64, log: impl Fn(String) + Send + 'static) -> Self {
         let state = Mutex::new(State::new(seed, Box::new(log)));
         let world = Self(Arc::new(Shared { state, bell: Notify::new() }));
@@ -107,7 +108,7 @@ impl World {
         Ok(Box::new(Socket::new(Client::connect(self, Origin::Portolan, to).await?, to)))
     }
 
-    /// Connects as a client. It waits for as long as its packets are dropped.
+    /// Connects to a server as a client. Keeps retrying for as long as the packets are dropped.
     pub async fn connect(&self, from: Origin, to: &NodeAddr) -> io::Result<Client> {
         Client::connect(self, from, self.resolve(to)?).await
     }
@@ -138,7 +139,8 @@ impl World {
         });
     }
 
-    /// Ends a process as `SHUTDOWN` does: it saves a snapshot if it is set up for those, and its replicas get all writes.
+    /// Ends a process as `SHUTDOWN` does: the server saves a snapshot if it is configured for snapshots, and its
+    /// replicas get all writes.
     pub fn shut_down(&self, id: ServerId) {
         self.change(|state| {
             let server = &mut state.servers[id.0];
@@ -149,7 +151,7 @@ impl World {
         });
     }
 
-    /// Starts a process with what is on the disk, unless one runs.
+    /// Starts a server's process from what is on its disk, unless the process is already running.
     pub fn restart(&self, id: ServerId) {
         self.change(|state| {
             if !state.servers[id.0].is_running {
@@ -163,12 +165,14 @@ impl World {
         self.change(|state| state.servers[id.0].disk.damage(damage));
     }
 
-    /// Stops a server's event loop, as a slow command does, or lets it go on. Its machine accepts connections.
+    /// Stalls a server's event loop, as a slow command does, or resumes it. The machine still accepts connections
+    /// during a stall.
     pub fn set_stalled(&self, id: ServerId, is_stalled: bool) {
         self.change(|state| state.servers[id.0].is_stalled = is_stalled);
     }
 
-    /// Drops the packets to and from a machine, or ends that. What was sent meanwhile arrives afterwards.
+    /// Partitions a machine from the network, or heals the partition. Data sent during the partition arrives
+    /// afterwards.
     pub fn set_cut(&self, id: ServerId, cut: Option<Cut>) {
         self.change(|state| state.routes.0[id.0] = cut);
     }
@@ -178,8 +182,8 @@ impl World {
         self.change(|state| state.servers[id.0].lag = lag);
     }
 
-    /// Gives a machine whose server does not run an address that is free, or else a new one. Its name follows it.
-    /// Returns the former address, whose packets are dropped from now on.
+    /// Moves a stopped server's machine to `ip`, which must be free, or to a new address. Its host name follows.
+    /// Returns the former address, whose packets are dropped from then on.
     pub fn move_to(&self, id: ServerId, ip: Option<IpAddr>) -> IpAddr {
         self.change(|state| {
             let ip = ip.unwrap_or_else(|| state.unused_ip());
@@ -188,7 +192,7 @@ impl World {
         })
     }
 
-    /// Points a machine's name to an address, as an outdated record does.
+    /// Points a machine's host name to an address, as an outdated DNS record does.
     pub fn point_name(&self, id: ServerId, ip: IpAddr) {
         self.lock().names.insert(id.to_string(), ip);
     }

@@ -1,12 +1,12 @@
 //! The identity and the version of a node outside cluster mode.
 //!
-//! Such a server has no id that outlasts its process, and a key would be copied to its replicas and seen by clients. So
-//! Portolan keeps a random *tag* and the version in settings that do not change what the server does: a word in the
-//! process title of Redis and Valkey, and two numbers that Kvrocks uses only to migrate slots.
+//! A server outside cluster mode has no id that survives a restart, and a key with an id would be replicated and seen
+//! by clients. So Portolan keeps a random *tag* and the topology version in settings that do not change what the server
+//! does: a word in the process title of Redis and Valkey, and two numbers that Kvrocks uses only to migrate slots.
 //!
 //! A node's id is its tag and a hash of its data directory's path. The tag decides, since an operator may move the
-//! directory. A server without a tag can be the node only if it has the same directory. Containers all have the same,
-//! so the caller needs more evidence before it changes such a server.
+//! directory. A server without a tag can be the node only if it has the same directory. In containers, all servers have
+//! the same path, so the caller needs more evidence before it changes an untagged server.
 
 use std::collections::HashMap;
 
@@ -25,18 +25,19 @@ const TAG_DIGITS: usize = 8;
 
 const TITLE: &str = "proc-title-template";
 const TITLE_PREFIX: &str = "portolan:";
-/// Shows a pause, which `INFO` does not before Redis 8.
+/// The word in the process title that marks a paused node, because `INFO` does not show a pause before Redis 8.
 const TITLE_FENCED: &str = "portolan:fenced";
-/// Kvrocks' settings, with their defaults.
+/// The Kvrocks settings that hold the tag (`TAG`) and the topology version (`VERSION`), each with its default value.
 const TAG: (&str, u64) = ("migrate-pipeline-size", 16);
 const VERSION: (&str, u64) = ("migrate-sequence-gap", 10_000);
 
 pub(crate) const KVROCKS_MARK: [&str; 2] = [TAG.0, VERSION.0];
 
-/// What Portolan has noted at a node.
+/// The mark that Portolan keeps in a standalone node's settings: a tag, a topology version, and whether the node is
+/// paused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Mark {
-    /// The tag and the version; none if it has not got them, or has forgotten them.
+    /// The tag and the topology version; `None` if the node never got them, or has forgotten them.
     stamp: Option<(u64, u64)>,
     pub(super) is_paused: bool,
     directory: String,
@@ -45,7 +46,7 @@ pub(super) struct Mark {
 }
 
 impl Mark {
-    /// Adds the commands whose answers [`Mark::read`] takes.
+    /// Appends the `CONFIG GET` commands whose answers [`Mark::read`] parses.
     pub(super) fn ask(kind: EngineKind, commands: &mut Pipeline) {
         let names: &[&str] = match kind {
             EngineKind::Kvrocks => &["dir", TAG.0, VERSION.0],
@@ -56,7 +57,7 @@ impl Mark {
         }
     }
 
-    /// None if the server does not have the settings.
+    /// Reads the mark from a node's settings; `None` if the server does not have the necessary settings.
     pub(super) fn read(settings: &HashMap<String, String>) -> Option<Self> {
         let directory = settings.get("dir")?.trim_end_matches('/').to_owned();
         let Some(title) = settings.get(TITLE) else {
@@ -79,7 +80,7 @@ impl Mark {
         })
     }
 
-    /// The commands that write it.
+    /// The commands that write this mark to a node.
     pub(super) fn commands(&self) -> Vec<Cmd> {
         let set = |name, value: String| command(&["CONFIG", "SET", name, &value]);
         let Some(title) = &self.title else {

@@ -30,20 +30,21 @@ impl Standalone {
                 // The offset of a process that no replica has followed says nothing about the shard's history.
                 Some(shared) => Some(shared)
                     .filter(|_| since_start.was_followed && history.shared_up_to.is_none()),
-                // It knew that it was a replica, and somebody else has promoted it.
+                // The node knew that it was a replica, so someone other than Portolan has promoted it.
                 None => probe.lineage.as_ref().and_then(|it| Some(it.parent.as_ref()?.1)),
             },
             _ => None,
         };
         let calls = since_start.writes;
-        // The master may be silent, so it is only asked if its history can lower the count.
+        // The new master may not answer, so ask it only if its history could lower the count of stray writes.
         let was_replica = probe.lineage.as_ref().is_some_and(|it| it.parent.is_some());
         let master = topology
             .master_of(&history.id)
             .filter(|_| calls > 0 && (was_replica || shared.is_some()));
         let master = self.lineage_at(master.map(|it| node.to(&it.addr))).await;
         let both = master.as_ref().zip(probe.lineage.as_ref());
-        // A promotion can wait in a stalled replica's socket until after its failover was taken back.
+        // The node may have forked from the master's history: a promotion can wait in a stalled replica's socket until
+        // after the failover was cancelled.
         let left_master_at = both.and_then(|(master, own)| own.fork_from(master));
         let writes = match left_master_at.or(shared).filter(|shared| *shared <= probe.sequence) {
             Some(shared) => {
@@ -56,7 +57,7 @@ impl Standalone {
         };
         Ok((writes > 0).then_some(StrayWrites {
             writes,
-            // Without replicas, the offset stands still.
+            // Add the number of writes, because the offset of a master without replicas does not advance.
             sequence: probe.sequence + calls,
             has_topology: false,
         }))
@@ -66,7 +67,7 @@ impl Standalone {
         self.read_state(&node?).await.ok()?.lineage
     }
 
-    /// How many commands that write a Kvrocks process has carried out.
+    /// How many write commands a Kvrocks process has executed.
     pub(super) async fn kvrocks_writes(&self, node: &NodeAccess) -> Result<u64, NodeError> {
         let links = self.links();
         let info: String = links.ask(node, &command(&["INFO", "commandstats"])).await?;
@@ -76,7 +77,8 @@ impl Standalone {
     }
 }
 
-/// An entry of `COMMAND` begins with the name, the arity and the flags.
+/// The name in an entry of `COMMAND`, if the entry has the flag `write`. An entry begins with the name, the arity and
+/// the flags.
 fn name_if_writing(entry: Value) -> Option<String> {
     let mut fields = entry.into_sequence().ok()?.into_iter();
     let name = from_redis_value(fields.next()?).ok()?;

@@ -15,15 +15,16 @@ use crate::node::{NodeAccess, NodeError, Probe};
 use crate::sentinel::HELLO_CHANNEL;
 use crate::topology::Role;
 
-/// The made-up masters of a Kvrocks node that is held or fenced. As a replica it refuses writes, and still feeds its
-/// own replicas. The ports are privileged and unassigned; with port 0 in its file, Kvrocks would not start.
+/// The made-up master addresses that a Kvrocks node follows while it is held (`HELD`) or fenced (`FENCED`). As a
+/// replica, the node refuses writes and still feeds its own replicas. The ports are privileged and unassigned; with
+/// port 0 in its configuration file, Kvrocks would not start.
 pub(super) const HELD: [&str; 2] = ["127.0.0.1", "4"];
 pub(crate) const FENCED: [&str; 2] = ["127.0.0.1", "6"];
 
-/// The answers to one request.
+/// A standalone node's mark, probe and `INFO`, all read in one request.
 pub(super) struct Reading {
     pub(super) mark: Mark,
-    /// What all kinds of servers report alike.
+    /// The probe, with only the fields that all kinds of server have in common.
     pub(super) probe: Probe,
     pub(super) info: String,
 }
@@ -40,20 +41,20 @@ pub(super) async fn read(
     }
 }
 
-/// The same, also of a Redis or Valkey node that loads its data.
+/// Reads a node's mark, probe and `INFO`, even from a Redis or Valkey node that is still loading its data.
 pub(super) async fn read_while_loading(
     kind: EngineKind,
     links: &NodeConnections,
     node: &NodeAccess,
 ) -> Result<Reading, NodeError> {
     let mut commands = Pipeline::new();
-    // The mark is written last and read first, so the rest is at least as new.
+    // The mark is written last and read first, so the rest of the reading is at least as new as the mark.
     Mark::ask(kind, commands.ignore_errors());
     commands.cmd("INFO");
     let mut answers: Vec<Value> = links.ask_all(node, &commands).await?;
     let info: String = match answers.pop().map(from_redis_value) {
         Some(Ok(info)) => info,
-        // Asked alone, it fails with the server's reason.
+        // `INFO` failed in the pipeline. Send it alone to get the server's error.
         _ => {
             links.ask::<String>(node, &command(&["INFO"])).await?;
             return Err(NodeError::Loading);
@@ -110,7 +111,8 @@ pub(super) fn master(info: &str) -> Option<[&str; 2]> {
     Some([field(info, "master_host")?, field(info, "master_port")?])
 }
 
-/// The error says what the server is instead, as the end of a sentence.
+/// Checks that a server is of this kind and runs outside cluster mode. The error says what the server is instead,
+/// worded as the end of a sentence.
 pub(super) fn check_server(kind: EngineKind, info: &str) -> Result<(), Message> {
     let mode = field(info, "server_mode").or_else(|| field(info, "redis_mode"));
     let theirs = match field(info, "kvrocks_version").is_some() {

@@ -1,8 +1,8 @@
 //! Changes a node outside cluster mode.
 //!
 //! `REPLICAOF` carries no version, so a late one from another member could undo a failover. Each change therefore reads
-//! the node's mark and acts on a connection of its own, which is never made again. A change of role and a fence close
-//! the connections of all others, who then have to read anew.
+//! the node's mark and acts on a dedicated connection, which is never reopened. A role change or a fence closes the
+//! connections of all other changes, which then have to read the mark again.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -25,44 +25,51 @@ use crate::topology::{Role, Topology};
 
 /// The name of these connections in `CLIENT LIST`.
 const CLIENT_NAME: &str = "portolan-change";
-/// How often a change is begun, if others close its connection.
+/// How many times a change is attempted if other changes close its connection.
 const ATTEMPTS: usize = 4;
-/// A fence lasts until Portolan lifts it. A pause needs an end, so it gets a year, in milliseconds.
+/// The length of a fence's `CLIENT PAUSE`, in milliseconds. A fence should last until Portolan lifts it, but a pause
+/// needs a timeout, so this is a year.
 const PAUSE_MS: &str = "31536000000";
-/// The pause of a master that was restarted ends by itself, in case no leader comes to check it.
+/// How long a restarted master is paused, in milliseconds. The pause expires by itself in case no leader comes to check
+/// the master.
 const RESTART_PAUSE_MS: &str = "60000";
-/// A server that has just started and is silent for so long loads its data, and may not answer twice before it takes writes.
+/// A restarted server that does not answer within this time is assumed to be loading its data. It may then start taking
+/// writes before it answers a second request.
 const SLOW_START: Duration = Duration::from_millis(100);
-/// Such a server serves nobody yet, and is paused until it has said who it is. No other command goes to an unknown server.
+/// How long, in milliseconds, a slowly starting server is paused before it has been identified. It serves no client
+/// yet, and this pause is the only command that goes to an unidentified server.
 const FIRST_PAUSE_MS: &str = "1000";
 const NO_ONE: [&str; 2] = ["NO", "ONE"];
 /// Part of Kvrocks' refusal to follow a node that it still lists as its replica.
 const OWN_REPLICA: &str = "your own replicas";
-/// How often, and at which interval, it is asked again. Its clients leave meanwhile: it answers none of them for up to a
-/// second as it changes its master.
+/// How many times, and at what interval, `SLAVEOF` is retried while Kvrocks still lists the new master as its own
+/// replica. Its clients are disconnected meanwhile, because it answers none of them for up to a second as it changes
+/// its master.
 const UNLISTING: (usize, Duration) = (20, Duration::from_millis(100));
 
-/// What to do at a node.
+/// A change to make at a standalone node.
 #[derive(Clone, Copy)]
 pub(super) enum Change<'a> {
-    /// Give it its place in a topology.
+    /// Gives the node its role and its master according to a topology.
     Apply { id: &'a NodeId, topology: &'a Topology, mode: PushMode },
-    /// Keep a Kvrocks replica from its master. Redis and Valkey give up a full copy that they have asked for already.
+    /// Keeps a Kvrocks replica from its master. Makes a Redis or Valkey replica abandon a full copy that it has already
+    /// requested.
     Hold,
-    /// Keep a master from taking writes.
+    /// Keeps a master from taking writes.
     Fence,
-    /// Have it follow nobody.
+    /// Makes the node follow no master (`SLAVEOF NO ONE`).
     Unlink,
-    /// Have a Redis or Valkey replica ask for a full copy, if it still has this topology.
+    /// Makes a Redis or Valkey replica request a full copy, if the replica still has this topology.
     CopyAnew(&'a Topology),
-    /// Write its role and its mark to its configuration file.
+    /// Writes the node's role and mark to its configuration file.
     Persist,
-    /// Remove what Portolan has set.
+    /// Removes Portolan's mark and fence from the node.
     Unmark,
 }
 
 impl Standalone {
-    /// See [`EngineCommands::fence_restarted`]. It races the clients, so it takes as few round trips as it can.
+    /// Implements [`EngineCommands::fence_restarted`]. The pause races against the clients' writes, so this takes as
+    /// few round trips as possible.
     pub(super) async fn pause_restarted(
         &self,
         node: &NodeAccess,
@@ -75,7 +82,8 @@ impl Standalone {
         let mut asked = pin!(read_while_loading(self.kind(), &link, node));
         let reading = match timeout(SLOW_START, &mut asked).await {
             Ok(reading) => reading,
-            // Nobody ends this pause, which would end another's too. If it is refused, so is the one below.
+            // Let this brief pause expire, because `CLIENT UNPAUSE` would also end any other pause. A refusal can be
+            // ignored: the longer pause below would be refused too.
             Err(_) => tokio::join!(pause_briefly(), asked).1,
         };
         let Reading { mut mark, probe, info } = reading?;
@@ -84,7 +92,8 @@ impl Standalone {
             return Ok(());
         }
         if probe.cluster_state == ClusterState::Outside && node.process.is_none() {
-            // Only its data can show whose it is. The caller asks again, so the pause lasts until that is loaded.
+            // An untagged server can be identified only by its data. The caller keeps retrying, which renews the pause
+            // until the data is loaded.
             if field(&info, "loading") == Some("1") {
                 return pause_briefly().await.and(Err(NodeError::Loading));
             }
@@ -94,7 +103,8 @@ impl Standalone {
         let pause = command(&["CLIENT", "PAUSE", RESTART_PAUSE_MS, "WRITE"]);
         let name = command(&["CLIENT", "SETNAME", CLIENT_NAME]);
         match link.run(node, [pause, name].into_iter().chain(mark.commands())).await {
-            // Redis 6 takes the pause while it loads, but not the mark that has a push end it.
+            // While it loads, Redis 6 accepts the pause but refuses the mark, which a push needs in order to end the
+            // pause.
             Err(NodeError::Refused(_)) if field(&info, "loading") == Some("1") => {
                 Err(NodeError::Loading)
             }
@@ -142,7 +152,8 @@ struct Session<'a> {
 impl Session<'_> {
     async fn run(&mut self, change: Change<'_>) -> Result<(), NodeError> {
         let is_master = self.before.role == Role::Master;
-        // One that has forgotten its role in a restart calls itself a master.
+        // A replica that has forgotten its role in a restart reports that it is a master, so an unmarked node counts as
+        // a replica.
         let is_replica = !is_master || self.before.cluster_state == ClusterState::Outside;
         match change {
             Change::Apply { id, topology, mode } => self.apply(id, topology, mode).await,
@@ -225,7 +236,7 @@ impl Session<'_> {
         self.send([follow(other), follow([master.host(), &master.port().to_string()])]).await
     }
 
-    /// Makes the node a master, and ends its hold.
+    /// Makes the node a master, and releases its hold.
     async fn lead(&mut self) -> Result<(), NodeError> {
         if self.before.role == Role::Slave || self.before.is_fenced {
             self.follow(NO_ONE).await?;
@@ -243,10 +254,11 @@ impl Session<'_> {
         commands.cmd("SLAVEOF").arg(&master).ignore();
         commands.cmd("INFO").arg("replication");
         let changes_role = [NO_ONE, FENCED].contains(&master) != (self.before.role == Role::Master);
-        // Over TLS, Kvrocks does not close a killed connection, and only stops answering. `READONLY` serves a client better.
+        // Over TLS, Kvrocks does not close a killed connection, and only stops answering on it. A `READONLY` error
+        // serves a client better than that.
         let can_disconnect = matches!(self.engine, Standalone::Redis(_)) || self.node.tls.is_none();
         if changes_role && can_disconnect {
-            // Unlike Redis, Kvrocks would close this connection too.
+            // Pass `SKIPME yes`: without it, Kvrocks, unlike Redis, would close this connection too.
             for kind in ["normal", "pubsub"] {
                 commands
                     .add_command(command(&["CLIENT", "KILL", "TYPE", kind, "SKIPME", "yes"]))
@@ -259,7 +271,8 @@ impl Session<'_> {
                 Err(NodeError::Refused(reason))
                     if reason.contains(OWN_REPLICA) && attempts < UNLISTING.0 =>
                 {
-                    // A replica that loses its link sleeps for a second, and cannot take over meanwhile.
+                    // Disconnect the replicas only if the new master is no longer one of them: a replica that loses its
+                    // link sleeps for a second, and cannot take over meanwhile.
                     if !self.is_replica(master).await {
                         self.send([command(&["CLIENT", "KILL", "TYPE", "slave"])]).await?;
                     }
@@ -291,13 +304,14 @@ impl Session<'_> {
     async fn fence(&mut self) -> Result<(), NodeError> {
         self.engine.check_fence(self.node).await?;
         if !self.before.is_fenced {
-            // A round completes a handover as soon as it sees the fence. So a push of an older version, which would lift
-            // it, is ended before that, and finds the new version when it tries again.
+            // Write the new version and close the other sessions before fencing. A controller round completes a
+            // handover as soon as it sees the fence, so a push of an older version, which would lift the fence, must be
+            // stopped first. When that push retries, it finds the new version.
             self.send(self.mark.commands()).await?;
             self.close_other_sessions().await?;
         }
         self.stop_writes().await?;
-        // One of them may have read the old mark, and lifted the fence.
+        // Another session may have read the old mark and lifted the fence, so fence again if there was one.
         if self.close_other_sessions().await? {
             self.stop_writes().await?;
         }
@@ -312,7 +326,8 @@ impl Session<'_> {
                 self.send(self.mark.commands()).await
             }
             Standalone::Redis(_) => {
-                // The mark must not show a pause that is refused, and a long pause must not begin without its mark.
+                // Try a pause of 1 ms first: the mark must not show a pause that is refused, and a long pause must not
+                // begin without its mark.
                 self.send([pause("1")]).await?;
                 self.mark.is_paused = true;
                 self.send([pause(PAUSE_MS)].into_iter().chain(self.mark.commands())).await
@@ -320,7 +335,7 @@ impl Session<'_> {
         }
     }
 
-    /// Returns whether there were any.
+    /// Closes the connections of all other changes at this node. Returns whether there were any.
     async fn close_other_sessions(&self) -> Result<bool, NodeError> {
         let mut commands = Pipeline::new();
         commands.cmd("CLIENT").arg("ID").cmd("CLIENT").arg("LIST");
@@ -337,7 +352,8 @@ impl Session<'_> {
         }
     }
 
-    /// Writes the mark of a node that is not fenced. Its pause ends in the same request, so the mark never hides one.
+    /// Writes the mark of a node that is not fenced. The same request ends any pause, so that a paused node never has a
+    /// mark without the pause.
     async fn write_mark(&mut self) -> Result<(), NodeError> {
         self.mark.is_paused = false;
         let mut commands = self.mark.commands();
@@ -354,7 +370,8 @@ impl Session<'_> {
         }
     }
 
-    /// A node without a file that it can rewrite gets its role again after each restart.
+    /// Runs `CONFIG REWRITE`. A refusal is ignored: a node without a writable configuration file gets its role again
+    /// after each restart.
     async fn persist(&self) -> Result<(), NodeError> {
         match self.send([command(&["CONFIG", "REWRITE"])]).await {
             Err(NodeError::Refused(_)) => Ok(()),

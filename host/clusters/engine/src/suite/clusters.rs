@@ -125,7 +125,7 @@ pub async fn a_dead_master_is_replaced_and_comes_back_as_a_replica(
     rig.caught_up(BACK, 1, 0).await?;
     rig.has(BACK, 1, &pairs).await?;
 
-    // It has the data of the new master, so it can take over again.
+    // The old master has the data of the new master, so it can take over again.
     const AGAIN: &str = "the old master takes over again";
     rig.promote(1, 0);
     rig.settle(AGAIN).await?;
@@ -152,7 +152,7 @@ pub async fn a_removed_replica_is_forgotten(stage: &dyn Stage) -> ScenarioResult
         ensure(STEP, !inspection.in_cluster, || format!("{inspection:?}"))
     })
     .await?;
-    // Gossip could bring it back.
+    // Wait a while, because gossip could bring the removed node back.
     tokio::time::sleep(PATIENCE / 15).await;
     rig.settle(STEP).await?;
     let slots = SlotSet::all();

@@ -96,7 +96,7 @@ pub async fn a_stopped_migration_leaves_nothing_between(stage: &dyn Stage) -> Sc
             rig.write(STEP, index, key, "written after it").await?;
         }
     }
-    // The rest can continue from there.
+    // The remaining slots can be migrated after the stop.
     const REST: &str = "the rest of a stopped migration";
     if let Some(rest) = at_source.ranges().first().copied() {
         start(&rig, &transfer(&rig, rest)).await?;

@@ -1,4 +1,4 @@
-//! A cluster under test, and ways to wait for its state.
+//! A cluster under test, with helpers that wait for it to reach a state.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::node::{ClusterState, NodeAccess, NodeError};
 use crate::slots::{SlotRange, SlotSet, even_split};
 use crate::topology::{Pushed, Role, Topology, TopologyNode};
 
-/// How long to wait for anything that takes time.
+/// How long a scenario waits for a cluster to reach an expected state.
 pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
@@ -24,7 +24,7 @@ pub(super) struct RigNode {
     pub(super) is_alive: bool,
 }
 
-/// A cluster. Shard `s` of `per_shard` nodes begins at index `s * per_shard`, with the master first.
+/// A cluster under test. Shard `s` of `per_shard` nodes begins at index `s * per_shard`, with the master first.
 pub(super) struct Rig<'a> {
     pub(super) stage: &'a dyn Stage,
     pub(super) nodes: Vec<RigNode>,
@@ -159,7 +159,7 @@ impl<'a> Rig<'a> {
         })
     }
 
-    /// The members without dead nodes: the other nodes may report anything about those.
+    /// The nodes of a topology without the dead ones, about which the other nodes may report anything.
     fn of_the_living(&self, topology: &Topology) -> Vec<TopologyNode> {
         let dead = |id: &NodeId| self.nodes.iter().any(|node| node.id == *id && !node.is_alive);
         let living = topology.members.iter().filter(|member| !dead(&member.id));
@@ -168,7 +168,7 @@ impl<'a> Rig<'a> {
         members
     }
 
-    /// Writes `count` keys at the master at `index`: `<prefix><n>` with the value `<n>`.
+    /// Writes `count` keys in `slots` at the master at `index`, and returns the keys with their values.
     pub(super) async fn fill(
         &self,
         step: &'static str,
@@ -271,7 +271,7 @@ pub(super) async fn until(
     }
 }
 
-/// `count` keys of these slots, with values.
+/// Makes up `count` keys that hash to these slots, each with a value.
 pub(super) fn keys_in(slots: &SlotSet, count: usize) -> Vec<(String, String)> {
     let fits =
         |key: &String| SlotRange::single(hash_slot(key)).is_some_and(|slot| slots.contains(slot));

@@ -1,7 +1,8 @@
 //! Verifies the certificates of nodes against the operator's authorities.
 //!
-//! Redis does not check names, so two kinds of certificates are common there that browsers refuse: one with only a
-//! common name, and one that is its own authority. OpenSSL's clients accept both, and so does this.
+//! Redis does not check names in certificates, so two kinds that browsers refuse are common there: those with only a
+//! common name, and self-signed ones that are their own authority. OpenSSL's clients accept both, and so does this
+//! verifier.
 
 use portolan_tls::CertificateInfo;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};

@@ -15,13 +15,13 @@ const HOPS: usize = 5;
 /// Why a client's command failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TwinClientError {
-    /// The node does not run, loads its data, or does not answer.
+    /// The node is down, is loading its data, or hangs.
     #[error("no answer")]
     NoAnswer,
     /// The node is in no cluster, or nobody serves the slot.
     #[error("CLUSTERDOWN Hash slot not served")]
     NotServed,
-    /// Another node serves the slot, as far as this one knows.
+    /// Another node serves the slot, as far as the asked node knows.
     #[error("MOVED {0}")]
     Moved(NodeAddr),
     /// Writes are paused for a while.
@@ -30,7 +30,7 @@ pub enum TwinClientError {
     /// The node's disk is full.
     #[error("ERR IO error: No space left on device")]
     NoSpace,
-    /// The slot's keys are at another node, and no topology says yet that it serves the slot.
+    /// The slot's keys have migrated to another node, but no topology names that node as the owner yet.
     #[error("TRYAGAIN Can't write to slot being migrated which is in write forbidden phase")]
     TryAgain,
 }
@@ -53,7 +53,7 @@ impl Twin {
         Ok(node.data.get(key))
     }
 
-    /// Writes as a client that knows this node and follows redirects. Returns the node that has acknowledged
+    /// Writes as a cluster client that starts at `seed` and follows redirects. Returns the node that has acknowledged
     /// the write. An error means that the write was not made.
     pub fn set(
         &self,
@@ -64,7 +64,7 @@ impl Twin {
         follow(seed, |node| self.write(node, key, value)).map(|(node, ())| node)
     }
 
-    /// Reads as a client that knows this node and follows redirects.
+    /// Reads as a cluster client that starts at `seed` and follows redirects.
     pub fn get(&self, seed: &NodeAddr, key: &str) -> Result<Option<String>, TwinClientError> {
         follow(seed, |node| self.read(node, key)).map(|(_, value)| value)
     }
@@ -100,7 +100,7 @@ pub(super) fn check_writable(node: &TwinNode, slot: u16) -> Result<(), TwinClien
     Ok(())
 }
 
-/// The slot, if this node considers itself its owner.
+/// Checks that this node answers and considers itself the owner of a slot. Returns the slot as a range.
 fn serving(node: &TwinNode, slot: u16) -> Result<SlotRange, TwinClientError> {
     if node.liveness != Liveness::Up || node.busy_until().is_some() {
         return Err(TwinClientError::NoAnswer);

@@ -10,16 +10,17 @@ use crate::forks::LogComparison;
 use crate::keyslot::hash_slot;
 use crate::slots::{SlotRange, SlotSet};
 
-/// A key, after its slot.
+/// A key, preceded by its slot so that keys sort by slot.
 type SlotKey = (u16, Arc<str>);
 
-/// One change. Two logs have the same change only if one has copied it.
+/// One change to a node's data. Changes are compared by identity, so two logs have the same change only if one has
+/// copied it.
 #[derive(Debug)]
 enum Mutation {
     Put(SlotKey, Arc<str>),
     /// The keys of these slots are deleted.
     Clear(SlotSet),
-    /// What a node that compares histories writes when it starts.
+    /// The marker that a node with `use-rsid-psync` logs when it starts.
     Start,
     /// Writes that change nothing.
     Padding,
@@ -27,13 +28,13 @@ enum Mutation {
 
 #[derive(Debug, Clone)]
 struct LogRecord {
-    /// The sequence number after it.
+    /// The node's sequence number after this change.
     sequence: u64,
     at: Instant,
     change: Arc<Mutation>,
 }
 
-/// Keys and their log.
+/// The keys of a node, and the log of changes to them.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Dataset {
     keys: BTreeMap<SlotKey, Arc<str>>,
@@ -41,7 +42,7 @@ pub(super) struct Dataset {
 }
 
 impl Dataset {
-    /// The number of writes.
+    /// The sequence number of the data: how many writes the log has.
     pub(super) fn sequence(&self) -> u64 {
         self.log.last().map_or(0, |entry| entry.sequence)
     }
@@ -89,7 +90,7 @@ impl Dataset {
         entry.is_some_and(|entry| matches!(*entry.change, Mutation::Padding))
     }
 
-    /// Writes the keys of some slots that another node has and this one does not.
+    /// Copies the keys in `slots` that `source` has and this dataset lacks, or has with another value.
     pub(super) fn import(&mut self, source: &Self, slots: SlotRange) {
         for (key, value) in source.of(slots) {
             if self.keys.get(key) != Some(value) {
@@ -98,7 +99,7 @@ impl Dataset {
         }
     }
 
-    /// Loses the last entries of the log.
+    /// Drops the last entries of the log, and rebuilds the keys from the rest.
     pub(super) fn cut(&mut self, entries: usize) {
         self.log.truncate(self.log.len().saturating_sub(entries));
         self.keys.clear();
@@ -107,12 +108,12 @@ impl Dataset {
         }
     }
 
-    /// Whether another log has the last entry of this one.
+    /// Whether the master's log contains the last entry of this log.
     pub(super) fn is_continued_by(&self, master: &Self) -> bool {
         self.log.last().is_none_or(|last| master.has(last))
     }
 
-    /// Copies the master's changes after this sequence number, as far as they are at least `lag` old.
+    /// Copies the master's changes beyond this dataset's sequence number, as far as they are at least `lag` old.
     pub(super) fn follow(&mut self, master: &Self, lag: Duration) {
         if master.sequence() <= self.sequence() {
             return;

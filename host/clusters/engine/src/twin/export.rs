@@ -1,4 +1,4 @@
-//! A migration between two nodes, as each of them remembers it until the next one or a restart.
+//! The state of a migration at its source and at its target. Each node keeps it until its next migration or a restart.
 
 use portolan_types::Message;
 use tokio::time::Instant;
@@ -14,9 +14,9 @@ pub(super) struct Export {
     pub(super) destination: NodeId,
     pub(super) to: NodeAddr,
     pub(super) state: MigrationState,
-    /// When the last key has been sent.
+    /// The time at which the source will have sent the last key.
     pub(super) ends_at: Instant,
-    /// Whether the target has accepted it.
+    /// Whether the target has accepted the migration.
     pub(super) is_connected: bool,
     pub(super) reason: Option<String>,
 }

@@ -16,7 +16,8 @@ use crate::topology::Role;
 
 /// How long a source waits for an answer of its target.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// A guess: how long a migration without keys takes, and any other after its last key.
+/// The time that a migration without keys takes, and that any other takes after its last key. A guess, not recorded
+/// from Kvrocks.
 const LEAST: Duration = Duration::from_millis(20);
 
 impl TwinNetwork {
@@ -61,7 +62,7 @@ impl TwinNetwork {
         Ok(Started::Accepted)
     }
 
-    /// Does what is due by now in all migrations.
+    /// Advances all running migrations to the current time.
     pub(super) fn advance_migrations(&mut self) {
         if !self.sending.is_empty() {
             let mut sending = std::mem::take(&mut self.sending);
@@ -84,7 +85,8 @@ impl TwinNetwork {
         Some(source.run.export.insert(export).state)
     }
 
-    /// Ends a migration. Slots that have arrived and have no new owner in a topology yet go back.
+    /// Stops a migration. Slots that have arrived go back to the source, unless a topology already names their new
+    /// owner.
     pub(super) fn stop(&mut self, transfer: &Transfer) -> Stopped {
         let addrs = [&transfer.source.addr, &transfer.target.addr];
         let [Some(source), Some(target)] = self.nodes.get_disjoint_mut(addrs) else {
@@ -113,7 +115,7 @@ impl TwinNetwork {
     }
 }
 
-/// The error says why the migration fails.
+/// Advances one migration from its source to its target. The error is the reason why the migration fails.
 fn send(
     export: &mut Export,
     from: &NodeAddr,
@@ -161,7 +163,7 @@ fn send(
 }
 
 impl TwinNode {
-    /// Its last migration. Only a master reports it.
+    /// The node's last outgoing migration. Only a master reports one.
     pub(super) fn migration(&self) -> Result<Option<Migration>, NodeError> {
         if self.membership.is_none() {
             let reason = "CLUSTERDOWN The cluster is not initialized";
@@ -171,7 +173,7 @@ impl TwinNode {
         Ok(export.filter(|_| self.role() == Role::Master).map(Export::report))
     }
 
-    /// Whether these slots have arrived here.
+    /// Whether a migration of these slots has arrived at this node.
     pub(super) fn arrival(&self, slots: SlotRange) -> Arrival {
         let import = self.run.import.as_ref();
         let import = import.filter(|it| it.slots == slots && self.role() == Role::Master);
@@ -183,7 +185,8 @@ impl TwinNode {
         }
     }
 
-    /// Ends an import that is running. A guess: that a running master deletes what has arrived.
+    /// Aborts a running import. A running master deletes the keys that have arrived; this is a guess, not recorded from
+    /// Kvrocks.
     pub(super) fn abort_import(&mut self) {
         let deletes = self.role() == Role::Master && self.liveness != Liveness::Down;
         let import = self.run.import.as_mut();
@@ -195,7 +198,7 @@ impl TwinNode {
         }
     }
 
-    /// An import replaces the keys that the node has in these slots.
+    /// Begins an import, which deletes the keys that the node already has in these slots.
     fn begin_import(&mut self, slots: SlotRange, from: &NodeAddr) -> Result<(), &'static str> {
         let last = self.run.import.as_ref();
         if self.is_master_of(slots) || last.is_some_and(|it| it.state == MigrationState::Running) {

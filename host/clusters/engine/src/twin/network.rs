@@ -1,4 +1,4 @@
-//! All nodes, and the data that flows between them.
+//! All nodes of the twin, and the replication and migrations between them.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::net::Ipv4Addr;
@@ -10,7 +10,7 @@ use crate::topology::Topology;
 
 /// How many keys a migration moves in a second, unless a test says otherwise: the default of `migrate-speed`.
 const PACE: u32 = 4_096;
-/// How many topologies are kept, so that nodes with the same one share it.
+/// How many recent topologies are cached, so that nodes with the same topology share one copy.
 const SHARED: usize = 8;
 /// The network of the nodes' addresses, 10.0.0.0/8, and their port.
 const NETWORK: u32 = 0x0a00_0000;
@@ -18,12 +18,12 @@ const PORT: u16 = 6_666;
 
 pub(super) struct TwinNetwork {
     pub(super) nodes: HashMap<NodeAddr, TwinNode>,
-    /// For each node, all that have ever followed it.
+    /// For each node, all nodes that have ever been its replicas.
     followers: HashMap<NodeAddr, BTreeSet<NodeAddr>>,
     /// The sources of running migrations.
     pub(super) sending: Vec<NodeAddr>,
     pub(super) pace: u32,
-    /// Numbers the nodes.
+    /// How many addresses have been given out, which numbers the nodes.
     count: u32,
     recent: VecDeque<Arc<Topology>>,
 }
@@ -43,7 +43,7 @@ impl Default for TwinNetwork {
 
 impl TwinNetwork {
     pub(super) fn add(&mut self, mut node: TwinNode) -> NodeAddr {
-        // No two processes have the same name, whichever address they get.
+        // Give each node its own range of process ids, so that they stay unique when nodes swap addresses.
         node.starts += u64::from(self.count) << 32;
         loop {
             self.count += 1;
@@ -56,14 +56,15 @@ impl TwinNetwork {
         }
     }
 
-    /// A node, after all that is due has happened to it.
+    /// Returns a node after advancing migrations and its replication to the current time.
     pub(super) fn current(&mut self, addr: &NodeAddr) -> Option<&mut TwinNode> {
         self.advance_migrations();
         self.replicate(addr);
         self.nodes.get_mut(addr)
     }
 
-    /// Changes a node in a way that other nodes notice. What was due before happens first.
+    /// Changes a node in a way that other nodes notice. Replication and migrations that were already due happen before
+    /// the change.
     pub(super) fn change<T>(
         &mut self,
         addr: &NodeAddr,
@@ -79,7 +80,7 @@ impl TwinNetwork {
         Some(result)
     }
 
-    /// One shared copy for all nodes that have the same topology.
+    /// Returns a shared copy of a topology, so that all nodes that have it use one allocation.
     pub(super) fn shared(&mut self, topology: &Topology) -> Arc<Topology> {
         let same =
             |it: &&Arc<Topology>| it.version == topology.version && it.members == topology.members;
@@ -96,7 +97,7 @@ impl TwinNetwork {
         shared
     }
 
-    /// Does what is due at a node and its replicas.
+    /// Advances a node and its replicas to the current time.
     fn settle(&mut self, addr: &NodeAddr) {
         self.current(addr);
         for follower in self.followers.get(addr).cloned().unwrap_or_default() {

@@ -1,4 +1,4 @@
-//! One node.
+//! The state of one node of the twin.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,12 +16,12 @@ use crate::node::{ClusterState, NodeAccess, NodeError, Probe, WriteRefusal};
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Pushed, Role, Topology, TopologyNode};
 
-/// What a node's release and configuration decide.
+/// The behaviour of a twin node that depends on the release and configuration of Kvrocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TwinSettings {
-    /// Whether it has `CLIENT PAUSE`, as Kvrocks has from 2.16 on.
+    /// Whether the node supports `CLIENT PAUSE`, as Kvrocks does from 2.16 on.
     pub can_pause: bool,
-    /// `use-rsid-psync`.
+    /// Whether the node compares replication histories, as with `use-rsid-psync`.
     pub compares_histories: bool,
 }
 
@@ -43,9 +43,9 @@ pub(super) enum Liveness {
 /// Which part of a push is lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lost {
-    /// The request: the node does nothing.
+    /// The request is lost, so the node does nothing.
     Request,
-    /// The answer: the node has the topology.
+    /// The answer is lost, but the node has applied the topology.
     Answer,
 }
 
@@ -72,24 +72,25 @@ impl KnownTopology {
     }
 }
 
-/// The state that ends with the process.
+/// The state of a node that is lost when its process ends.
 #[derive(Debug, Default)]
 pub(super) struct ProcessState {
     pub(super) link: Option<ReplicaLink>,
-    /// The last migration from here, and the last one to here.
+    /// The node's last outgoing migration. `import` is its last incoming one.
     pub(super) export: Option<Export>,
     pub(super) import: Option<SlotImport>,
-    /// Slots whose keys are at another node, and that no topology gives to that node yet.
+    /// Slots that this node has migrated away and that no topology assigns to their target yet, each with the target's
+    /// address.
     pub(super) sent: Vec<(SlotRange, NodeAddr)>,
     /// Slots that this node has received, and that no topology gives to it yet.
     pub(super) received: SlotSet,
-    /// The slots that were sent away last. They accept no writes here until they come back, whatever a
+    /// The slots that this node migrated away last. It refuses writes to them until they migrate back, whatever a
     /// topology says.
     pub(super) closed: Option<SlotRange>,
     /// Whether the node keeps no topology on its disk.
     pub(super) is_volatile: bool,
     pub(super) paused_until: Option<Instant>,
-    /// It answers nothing while it waits for its replication to stop.
+    /// Until when the node answers nothing, because it waits for its replication to stop.
     busy_until: Option<Instant>,
 }
 
@@ -98,23 +99,23 @@ pub(super) struct TwinNode {
     pub(super) password: Option<Zeroizing<String>>,
     pub(super) settings: TwinSettings,
     pub(super) liveness: Liveness,
-    /// When its mood last changed.
+    /// When the node's `liveness` last changed.
     pub(super) since: Instant,
     pub(super) is_cut_off: bool,
     pub(super) is_full: bool,
     pub(super) refuses_pushes: bool,
     pub(super) losses: VecDeque<Lost>,
-    /// How many of the next migrations from here fail.
+    /// How many of this node's next outgoing migrations will fail.
     pub(super) failures: usize,
     pub(super) lag: Duration,
     pub(super) data: Dataset,
     pub(super) membership: Option<KnownTopology>,
     pub(super) has_topology_on_disk: bool,
-    /// Whether its topology names a master that does not exist.
+    /// Whether the node is held: its topology names a master that does not exist.
     pub(super) is_held: bool,
-    /// Names its process, and grows with each start.
+    /// Identifies the node's process, and grows with each start.
     pub(super) starts: u64,
-    /// Grows whenever it closes the connections of its replicas.
+    /// A generation counter that grows whenever the node closes the connections of its replicas.
     pub(super) feed: u64,
     pub(super) run: ProcessState,
 }
@@ -148,7 +149,7 @@ impl TwinNode {
         (self.liveness, self.since) = (liveness, Instant::now());
     }
 
-    /// Starts a new process with what is on the disk.
+    /// Starts the node's process from what is on its disk.
     pub(super) fn start(&mut self) {
         if !self.has_topology_on_disk {
             (self.membership, self.is_held) = (None, false);
@@ -178,7 +179,7 @@ impl TwinNode {
         self.run.busy_until.filter(|until| Instant::now() < *until)
     }
 
-    /// Whether it answers the engine now.
+    /// Whether the node would answer a request from the engine at this moment.
     pub(super) fn answers(&self, access: &NodeAccess) -> Result<bool, NodeError> {
         match self.liveness {
             _ if self.is_cut_off => Ok(false),
@@ -231,7 +232,7 @@ impl TwinNode {
         }
     }
 
-    /// The slots for which it accepts writes.
+    /// The slots for which this node accepts writes.
     pub(super) fn serves(&self) -> SlotSet {
         let Some(membership) = &self.membership else {
             return SlotSet::default();
@@ -280,7 +281,7 @@ impl TwinNode {
         }
     }
 
-    /// Applies a topology. As a replica, the node follows nobody if it `is_held`.
+    /// Applies a topology. With `is_held`, a node that becomes a replica connects to no master.
     pub(super) fn apply(&mut self, id: &NodeId, topology: Arc<Topology>, is_held: bool) {
         let Some(me) = topology.members.iter().position(|member| member.id == *id) else {
             return;
@@ -292,10 +293,11 @@ impl TwinNode {
         }
         self.run.received = SlotSet::default();
         let is_master = membership.me().role == Role::Master;
-        // A replica deletes them too, and its sequence number then counts writes that its master does not have.
+        // Delete the keys of slots that have migrated away. A replica does so too, and its sequence number then counts
+        // writes that its master does not have.
         self.data.clear(given.without(&membership.me().slots));
         if !is_master {
-            // A guess: that a replica forgets which slots it has forbidden.
+            // A replica forgets to which slots it refused writes. This is a guess, not recorded from Kvrocks.
             self.run.closed = None;
         }
         self.is_held = is_held && !is_master;
@@ -304,7 +306,7 @@ impl TwinNode {
         self.link_up();
     }
 
-    /// Writes its topology to its disk, or deletes it there. On a full disk, the file is left empty.
+    /// Writes the node's topology to its disk, or deletes it there. On a full disk, the file is left empty.
     pub(super) fn persist(&mut self, persist: bool) {
         self.run.is_volatile = !persist;
         self.has_topology_on_disk = persist && !self.is_full;
@@ -321,7 +323,7 @@ impl TwinNode {
         self.run = ProcessState::default();
     }
 
-    /// Follows the master that its topology names.
+    /// Links the node to the master that its topology names.
     fn link_up(&mut self) {
         let membership = self.membership.as_ref();
         let master = membership.and_then(|membership| {

@@ -21,7 +21,7 @@ use crate::node::{Inspection, NodeAccess, NodeError, Probe, Statistics};
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Pushed, Topology};
 
-/// How long a request is under way at most in a seeded network, in milliseconds.
+/// The maximum latency of a request in a seeded network, in milliseconds.
 const MOST_DELAY_MS: u64 = 4;
 
 impl Twin {
@@ -46,7 +46,7 @@ impl Twin {
         }
         let give_up = Instant::now() + self.patience;
         loop {
-            // This comes before the check, so that no release is missed.
+            // Subscribe before checking the node, so that no wake-up is missed.
             let released = self.released.notified();
             let busy_until = {
                 let mut network = self.network.lock();
@@ -244,7 +244,7 @@ impl EngineCommands for Twin {
     }
 }
 
-/// Nodes are never taken out of the network.
+/// The error for an address that never had a node. Nodes are never removed from the network.
 pub(super) fn gone() -> NodeError {
     NodeError::Unreachable("no route to host".into())
 }

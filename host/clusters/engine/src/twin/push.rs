@@ -1,4 +1,4 @@
-//! Gives the twin's nodes topologies, with the faults that can happen on the way.
+//! Pushes topologies to the twin's nodes, with injected faults.
 
 use async_trait::async_trait;
 
@@ -15,7 +15,8 @@ use crate::topology::{Pushed, Role, Topology};
 const LEAD: u64 = 100_000;
 
 impl Twin {
-    /// Returns the sequence number of the last padding.
+    /// Forces a full copy by padding the replica's log beyond its master's. Returns the sequence number of the last
+    /// padding.
     pub(super) async fn force_full_sync(
         &self,
         replica: &NodeAccess,

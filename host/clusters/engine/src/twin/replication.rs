@@ -9,17 +9,17 @@ use crate::names::NodeAddr;
 
 /// The pause before a replica connects again.
 const RECONNECT: Duration = Duration::from_secs(1);
-/// Guesses: how long it takes to connect, and to make a full copy.
+/// How long it takes to connect (`CONNECT`), and to make a full copy (`FULL_COPY`). Both are guesses.
 const CONNECT: Duration = Duration::from_millis(2);
 const FULL_COPY: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LinkPhase {
-    /// It connects at this time.
+    /// The replica will connect at this time.
     Connecting(Instant),
-    /// Its last attempt has failed, and it sleeps until the next one.
+    /// The replica's last attempt has failed, and it sleeps until this time.
     Sleeping(Instant),
-    /// It keeps its own data until the full copy from this feed has arrived.
+    /// The replica is receiving a full copy, and keeps its own data until that has arrived.
     Copying {
         feed: u64,
         until: Instant,
@@ -29,12 +29,12 @@ enum LinkPhase {
     },
 }
 
-/// The master from which a replica gets its data.
+/// A replica's link to its master.
 #[derive(Debug, Clone)]
 pub(super) struct ReplicaLink {
-    /// None for one that does not exist.
+    /// The master's address; `None` for the made-up master of a held replica.
     pub(super) master: Option<NodeAddr>,
-    /// When the master was last heard.
+    /// When the replica last heard from its master.
     pub(super) heard: Instant,
     state: LinkPhase,
 }
@@ -48,7 +48,7 @@ impl ReplicaLink {
         matches!(self.state, LinkPhase::Up { .. })
     }
 
-    /// Replication cannot be stopped while it sleeps.
+    /// Until when the link sleeps between connection attempts. Replication cannot be stopped during that sleep.
     pub(super) fn sleeps_until(&self) -> Option<Instant> {
         match self.state {
             LinkPhase::Sleeping(until) => Some(until),
@@ -58,7 +58,8 @@ impl ReplicaLink {
 }
 
 impl TwinNode {
-    /// Does what is due by now. Neither node has changed since the last call, but for new writes.
+    /// Advances this replica's replication to the current time. Assumes that neither node has changed since the last
+    /// call, except for new writes.
     pub(super) fn replicate(&mut self, master: Option<&TwinNode>) {
         let Some(mut link) = self.run.link.take() else {
             return;
@@ -78,7 +79,8 @@ impl TwinNode {
         self.run.link = Some(link);
     }
 
-    /// None if the state stays. `master` is none if no process runs there.
+    /// The next phase of a replication link; `None` if the phase stays. `master` is `None` if the master's process is
+    /// not running.
     fn next_state(&mut self, state: LinkPhase, master: Option<&TwinNode>) -> Option<LinkPhase> {
         let now = Instant::now();
         let answering = master.filter(|master| master.liveness == Liveness::Up);

@@ -1,5 +1,5 @@
-//! What a simulated server does with the commands that wait in its sockets. The simulation's verdict on a fence rests
-//! on this.
+//! Tests how a simulated server handles the commands that wait in its sockets. The simulation's results for fences
+//! depend on this behaviour.
 
 use std::time::Duration;
 
@@ -34,7 +34,8 @@ async fn a_kill_that_waits_behind_a_write_drops_its_reply() {
     world.set_stalled(server, true);
     let written = send(writer, &["SET", "key", "value"]).await;
     let killed = send(killer, &["CLIENT", "KILL", "TYPE", "normal"]).await;
-    // The machine still accepts connections, and the server has not seen this one when it kills the others.
+    // The stalled machine still accepts connections. The server has not seen this late connection yet when it kills the
+    // others.
     let latecomer = connect(&world, Origin::Application, server).await;
     let read = send(latecomer, &["GET", "key"]).await;
     world.set_stalled(server, false);

@@ -1,4 +1,4 @@
-//! Each fault of the twin does what it says, and ends on request.
+//! Tests that each injected fault of the twin has its effect, and can be ended.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -81,7 +81,7 @@ impl Pair {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_hangs_answers_when_it_goes_on() {
+async fn a_hung_node_answers_when_it_resumes() {
     let pair = Pair::new().await;
     pair.twin.set_hung(pair.master(), true);
     assert!(timeout(SHORT, pair.probe(0)).await.is_err(), "the caller's patience ends first");
@@ -104,7 +104,7 @@ async fn a_node_that_hangs_answers_when_it_goes_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_loads_says_so() {
+async fn a_loading_node_reports_that_it_is_loading() {
     let pair = Pair::new().await;
     pair.twin.set_loading(pair.master(), true);
     assert_eq!(pair.probe(0).await, Err(NodeError::Loading));
@@ -113,7 +113,7 @@ async fn a_node_that_loads_says_so() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_push_was_made_or_not() {
+async fn a_push_applies_if_its_answer_is_lost_but_not_if_its_request_is() {
     let pair = Pair::new().await;
     for (lost, then) in [(Lost::Request, 1), (Lost::Answer, 2)] {
         pair.twin.lose_pushes(pair.master(), lost, 1);
@@ -130,7 +130,7 @@ async fn a_lost_push_was_made_or_not() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_killed_node_comes_back_with_what_it_had() {
+async fn a_killed_node_restarts_with_its_data_and_topology() {
     let pair = Pair::new().await;
     pair.twin.write(pair.master(), "k", "v").unwrap();
     pair.twin.kill(pair.master());
@@ -149,7 +149,7 @@ async fn a_killed_node_comes_back_with_what_it_had() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_lags_as_it_is_told() {
+async fn a_replica_lags_by_the_configured_time() {
     let pair = Pair::new().await;
     let lag = Duration::from_millis(50);
     pair.probe(1).await.unwrap();

@@ -1,4 +1,4 @@
-//! The servers in memory, on which the simulations run.
+//! Tests of the in-memory servers on which the simulations run.
 
 #![allow(clippy::panic, clippy::unwrap_used, reason = "helpers of tests fail like tests")]
 

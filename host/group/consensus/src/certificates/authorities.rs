@@ -17,11 +17,11 @@ use crate::error::StartError;
 /// The group's certificate authorities, with their sealed keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Authorities {
-    /// The group that they belong to. `portolan recover` makes the store another group's.
+    /// The group that the authorities belong to. After `portolan recover`, the store belongs to a different group.
     pub(crate) cluster: ClusterId,
     /// The authority that issues certificates.
     pub(crate) signing: Fingerprint,
-    /// Those that members trust, oldest first; never empty. There are two during a rotation.
+    /// The authorities that members trust, oldest first; never empty. There are two during a rotation.
     trusted: Vec<SealedAuthority>,
     /// How many authorities the group has had.
     founded: u32,
@@ -32,7 +32,7 @@ pub struct Authorities {
 struct SealedAuthority {
     fingerprint: Fingerprint,
     certificate: Encoded,
-    /// Sealed with the cluster key, as Base64.
+    /// The authority's private key, sealed with the cluster key and encoded as Base64.
     key: String,
 }
 
@@ -41,7 +41,7 @@ impl Document for Authorities {}
 /// What a member reports of its certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CertificateReport {
-    /// The authority that has issued it.
+    /// The authority that has issued the member's certificate.
     pub issuer: Fingerprint,
     pub expires_ms: u64,
     /// The authorities that the member trusts.
@@ -50,7 +50,7 @@ pub(crate) struct CertificateReport {
 
 impl Document for CertificateReport {}
 
-/// The reports of the group's members; none from a member that has not reported.
+/// The certificate report of each member of the group; `None` for a member that has not reported.
 pub(crate) type CertificateReports = BTreeMap<MemberId, Option<CertificateReport>>;
 
 impl Authorities {
@@ -64,7 +64,7 @@ impl Authorities {
         authorities.map(|it| (context(it.fingerprint), &mut it.key))
     }
 
-    /// The first authority of a group.
+    /// Creates the first certificate authority of a group.
     pub(crate) fn found(cluster: ClusterId, key: &ClusterKey) -> Result<Self, TlsError> {
         let first = SealedAuthority::found(cluster, 1, key)?;
         Ok(Self { cluster, signing: first.fingerprint, trusted: vec![first], founded: 1 })
@@ -108,7 +108,8 @@ impl Authorities {
         Ok(Authority::load(certificate, &opened)?)
     }
 
-    /// The next step of a rotation; none if there is no rotation, or members are not ready for it.
+    /// The authorities after the next step of a rotation; `None` if there is no rotation, or members are not ready for
+    /// the step.
     pub(crate) fn next_step(&self, reports: &CertificateReports) -> Option<Self> {
         if !self.is_rotating() || !self.waits_for(reports).is_empty() {
             return None;
@@ -122,8 +123,8 @@ impl Authorities {
         Some(next)
     }
 
-    /// The members that a rotation waits for: first all must trust the new authority, then all must have a
-    /// certificate of it.
+    /// The members that a rotation waits for. First all must trust the new authority, then all must have a certificate
+    /// issued by it.
     pub(crate) fn waits_for(&self, reports: &CertificateReports) -> Vec<MemberId> {
         let newest = self.newest();
         let is_ready = |report: &CertificateReport| match self.signing == newest {
@@ -137,7 +138,7 @@ impl Authorities {
 
 impl SealedAuthority {
     fn found(cluster: ClusterId, number: u32, key: &ClusterKey) -> Result<Self, TlsError> {
-        // At most 64 characters, as X.509 demands of a common name.
+        // The name must fit into 64 characters, the limit of a common name in X.509.
         let authority = Authority::found(&format!("Portolan group {cluster}, CA {number}"))?;
         let fingerprint = Fingerprint::of(authority.certificate());
         Ok(Self {
@@ -148,12 +149,12 @@ impl SealedAuthority {
     }
 }
 
-/// Where a key is sealed for.
+/// The context to which an authority's private key is bound when it is sealed.
 fn context(fingerprint: Fingerprint) -> String {
     format!("{}/{fingerprint}", Authorities::KEY)
 }
 
-/// Bytes as Base64.
+/// Bytes that are serialised as Base64.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Encoded(Vec<u8>);
 
@@ -193,7 +194,7 @@ mod tests {
             CertificateReports::from([(1, report(old, &alone)), (2, report(old, &alone))]);
         assert_eq!(first.next_step(&members), None);
 
-        // Trust comes first: a certificate of the new one would be refused otherwise.
+        // All members must trust the new authority first, or they would refuse its certificates.
         let both = first.with_successor(&key).unwrap();
         assert_eq!(both.signing, old);
         members.insert(1, report(old, &both));
@@ -204,7 +205,7 @@ mod tests {
         let new = signing.signing;
         assert!(new != old && signing.is_rotating());
 
-        // The old one is trusted as long as somebody has a certificate of it, or has said nothing.
+        // The old authority stays trusted while any member has a certificate from it, or has not reported.
         members.insert(1, report(new, &both));
         members.insert(3, None);
         assert_eq!(signing.waits_for(&members), [2, 3]);
@@ -216,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn the_key_opens_after_a_way_through_the_store_and_with_the_cluster_key_alone() {
+    fn an_authority_key_survives_the_store_and_needs_the_cluster_key() {
         let key = ClusterKey::random();
         let authorities = Authorities::found(ClusterId::random(), &key).unwrap();
         let stored: Authorities = decode(Authorities::KEY, &encode(&authorities)).unwrap();

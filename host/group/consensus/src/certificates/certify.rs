@@ -1,4 +1,4 @@
-//! This member's certificate: when it is good, and how it is renewed.
+//! Decides whether this member's certificate is still valid, and renews it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,11 +16,11 @@ use crate::directory::Group;
 use crate::error::StartError;
 use crate::peers::addresses::{host, spelled};
 
-/// Where clients on the member's own machine reach it.
+/// The names under which clients on the member's own machine reach it.
 const HERE: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
 impl Tls {
-    /// Presents what the directory holds. A daemon without a certificate gets one that it has signed itself.
+    /// Installs the certificates from the `tls` directory. A daemon without a certificate gets a self-signed one.
     pub(crate) fn open(&self, directory: &TlsDir) -> Result<(), StartError> {
         let (identity, authorities) = match directory.identity()? {
             Some(identity) if identity.issuer().is_some() => (identity, directory.authorities()?),
@@ -72,7 +72,7 @@ impl Group {
         Ok(self.tls.install(identity, trusted)?)
     }
 
-    /// Whether this member's certificate fits the present time.
+    /// Whether this member's certificate is already valid, and not yet due for renewal.
     pub(crate) fn has_current_certificate(&self) -> bool {
         let credentials = self.tls.credentials();
         let identity = credentials.group.identity.as_ref();
@@ -80,13 +80,13 @@ impl Group {
         info.is_some_and(|info| is_current(&info, now_ms()))
     }
 
-    /// The authority with which this member has founded its group, until the store has it.
+    /// The authority with which this member has founded its group. It is kept in a file until the store has it.
     pub(crate) fn founded(&self) -> Result<Option<Authorities>, StartError> {
         let founded = self.dir.tls()?.founded()?;
         Ok(founded.filter(|it| Some(it.cluster) == self.cluster()))
     }
 
-    /// What the member's certificate is valid for: the names among members first, then those for clients.
+    /// The names in this member's certificate: first those that members use, then those for clients.
     fn names(&self, cluster: ClusterId) -> Vec<String> {
         let group = cluster.to_string();
         let everybody = group_name(&group);
@@ -104,8 +104,8 @@ fn is_good(identity: &Identity, names: &[String], signing: Fingerprint, now_ms: 
         && CertificateInfo::of(identity.certificate()).is_ok_and(lasts)
 }
 
-/// Whether a certificate has begun, and more than a third of its lifetime is left. One that was issued while the
-/// clock was ahead has not begun.
+/// Whether a certificate is already valid, and more than a third of its lifetime is left. A certificate that was issued
+/// while the clock was ahead may not be valid yet.
 fn is_current(info: &CertificateInfo, now_ms: u64) -> bool {
     let third_ms = MEMBER_LIFETIME.as_secs() * 1_000 / 3;
     info.begins_ms <= now_ms && info.expires_ms > now_ms + third_ms

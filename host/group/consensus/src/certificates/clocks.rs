@@ -1,6 +1,7 @@
-//! What to say when the clocks of two machines differ.
+//! Error messages for machines whose clocks differ.
 //!
-//! A certificate begins a day before it is issued. With clocks that differ by more, members refuse one another.
+//! A certificate is valid from a day before it is issued. Members whose clocks differ by more refuse one another's
+//! certificates.
 
 use std::io;
 
@@ -10,7 +11,7 @@ use rustls::CertificateError;
 /// How far clocks may differ, in milliseconds.
 const TOLERANCE_MS: u64 = 86_400_000;
 
-/// Why the certificate of another machine was refused, if its time is the reason.
+/// Explains why another machine's certificate was refused, if the reason is that it has expired or is not valid yet.
 pub(crate) fn explain(error: &io::Error) -> Option<Message> {
     let rustls::Error::InvalidCertificate(reason) = error.get_ref()?.downcast_ref()? else {
         return None;
@@ -52,7 +53,7 @@ pub(crate) fn compare(own_ms: u64, group_ms: u64) -> Result<(), Message> {
     ))
 }
 
-/// Seconds, rounded to a unit that a person would use.
+/// Formats a number of seconds for people, rounded to a suitable unit.
 pub(crate) fn span(seconds: u64) -> Message {
     match seconds {
         0..60 => message!("group-s", "{seconds} s"),
@@ -75,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_certificate_of_another_time_names_the_clocks() {
+    fn an_expired_or_premature_certificate_hints_at_the_clocks() {
         let day = |day: u64| UnixTime::since_unix_epoch(Duration::from_secs(day * 86_400));
         let said = |reason| explain(&io::Error::other(rustls::Error::InvalidCertificate(reason)));
         let (time, not_before, not_after) = (day(100), day(169), day(90));

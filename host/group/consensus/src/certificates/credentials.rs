@@ -1,4 +1,4 @@
-//! What this daemon presents to others, and whom it trusts.
+//! The certificate that this daemon presents, and the authorities that it trusts.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,24 +14,24 @@ use crate::peers::addresses::is_loopback;
 
 /// How often the certificates of open connections are checked for their expiry.
 const RECHECK: Duration = Duration::from_secs(3_600);
-/// How long a connection stays open whose certificate is no longer accepted. The other member opens a new
-/// one for its next request, and the last replies still arrive.
+/// How long a connection stays open after its certificate is no longer accepted. Meanwhile the last replies still
+/// arrive, and the other member opens a new connection for its next request.
 const GRACE: Duration = Duration::from_secs(30);
 
-/// A daemon's TLS, shared by its listener and its member. Clones share it.
+/// A daemon's TLS credentials, shared by its listener and its member. Clones share them.
 ///
-/// It has no certificate until the member has opened its data directory. Then it presents one that the
-/// daemon has signed itself, until a group has a certificate for the member.
+/// There is no certificate until the member has opened its data directory. From then on, the daemon presents a
+/// self-signed one until a group has issued a certificate for the member.
 #[derive(Clone)]
 pub struct Tls(Arc<TlsState>);
 
 /// What a daemon's configuration says about TLS.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TlsOptions {
-    /// Whether the API is served in clear beyond loopback, too.
+    /// Whether the API is served without TLS even on addresses other than loopback.
     pub insecure: bool,
-    /// Whether members always present certificates to one another. Otherwise they speak in clear wherever the API
-    /// is served in clear, and whoever can connect there can read everything and change it.
+    /// Whether members always present certificates to one another. Otherwise they use plaintext wherever the API does,
+    /// and anyone who can connect there can read and change everything.
     pub certified_members: bool,
     /// Hosts and IP addresses at which clients reach this daemon, besides the one that it advertises.
     pub names: Vec<String>,
@@ -43,7 +43,7 @@ struct TlsState {
 }
 
 impl Tls {
-    /// TLS without a certificate yet.
+    /// Creates the TLS state, without a certificate yet.
     pub fn new(options: TlsOptions) -> Self {
         Self(Arc::new(TlsState { options, current: watch::Sender::new(Arc::default()) }))
     }
@@ -53,7 +53,8 @@ impl Tls {
         self.0.current.borrow().certified.clone()
     }
 
-    /// The configuration for connections of other members; none until the group has certified this one.
+    /// The TLS server configuration for connections from other members; `None` until this member has a certificate of
+    /// its group.
     pub fn for_members(&self) -> Option<Arc<ServerConfig>> {
         let members = self.members()?;
         Some(Arc::clone(&members.server))
@@ -71,7 +72,7 @@ impl Tls {
         &self.0.options.names
     }
 
-    /// The URL of the API of the member at this address. All members have the same option `insecure`.
+    /// The URL of the API of the member at this address. Assumes that all members have the same `insecure` option.
     pub fn url(&self, addr: &str) -> String {
         let scheme = match self.has_plain_api(addr) {
             true => "http",
@@ -84,7 +85,7 @@ impl Tls {
         self.0.options.insecure || is_loopback(addr)
     }
 
-    /// Whether a member at this address is called in clear.
+    /// Whether a member at this address is called without TLS.
     pub(crate) fn is_clear(&self, addr: &str) -> bool {
         !self.0.options.certified_members && self.has_plain_api(addr)
     }
@@ -102,7 +103,7 @@ impl Tls {
     /// Uses the operator's certificates between members from now on.
     ///
     /// # Errors
-    /// When other members would refuse them. The ones before stay in use.
+    /// When other members would refuse the new certificates. The previous ones stay in use.
     pub fn use_operators(&self, operator: CertificateSet) -> Result<(), TlsError> {
         self.replace(|current| {
             let next = Credentials::new(current.group.clone(), operator)?;
@@ -110,7 +111,8 @@ impl Tls {
         })
     }
 
-    /// In one step, because the group's certificates and the operator's can change at the same time.
+    /// Replaces the credentials atomically, because the group's certificates and the operator's can change at the same
+    /// time.
     fn replace(
         &self,
         next: impl FnOnce(&Credentials) -> Result<Credentials, TlsError>,
@@ -123,8 +125,8 @@ impl Tls {
         replaced
     }
 
-    /// Returns when a caller that presented this chain is no longer accepted: it has expired, or its
-    /// authority was rotated.
+    /// Returns a grace period after this certificate chain of a caller stops being accepted, because it has expired or
+    /// its authority was rotated.
     pub(crate) async fn refuses(&self, chain: &[CertificateDer<'static>]) {
         let mut current = self.0.current.subscribe();
         loop {
@@ -133,7 +135,7 @@ impl Tls {
                 tokio::time::sleep(GRACE).await;
                 return;
             }
-            // The sender is in `self`, which is borrowed: it cannot be gone.
+            // `changed` cannot fail, because `self` holds the sender.
             let _ = tokio::time::timeout(RECHECK, current.changed()).await;
         }
     }

@@ -1,4 +1,4 @@
-//! What can go wrong with authorities and invitations.
+//! Errors of certificate authorities and invitations.
 
 use portolan_store::MemberId;
 use portolan_tls::TlsError;
@@ -22,17 +22,17 @@ pub enum TrustError {
     )]
     #[message("group-authority-rotating")]
     Rotating {
-        /// The members that have not followed yet.
+        /// The members that have not completed the current step of the rotation.
         waits_for: Vec<MemberId>,
     },
-    /// No such invitation, or no longer.
+    /// The invitation is unknown, or has been removed.
     #[error(
         "this invitation is not valid: it has expired, or is another group's. Print a new one with `portolan \
          member invite`. If it is new already, compare the clocks of the members"
     )]
     #[message("group-not-invited")]
     NotInvited,
-    /// The invitation has ended, according to the member that was asked.
+    /// The invitation has expired by the clock of the member that was asked.
     #[error(
         "this invitation is not valid: it has expired, {} ago by the clock of member {id}. Print a new one with \
          `portolan member invite`. If it is not that old, the clocks of that member and of the one that printed \
@@ -42,7 +42,7 @@ pub enum TrustError {
     Expired {
         /// The member that was asked.
         id: MemberId,
-        /// The invitation's end, in milliseconds since 1970.
+        /// When the invitation expired, in milliseconds since 1970.
         at_ms: u64,
     },
     /// The clocks of a standby and of its group are too far apart.
@@ -55,13 +55,13 @@ pub enum TrustError {
         ago(*at_ms)
     )]
     Used {
-        /// The member that has used it.
+        /// The member that has used the invitation.
         id: MemberId,
         address: String,
-        /// When, in milliseconds since 1970.
+        /// When the invitation was used, in milliseconds since 1970.
         at_ms: u64,
     },
-    /// The daemon is no standby, or has another code.
+    /// The daemon is not a standby, or its standby code differs from the one given.
     #[error("this daemon is no standby, or the code is not its own")]
     #[message("group-not-standing-by")]
     NotStandingBy,

@@ -1,8 +1,8 @@
 //! The directory `tls` of a data directory: `member.pem`, `member.key`, and `ca.pem` with the authorities
 //! that the member trusts.
 //!
-//! Nothing in it is needed for good: what is missing or damaged is issued again. Only `founded.json` is the
-//! single copy of something: the authority of a new group, until the group has a leader.
+//! The files in this directory can be replaced: a missing or damaged certificate is issued again. The exception is
+//! `founded.json`, the only copy of a new group's authority until the group has a leader.
 
 use std::fmt::Display;
 use std::io::ErrorKind;
@@ -19,17 +19,17 @@ use crate::files::write_atomically;
 const AUTHORITIES: &str = "ca.pem";
 const CHAIN: &str = "member.pem";
 const KEY: &str = "member.key";
-/// The authority of a new group. Its key is sealed.
+/// The file with the authority of a new group. The authority's key is sealed.
 const FOUNDED: &str = "founded.json";
 
 /// The directory `tls`.
 pub(crate) struct TlsDir(PathBuf);
 
 impl TlsDir {
-    /// Creates it if it does not exist.
+    /// Opens the `tls` directory, and creates it if it does not exist.
     pub(crate) fn open(path: PathBuf) -> Result<Self, StartError> {
         use std::os::unix::fs::DirBuilderExt;
-        // Without its parent: a data directory that is gone must not come back empty.
+        // Do not create the parent: a data directory that was removed must not come back empty.
         match std::fs::DirBuilder::new().mode(0o700).create(&path) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
             created => created.map_err(StartError::io("create", &path))?,
@@ -37,7 +37,7 @@ impl TlsDir {
         Ok(Self(path))
     }
 
-    /// The code with which a group may add this standby.
+    /// The path of the file with the code that allows a group to add this standby.
     pub(crate) fn standby_path(&self) -> PathBuf {
         self.0.join("standby.code")
     }
@@ -61,7 +61,8 @@ impl TlsDir {
         Ok(authorities.inspect_err(|error| damaged(&self.0, error)).unwrap_or_default())
     }
 
-    /// After a crash between the two files, they do not belong together, and count as damaged.
+    /// Writes this member's key and certificate. After a crash between the two writes, the files do not match and count
+    /// as damaged.
     pub(crate) fn write_identity(&self, identity: &Identity) -> Result<(), StartError> {
         write(&self.0.join(KEY), identity.key_pem().as_bytes(), 0o600)?;
         write(&self.0.join(CHAIN), identity.chain_pem().as_bytes(), 0o644)
@@ -75,7 +76,7 @@ impl TlsDir {
         write(&self.0.join(AUTHORITIES), text.as_bytes(), 0o644)
     }
 
-    /// The authority of a group that has not stored it yet; none if there is none or it is damaged.
+    /// Reads the authority of a new group that is not in the store yet; `None` if the file is missing or damaged.
     pub(crate) fn founded(&self) -> Result<Option<Authorities>, StartError> {
         let path = self.0.join(FOUNDED);
         let Some(text) = read(&path)? else {
@@ -89,7 +90,7 @@ impl TlsDir {
         write(&self.0.join(FOUNDED), &encode(founded), 0o600)
     }
 
-    /// Removes the authority of a new group, because the store has it now.
+    /// Removes the file with a new group's authority, once the store has that authority.
     pub(crate) fn forget_founded(&self) -> Result<(), StartError> {
         let path = self.0.join(FOUNDED);
         match std::fs::remove_file(&path) {

@@ -1,13 +1,13 @@
 //! The group's TLS.
 //!
-//! The group has a certificate authority of its own. The leader founds it, and keeps its certificate and its
-//! sealed key in the store ([`authorities`]). Every member has the cluster key, so every member can open the
-//! authority's key, and issues its own certificate ([`certify`]). A signature by the leader would prove
-//! nothing more, and a member that was down until its certificate had expired could not ask for one.
+//! The group has its own certificate authority. The leader creates it, and keeps its certificate and its sealed key in
+//! the store ([`authorities`]). Every member has the cluster key, so every member can unseal the authority's key and
+//! issue its own certificate ([`certify`]). A signature by the leader would prove nothing more, and a member that was
+//! down until its certificate expired could not ask for one.
 //!
-//! A rotation adds a second authority. It issues certificates once all members trust it, and the first one
-//! is dropped once all members have new certificates. [`renewal`] does this work on every member, and
-//! [`credentials`] is what the listener and the links between members use.
+//! A rotation adds a second authority. The new authority issues certificates once all members trust it, and the old one
+//! is dropped once all members have new certificates. [`renewal`] does this work on every member, and [`credentials`]
+//! is what the listener and the links between members use.
 
 pub(crate) mod authorities;
 mod certify;

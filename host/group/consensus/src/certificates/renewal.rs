@@ -1,4 +1,4 @@
-//! The work on certificates: each member renews its own, the leader founds and rotates the authority.
+//! The background work on certificates: each member renews its own, and the leader creates and rotates the authority.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,17 +21,17 @@ use crate::membership::invitation;
 use crate::offline::refounding::AHEAD;
 use crate::upgrade::features::{FOUNDED, FeatureLevel};
 
-/// Where members report their certificates, by id.
+/// The key prefix under which members report their certificates, by member id.
 const REPORTS: &str = "tls/members/";
-/// How often a member looks for something to do although neither the documents nor the leader have changed.
+/// How often a member checks its certificates when neither the stored documents nor the leader have changed.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// The pause after a change that the group did not take.
+/// The delay before the next attempt after a failed round of certificate work.
 const RETRY: Duration = Duration::from_secs(1);
-/// How often the leader removes what has expired.
+/// How often the leader removes expired invitations and the reports of removed members.
 const PURGE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Renews the certificate of a member that starts, before it calls the others: it may have expired since. The
-/// founder of a group gets its first one.
+/// Renews a starting member's certificate before it calls the others, because the certificate may have expired while
+/// the member was down. The founder of a group gets its first certificate here.
 pub(crate) fn renew(group: &Group, state: &State) {
     let stored = state
         .get(Space::System, Authorities::KEY)
@@ -47,8 +47,9 @@ pub(crate) fn renew(group: &Group, state: &State) {
     }
 }
 
-/// Refuses a member that could reach nobody: it has to call others over TLS, and has no certificate. It would wait for
-/// ever, because only a leader founds an authority. Or it has one of the operator that they would refuse.
+/// Refuses to start a member that could reach no other member: it must call them over TLS, but has no certificate, or
+/// has an operator's certificate that they would refuse. Such a member would wait forever, because only a leader
+/// creates an authority.
 pub(crate) fn check(group: &Group) -> Result<(), StartError> {
     group.tls.credentials().check()?;
     let can_call = group.tls.members().is_some() || group.tls.is_clear(&group.advertise);
@@ -76,7 +77,7 @@ impl RenewalTask {
     }
 }
 
-/// Does the work until the member stops or is gone.
+/// Runs the certificate work in a loop until the member stops or is dropped.
 async fn run(member: WeakMember, stop: CancellationToken) {
     let mut renewal = Renewal::default();
     while let Some(member) = member.upgrade() {
@@ -104,10 +105,10 @@ async fn run(member: WeakMember, stop: CancellationToken) {
     }
 }
 
-/// What is remembered from one round to the next.
+/// The state that the certificate task keeps from one round to the next.
 #[derive(Default)]
 struct Renewal {
-    /// The last authorities that the member has followed.
+    /// The revision of the stored authorities that this member applied last.
     followed: Option<Revision>,
     /// The last problem that was logged.
     logged: String,
@@ -134,12 +135,12 @@ impl Renewal {
     }
 
     fn follow(&mut self, group: &Group, stored: &Stored<Authorities>) {
-        // In every round, because the clock may have been set.
+        // Check the certificate's validity in every round, because the system clock may have been changed.
         if self.followed == Some(stored.modified) && group.has_current_certificate() {
             return;
         }
         let followed = group.trust(&stored.document);
-        // What the founder kept until now is in the store.
+        // The store has the authority, so the founder's file copy of it can be removed.
         match followed.and_then(|()| group.dir.tls()?.forget_founded()) {
             Ok(()) => self.followed = Some(stored.modified),
             Err(error) => self.log(error.to_string()),
@@ -159,7 +160,7 @@ impl Renewal {
                 true => own.next_step(&member.certificates().reports().await?),
                 false => None,
             },
-            // The group has none yet, or `portolan recover` has made another group of the store.
+            // The group has no authority yet, or the stored one belongs to the group from before `portolan recover`.
             _ => self.found(member, cluster),
         };
         if let Some(next) = next {
@@ -172,7 +173,8 @@ impl Renewal {
                 "the group's certificates are issued by this authority"
             );
             if !next.is_rotating() {
-                // They name the authority that is gone. Somebody may have rotated because one was lost.
+                // Delete all invitations: they name the authority that was dropped, and the reason for the rotation may
+                // be a leaked invitation.
                 delete(member, invitation::ending_by(member, u64::MAX).await?).await?;
             }
         }
@@ -183,7 +185,8 @@ impl Renewal {
         Ok(())
     }
 
-    /// The authority with which the group was founded, whose fingerprint clients may know already; or a new one.
+    /// The group's first authority: the one with which it was founded, whose fingerprint clients may already know, or
+    /// else a new one.
     fn found(&mut self, member: &Member, cluster: ClusterId) -> Option<Authorities> {
         let group = &member.core().group;
         let key = group.key()?;
@@ -203,8 +206,9 @@ impl Renewal {
     }
 }
 
-/// Records with which release a new group begins, before its first authority is stored. A group of the first release has
-/// no authority either, but no founder that keeps one. A restored group has one, and is far ahead.
+/// Records the feature level at which a new group begins, before its first authority is stored. A group is new if its
+/// founder has an authority in a file and its revision is low. That excludes a group from the first release, which has
+/// no such file, and a restored group, whose revision is far ahead.
 async fn note_founding(member: &Member) -> Result<(), DocumentError> {
     let is_new = member.core().group.founded().is_ok_and(|it| it.is_some())
         && member.state(Consistency::Stale).await?.revision().0 < AHEAD;
@@ -234,8 +238,7 @@ impl CertificateManager<'_> {
         Ok(self.member.commit_own(txn).await?)
     }
 
-    /// What the members of the group report of their certificates. Those that were invited a moment ago
-    /// belong to them.
+    /// The certificate reports of the group's members, including daemons that were just invited.
     pub(crate) async fn reports(self) -> Result<CertificateReports, DocumentError> {
         let invited = invitation::invited_members(self.member).await?;
         let expected = invited.into_iter().filter(|id| !self.member.registry().has_removed(*id));
@@ -289,7 +292,7 @@ async fn report(member: &Member) -> Result<(), DocumentError> {
     Ok(member.commit_own(txn).await?)
 }
 
-/// Removes expired invitations, and what removed members have reported.
+/// Removes expired invitations, and the certificate reports of removed members.
 async fn purge_expired(member: &Member) -> Result<(), DocumentError> {
     let mut stale = invitation::ending_by(member, now_ms()).await?;
     let reports = all_reports(member).await?.into_keys();

@@ -15,7 +15,7 @@ use crate::documents::{Stored, until_settled};
 pub struct TlsView {
     /// The DNS name in the certificates of all members. Each one also has `member-<id>.<name>`.
     pub name: String,
-    /// Those that members trust, oldest first. There are two during a rotation.
+    /// The certificate authorities that members trust, oldest first. There are two during a rotation.
     pub authorities: Vec<AuthorityView>,
     /// The members' certificates.
     pub members: Vec<CertificateView>,
@@ -28,22 +28,22 @@ pub struct TlsView {
 /// A certificate authority.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct AuthorityView {
-    /// Its fingerprint.
+    /// The fingerprint of the authority's certificate.
     pub fingerprint: Fingerprint,
-    /// Its end, in milliseconds since 1970.
+    /// When the authority's certificate expires, in milliseconds since 1970.
     pub expires_ms: u64,
-    /// Whether it issues certificates now.
+    /// Whether this authority is the one that issues new certificates.
     pub issues: bool,
 }
 
 /// A member's certificate.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct CertificateView {
-    /// The member.
+    /// The id of the member.
     pub id: MemberId,
-    /// The authority that has issued it; none if the member has not reported yet.
+    /// The authority that has issued the certificate; null if the member has not reported yet.
     pub authority: Option<Fingerprint>,
-    /// Its end, in milliseconds since 1970.
+    /// When the certificate expires, in milliseconds since 1970.
     pub expires_ms: Option<u64>,
 }
 
@@ -56,7 +56,7 @@ impl CertificateManager<'_> {
     /// Checks the operator's certificate of this member, if it has one.
     ///
     /// # Errors
-    /// Why other members refuse it.
+    /// The reason why other members would refuse the certificate.
     pub fn check(self) -> Result<(), TlsError> {
         self.core.group.tls.credentials().check()
     }
@@ -64,7 +64,7 @@ impl CertificateManager<'_> {
     /// The certificates of the group.
     ///
     /// # Errors
-    /// [`TrustError::NoAuthority`] before the group has one.
+    /// [`TrustError::NoAuthority`] before the group has a certificate authority.
     pub async fn view(self) -> Result<TlsView, TrustError> {
         let authorities = self.own_authorities(Consistency::Stale).await?.document;
         let reports = self.reports().await?;
@@ -96,8 +96,8 @@ impl CertificateManager<'_> {
         })
     }
 
-    /// Begins to replace the group's authority, and returns the new one. The leader does the rest as the
-    /// members follow.
+    /// Begins to rotate the group's authority, and returns the new authority's fingerprint. The leader completes the
+    /// rotation as the members renew their certificates.
     ///
     /// # Errors
     /// [`TrustError::Rotating`] when a rotation is in progress.
@@ -117,7 +117,7 @@ impl CertificateManager<'_> {
         .await
     }
 
-    /// The authorities of this very group.
+    /// The stored authorities, if they belong to this group and not to the one it was recovered from.
     pub(crate) async fn own_authorities(
         self,
         consistency: Consistency,

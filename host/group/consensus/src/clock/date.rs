@@ -1,7 +1,8 @@
 //! Reads another member's system clock from the `Date` of an HTTPS answer.
 //!
-//! A member that starts with a very wrong clock refuses the certificates of the others, and they refuse the one that it has just
-//! issued. This request needs neither to be current. Its result only counts towards a majority.
+//! A member that starts with a very wrong clock refuses the certificates of the others, and they refuse the one that it
+//! has just issued. This request works even if neither certificate is currently valid. Its result is only one vote
+//! towards a majority of clocks.
 
 use std::sync::Arc;
 
@@ -17,7 +18,8 @@ use portolan_types::unix_ms;
 use crate::member::Member;
 use crate::transport::dial;
 
-/// Returns milliseconds since 1970; none unless the members use the group's own certificates.
+/// Reads the system clock of the member `id`, in milliseconds since 1970. `None` if that fails, or unless the members
+/// use the group's own certificates.
 pub(super) async fn read(member: &Member, id: MemberId) -> Option<u64> {
     let group = &member.core().group;
     let addr = member.core().effective_membership().get_node(&id)?.addr.clone();

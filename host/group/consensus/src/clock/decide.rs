@@ -1,4 +1,5 @@
-//! Which time a member takes. Pure: all readings are in milliseconds ahead of the time that the member has now.
+//! Decides which time a member uses, from its own clock and those of the other voters. Does no I/O. All readings are in
+//! milliseconds ahead of the time that the member currently uses.
 
 use std::time::Duration;
 
@@ -6,19 +7,19 @@ use portolan_store::MemberId;
 
 /// Clocks agree if they differ by no more than this.
 pub(super) const TOLERANCE_MS: u64 = 5_000;
-/// A step that no other member has taken is followed once it has lasted for this long.
+/// How long a clock jump must persist before a member follows it, if no other member has followed it yet.
 const STEP_LASTS: Duration = Duration::from_secs(60);
 
-/// The two clocks of another voter.
+/// A reading of another voter's system clock and of the group time that it uses.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reading {
     pub(super) id: MemberId,
     pub(super) system_ms: i64,
-    /// The time that the voter goes by, if a majority has ever confirmed it.
+    /// The group time that the voter uses, if a majority has ever confirmed that time.
     pub(super) confirmed_ms: Option<i64>,
 }
 
-/// What a member knows of all clocks.
+/// A member's readings of its own system clock and the other voters' clocks.
 pub(super) struct Comparison {
     pub(super) own_ms: i64,
     pub(super) is_voter: bool,
@@ -31,7 +32,8 @@ pub(super) fn agree(one: i64, other: i64) -> bool {
 }
 
 impl Comparison {
-    /// A system clock that agrees with those of most voters. The member's own is preferred, because it is read without delay.
+    /// The reading of a system clock that agrees with those of most voters, if there is one. The member's own is
+    /// preferred, because it is read without network delay.
     pub(super) fn majority_ms(&self) -> Option<i64> {
         let others = || self.others.iter().map(|it| it.system_ms);
         let votes = |time| {
@@ -44,17 +46,17 @@ impl Comparison {
     }
 }
 
-/// What a member remembers from one comparison to the next.
+/// The state that a member keeps from one clock comparison to the next.
 #[derive(Default)]
 pub(super) struct Timekeeper {
     /// Whether the member's time has agreed with a majority since its start.
     pub(super) is_confirmed: bool,
-    /// A step that is not followed yet, and the member's uptime when it was first seen.
+    /// A clock jump that the member has not followed yet, and the member's uptime when it was first seen.
     step: Option<(i64, Duration)>,
 }
 
 impl Timekeeper {
-    /// By how much the member moves its time.
+    /// Decides by how many milliseconds the member shifts its time.
     pub(super) fn decide(&mut self, clocks: &Comparison, uptime: Duration) -> i64 {
         let mut confirmed = clocks.others.iter().filter_map(|it| it.confirmed_ms);
         let (majority, step) = (clocks.majority_ms(), self.step.take());
@@ -86,7 +88,8 @@ mod tests {
 
     const DAY: i64 = 86_400_000;
 
-    /// The shifts at once and after a minute. Each of the `others` has a system clock, and the time that it goes by.
+    /// The shifts that a member decides on at once and after a minute. Each of `others` is a voter's system clock and
+    /// the group time that it uses.
     fn shifts(
         is_confirmed: bool,
         voters: usize,
@@ -108,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn the_step_of_a_minority_moves_nobody() {
+    fn a_clock_jump_of_a_minority_shifts_no_member() {
         let right = (0, Some(0));
         assert_eq!(shifts(true, 3, DAY, &[right, right]), [0, 0]);
         assert_eq!(shifts(true, 3, 0, &[(DAY, Some(0)), right]), [0, 0]);
@@ -117,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_step_of_a_majority_is_followed_if_it_lasts() {
+    fn a_clock_jump_of_a_majority_is_followed_if_it_lasts() {
         assert_eq!(shifts(true, 1, DAY, &[]), [0, DAY]);
         assert_eq!(shifts(true, 3, 0, &[(DAY, Some(0)), (DAY, Some(0))]), [0, DAY]);
         assert_eq!(shifts(true, 1, 900, &[]), [900, 0], "a small correction");

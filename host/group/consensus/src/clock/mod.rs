@@ -1,4 +1,4 @@
-//! Members compare their clocks, and go by the time of the majority. See [`group_clock`].
+//! Members compare their clocks, and use the time of the majority. See [`group_clock`].
 
 mod date;
 mod decide;
@@ -16,16 +16,18 @@ use self::decide::{Comparison, Reading, Timekeeper, agree};
 use crate::certificates::clocks::span;
 use crate::member::{Member, WeakMember};
 
-/// The answer has the member's time, the lead of its system clock, and whether that time is confirmed.
+/// The topic on which members ask for one another's time. The answer has the member's group time, how far its system
+/// clock is ahead of that, and whether the time is confirmed.
 const TOPIC: &str = "clock";
 const INTERVAL: Duration = Duration::from_secs(3);
-/// A reading is wrong by at most half of this.
+/// The timeout for reading another member's clock. The error of a reading is at most half of this.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
-/// How long the first comparison may hold up a member's start.
+/// How long the first clock comparison may delay a member's start.
 const AT_START: Duration = Duration::from_millis(500);
-/// After a start, a step or a disagreement, nothing is deleted for its age for this long.
+/// How long after a start, a clock jump or a disagreement between clocks nothing is deleted for its age.
 const SETTLES: Duration = Duration::from_secs(24 * 3_600);
-/// Smaller differences from the member's own system clock, and from another's, are errors of measurement. Milliseconds.
+/// The thresholds, in milliseconds, below which a difference is measurement noise: from the member's own system clock,
+/// and from another member's.
 const NOISE_MS: (u64, u64) = (5, 1_000);
 
 pub(crate) struct ClockState {
@@ -94,11 +96,11 @@ async fn read(member: &Member, id: MemberId, within: Duration) -> Option<Reading
     asked.or_else(|| by_date.take_output()?)
 }
 
-/// An answer and the time that it took, unless that is more than `within`.
+/// Awaits an answer, and returns it with the time that it took; `None` if that is more than `within`.
 async fn promptly<T>(within: Duration, answer: impl Future<Output = T>) -> Option<(T, Duration)> {
     let asked = Instant::now();
     let answer = timeout(within, answer).await.ok()?;
-    // This process may have stood still with the answer in its socket.
+    // Check the elapsed time despite the timeout: this process may have been suspended with the answer in its socket.
     Some((answer, asked.elapsed())).filter(|(_, took)| *took <= within)
 }
 
@@ -143,7 +145,7 @@ async fn adjust(member: &Member, within: Duration) {
     state.skew = skew(id, &clocks, shift_ms);
 }
 
-/// `time_ms` is the reading that the member goes by.
+/// Describes the clock skew of this member, if there is any. `time_ms` is the reading that the member uses as its time.
 fn skew(id: MemberId, clocks: &Comparison, time_ms: i64) -> Option<Message> {
     let from = |other_ms: i64| span(clocks.own_ms.abs_diff(other_ms) / 1_000);
     if !agree(clocks.own_ms, time_ms) {
@@ -159,7 +161,7 @@ fn skew(id: MemberId, clocks: &Comparison, time_ms: i64) -> Option<Message> {
             ),
         });
     }
-    // A member that goes by this time reports its own clock.
+    // Skip members that use the same time as this one: each of them reports the skew of its own clock.
     let other = clocks.others.iter().find(|it| {
         !agree(it.confirmed_ms.unwrap_or(it.system_ms), time_ms) && !agree(it.system_ms, time_ms)
     })?;

@@ -15,10 +15,11 @@ use crate::history::History;
 use crate::options::Options;
 use crate::upgrade::Versions;
 
-/// Members call each other several times a second. One that has not called for this long has stopped.
+/// How long after its last call another member counts as having stopped calling. Members call each other several times
+/// a second.
 const CALLS_STOP_AFTER: Duration = Duration::from_secs(10);
 
-/// This member's place in a group. A standby has none until a group adds it.
+/// This member's identity and the group that it belongs to. A standby has no group until one adds it.
 pub(crate) struct Group {
     pub id: MemberId,
     /// `host:port` where the others reach this member.
@@ -29,16 +30,16 @@ pub(crate) struct Group {
     pub versions: Versions,
     pub history: History,
     state: RwLock<(MemberFile, Option<ClusterKey>)>,
-    /// Whether the group has removed this member, and where its members are.
+    /// Whether the group has removed this member and, if so, the addresses of the remaining members.
     removed: Mutex<Removal>,
-    /// When another group last took this member for one of its own, and the message about that.
+    /// When another group last mistook this member for one of its own, and the message that reports this.
     id_conflict: Mutex<Option<(Instant, String)>>,
-    /// Why the group does not know this member's address yet; none if it does.
+    /// Why the group does not know this member's new address yet; `None` if it does.
     pending_move: Mutex<Option<String>>,
 }
 
-/// The two ways to learn of a removal: the last membership in this member's log, and another member's
-/// answer.
+/// Evidence that this member was removed, as the addresses of the remaining members: from the last membership in its
+/// log, or from another member's answer.
 #[derive(Default)]
 struct Removal {
     by_log: Option<Vec<String>>,
@@ -71,7 +72,7 @@ impl Group {
         self.state.read().0.incarnation
     }
 
-    /// Records that, according to another member, the group continues without this one at these addresses.
+    /// Records that another member says this one was removed, and that the group continues at these addresses.
     pub(crate) fn record_removal(&self, members: Vec<String>) {
         self.removed.lock().by_peer = Some(members);
     }
@@ -81,7 +82,8 @@ impl Group {
         self.removed.lock().by_peer = None;
     }
 
-    /// Records the addresses of a membership that no longer has this member; none if it has.
+    /// Records the addresses in the latest membership if that excludes this member; pass `None` if it includes this
+    /// member.
     pub(crate) fn set_excluded_by(&self, by: Option<Vec<String>>) {
         self.removed.lock().by_log = by;
     }
@@ -92,14 +94,14 @@ impl Group {
         removed.by_log.as_ref().or(removed.by_peer.as_ref()).cloned()
     }
 
-    /// Records that another group takes this member for one of its own. Returns whether the message is new.
+    /// Records that another group mistakes this member for one of its own. Returns whether the message is new.
     pub(crate) fn record_id_conflict(&self, sentence: String) -> bool {
         let is_new = self.id_conflict().as_ref() != Some(&sentence);
         *self.id_conflict.lock() = Some((Instant::now(), sentence));
         is_new
     }
 
-    /// The message about another group that takes this member for one of its own, while that group keeps
+    /// The message about another group that mistakes this member for one of its own, for as long as that group keeps
     /// calling.
     pub(crate) fn id_conflict(&self) -> Option<String> {
         let id_conflict = self.id_conflict.lock();
@@ -113,7 +115,8 @@ impl Group {
         *self.pending_move.lock() = Some(reason);
     }
 
-    /// Replaces the reason, unless the group knows the address by now.
+    /// Updates the reason why the group does not know this member's new address, unless the group has learned the
+    /// address meanwhile.
     pub(crate) fn update_pending_move(&self, reason: String) {
         if let Some(known) = self.pending_move.lock().as_mut() {
             *known = reason;
@@ -131,7 +134,7 @@ impl Group {
         self.pending_move.lock().clone()
     }
 
-    /// Where a member is: as the operator said, or else as the membership has it.
+    /// The address of a member: the one that the operator gave for a move, or else the one in the membership.
     pub(crate) fn address_of(&self, id: MemberId, node: &MemberNode) -> String {
         let state = self.state.read();
         state.0.moved.get(&id).unwrap_or(&node.addr).clone()
@@ -172,7 +175,8 @@ impl Group {
         Ok(())
     }
 
-    /// Replaces the keys of a member of a group. Those in memory change only once the file is on disk.
+    /// Replaces this member's cluster keys, if it belongs to a group. The keys in memory change only once the file is
+    /// on disk.
     pub(crate) fn replace_keys(&self, keys: &ClusterKey) -> Result<(), StartError> {
         let state = self.state.write();
         if let Some(known) = &state.1 {
@@ -182,7 +186,7 @@ impl Group {
         Ok(())
     }
 
-    /// Writes a member that its data directory does not have yet. The key is written first, as in
+    /// Writes the cluster key and `member.json` of a new member to its data directory. The key is written first, as in
     /// [`Group::enter`].
     pub(crate) fn persist(&self) -> Result<(), StartError> {
         let state = self.state.read();

@@ -10,7 +10,8 @@ use zeroize::Zeroizing;
 use crate::directory::{DataDir, key_path};
 use crate::error::StartError;
 
-/// Reads `cluster.key` of a data directory, whether or not a daemon works there: it is replaced in one step.
+/// Reads `cluster.key` of a data directory. This is safe while a daemon uses the directory, because the file is
+/// replaced atomically.
 ///
 /// # Errors
 /// When the file is missing, damaged, or cannot be read.
@@ -30,10 +31,10 @@ pub fn read(data: &Path) -> Result<ClusterKey, StartError> {
         .ok_or_else(|| bad("each of its lines must have 64 hexadecimal digits".into()))
 }
 
-/// Writes `cluster.key` of a data directory that no daemon works in.
+/// Writes `cluster.key` of a data directory that no daemon is using.
 ///
 /// # Errors
-/// When a daemon does, or the file cannot be written.
+/// When a daemon is using the directory, or the file cannot be written.
 pub fn write(key: &ClusterKey, data: &Path) -> Result<(), StartError> {
     DataDir::open(data)?.write_key(key)
 }

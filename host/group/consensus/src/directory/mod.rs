@@ -24,7 +24,8 @@ use crate::unsound::Defect;
 use crate::upgrade::FeatureLevel;
 pub(crate) use group::Group;
 
-/// The version of `member.json`. A new field needs no new one, if an older daemon may ignore and drop it.
+/// The format version of `member.json`. A new field needs no new version if an older daemon may ignore and drop the
+/// field.
 const FORMAT: u32 = 3;
 
 /// The content of `member.json`.
@@ -32,10 +33,11 @@ const FORMAT: u32 = 3;
 pub(crate) struct MemberFile {
     format: u32,
     pub id: MemberId,
-    /// A file of format 1 has none: it is drawn when such a file is read.
+    /// The identity of this data directory. A file of format 1 has none, so a random one is generated when such a file
+    /// is read.
     #[serde(default = "Incarnation::random")]
     pub incarnation: Incarnation,
-    /// The group; none until a group has added the member.
+    /// The id of the member's group; `None` until a group has added the member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterId>,
     /// True until the founded group has its first membership.
@@ -44,20 +46,20 @@ pub(crate) struct MemberFile {
     /// Whether this member founded its group, and nobody has joined it yet.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub alone: bool,
-    /// Whether the group's membership has ever had this member. If it no longer has it, the member was
+    /// Whether the group's membership has ever included this member. If it did and does not any more, the member was
     /// removed.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub admitted: bool,
     /// The addresses to ask until the group has added this member in its role; empty afterwards.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub joining: Vec<String>,
-    /// Whether the member was invited as a learner: it never asks for a vote.
+    /// Whether the member was invited as a learner, so that it never asks to become a voter.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub learner: bool,
     /// The last known addresses of the other members, to find them when the checkpoint is lost.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub peers: BTreeMap<MemberId, String>,
-    /// Where members are according to the operator, until the membership has these addresses
+    /// New addresses of members, as given by the operator. They are kept until the membership has them
     /// ([`crate::Relocation`]).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub moved: BTreeMap<MemberId, String>,
@@ -67,18 +69,19 @@ pub(crate) struct MemberFile {
     /// The last boot that began in this directory.
     #[serde(default, rename = "run", skip_serializing_if = "Option::is_none")]
     pub boot: Option<Boot>,
-    /// The boots that the group may remember as the last one, oldest first ([`crate::history::boots`]).
+    /// The boots that this directory has reported and that the group may have stored as its latest, oldest first
+    /// ([`crate::history::boots`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reported: Vec<Boot>,
-    /// Set once the group is known to have two histories.
+    /// Set once the group is known to have two diverged histories.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub divergence: Option<Divergence>,
-    /// The group's feature level, once it was raised: what a daemon must have to read this directory.
+    /// The group's feature level, once it was raised. A daemon must support this level to read the directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub features: Option<FeatureLevel>,
 }
 
-/// The beginning of `member.json` in every format.
+/// The part of `member.json` that all formats have in common.
 #[derive(Deserialize)]
 struct FileHeader {
     format: u32,
@@ -167,10 +170,10 @@ impl DataDir {
         &self.path
     }
 
-    /// Lets others open the directory: a stopped member writes nothing more, but tasks that are about to end may
-    /// keep it in memory for a moment.
+    /// Unlocks the data directory before it is dropped. A stopped member writes nothing more, but its last tasks may
+    /// hold on to the directory for a moment.
     pub(crate) fn release(&self) {
-        // The lock ends with the process in any case.
+        // A failure can be ignored, because the lock is released when the process ends.
         let _ = self.lock.unlock();
     }
 
@@ -182,7 +185,7 @@ impl DataDir {
         self.path.join("state")
     }
 
-    /// The file that says what the log must contain.
+    /// The path of the log's inventory, the file that says what the log must contain.
     pub(crate) fn log_inventory(&self) -> PathBuf {
         self.path.join("log.json")
     }
@@ -192,7 +195,7 @@ impl DataDir {
         TlsDir::open(self.path.join("tls"))
     }
 
-    /// What a daemon remembers while it joins with an invitation.
+    /// The path of the file in which a daemon keeps its state while it joins with an invitation.
     pub(crate) fn joining(&self) -> PathBuf {
         self.path.join("joining.json")
     }
@@ -222,7 +225,7 @@ impl DataDir {
             result => result.map_err(StartError::io("read", &path))?,
         };
         let unreadable = |error: serde_json::Error| bad(error.to_message());
-        // The format first: a newer one may have fields that this daemon does not know.
+        // Check the format first: a newer format may have fields that this daemon does not know.
         let FileHeader { format } = serde_json::from_str(&text).map_err(unreadable)?;
         if format > FORMAT {
             return Err(bad(message!(
@@ -234,7 +237,7 @@ impl DataDir {
         let mut member: MemberFile = serde_json::from_str(&text).map_err(unreadable)?;
         if format < FORMAT {
             member.format = FORMAT;
-            // Keep the incarnation that was just drawn for a file of format 1.
+            // Write the file back, to keep the incarnation that was just generated for a file of format 1.
             self.write_member(&member)?;
         }
         Ok(Some(member))
@@ -291,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_data_directory_is_held_by_one() {
+    fn a_data_directory_cannot_be_opened_twice() {
         let temp = tempfile::tempdir().unwrap();
         let held = DataDir::open(temp.path()).unwrap();
         assert!(matches!(DataDir::open(temp.path()), Err(StartError::Locked { .. })));
@@ -300,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn the_key_file_is_for_its_owner_alone() {
+    fn the_key_file_is_readable_only_by_its_owner() {
         use std::os::unix::fs::PermissionsExt;
         let temp = tempfile::tempdir().unwrap();
         let dir = DataDir::open(temp.path()).unwrap();
@@ -313,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_file_that_is_missing_beside_its_data_is_named() {
+    fn a_missing_member_file_beside_other_data_is_an_error() {
         for rest in ["log", "state", "log.json"] {
             let temp = tempfile::tempdir().unwrap();
             let dir = DataDir::open(temp.path()).unwrap();
@@ -328,7 +331,7 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let dir = DataDir::open(temp.path()).unwrap();
         assert!(matches!(dir.read_key(), Err(StartError::BadKeyFile { .. })));
-        // Reading a directory fails with an error of the system.
+        // A directory in place of the key file makes the read fail with an I/O error.
         std::fs::create_dir(key_path(dir.path())).unwrap();
         assert!(matches!(dir.read_key(), Err(StartError::Io { .. })));
     }

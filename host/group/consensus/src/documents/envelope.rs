@@ -1,4 +1,4 @@
-//! A versioned JSON document, and its text.
+//! Encodes and decodes versioned JSON documents.
 //!
 //! The stored text names the document's format and the version of the daemon that wrote it. An older daemon
 //! can then say which version is needed, instead of misreading the document.
@@ -14,15 +14,15 @@ use crate::error::Error;
 /// Why a document cannot be read or written.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum DocumentError {
-    /// The store has it, but it cannot be read.
+    /// The document is in the store, but cannot be decoded.
     #[error("the document {key} in the store {message}")]
     #[message("dns-document-in-store")]
     Unreadable {
         key: String,
-        /// What is wrong with it and what to do.
+        /// What is wrong with the document, and what to do about it.
         message: Message,
     },
-    /// It is not at the revision that the request has named.
+    /// The document is not at the revision that the request has named.
     #[error("{0}")]
     Changed(Message),
     /// The store refused or did not answer.
@@ -40,21 +40,20 @@ impl DocumentError {
     }
 }
 
-/// A document as the store has it.
+/// A decoded document, with its revisions in the store.
 #[derive(Debug, Clone)]
 pub struct Stored<D> {
-    /// The document itself.
     pub document: D,
-    /// When it was created.
+    /// The revision at which the document was created.
     pub created: Revision,
-    /// When it was last written: a guard compares this.
+    /// The revision at which the document was last written. A transaction's guard compares this.
     pub modified: Revision,
 }
 
 #[derive(Serialize)]
 struct Envelope<'a, D> {
     version: u32,
-    /// The daemon's version, for the error of an older one.
+    /// The version of the daemon that wrote the document, which an older daemon names in its error.
     written_by: &'a str,
     document: &'a D,
 }
@@ -71,26 +70,26 @@ struct OwnedEnvelope<D> {
     document: D,
 }
 
-/// The text to store.
+/// Encodes a document as JSON for the store, together with its format version.
 pub fn encode<D: Document>(document: &D) -> Bytes {
     let envelope =
         Envelope { version: D::VERSION, written_by: env!("CARGO_PKG_VERSION"), document };
     let mut text = Vec::with_capacity(4 << 10);
     // Documents are plain structs with string keys: serde_json cannot fail on them.
     let _ = keeping_ids(|| serde_json::to_writer(&mut text, &envelope));
-    // Without the spare room, which the store would keep.
+    // Copy the text to drop the buffer's spare capacity, which the store would keep in memory.
     Bytes::copy_from_slice(&text)
 }
 
-/// Reads a stored text; `key` is for the error.
+/// Decodes a stored document. `key` is only used in the error.
 ///
 /// # Errors
-/// [`DocumentError::Unreadable`] when it is damaged or of a newer format than this daemon reads.
+/// [`DocumentError::Unreadable`] when the document is damaged or of a newer format than this daemon reads.
 pub fn decode<D: Document>(key: &str, text: &[u8]) -> Result<D, DocumentError> {
     let fail = |message: Message| DocumentError::Unreadable { key: key.to_owned(), message };
     let damaged =
         |error: serde_json::Error| fail(message!("group-is-damaged", "is damaged: {error}"));
-    // Nearly always, reading it once is enough. Otherwise its head says why it cannot be read.
+    // Nearly always, one pass decodes the document. If it fails, decode the header alone to find out why.
     if let Ok(Ok(whole)) = str::from_utf8(text).map(serde_json::from_str::<OwnedEnvelope<D>>)
         && whole.version <= D::VERSION
     {

@@ -22,15 +22,15 @@ pub trait Kind: Copy + Serialize + DeserializeOwned + Send + Sync + 'static {}
 
 impl<K: Copy + Serialize + DeserializeOwned + Send + Sync + 'static> Kind for K {}
 
-/// One event.
+/// One event in a journal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "EventOf{K}")]
 pub struct JournalEvent<K> {
-    /// Grows by one with each event of the journal.
+    /// The event's sequence number, which grows by one with each event of the journal.
     pub number: u64,
-    /// Milliseconds since 1970, by the clock of the member that wrote it.
+    /// When the event was recorded, in milliseconds since 1970 by the clock of the member that wrote it.
     pub at_ms: u64,
-    /// Its kind.
+    /// The kind of the event.
     pub kind: K,
     /// What happened, in a sentence.
     #[serde(flatten, with = "text_with_id")]
@@ -38,11 +38,11 @@ pub struct JournalEvent<K> {
     pub text: Message,
 }
 
-/// The last events, oldest first.
+/// The latest events of one kind, oldest first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Journal<K> {
     next: u64,
-    /// At most 500.
+    /// The events, oldest first; at most 500.
     pub entries: VecDeque<JournalEvent<K>>,
 }
 
@@ -75,8 +75,8 @@ impl Documents {
         self.load(key, consistency).await
     }
 
-    /// Commits a change together with its events. If only another event was added meanwhile, it adds them
-    /// again without a new decision.
+    /// Commits a change, and appends its events to the journal at `key` in the same transaction. If only the journal
+    /// was changed concurrently, this retries with the same change.
     ///
     /// # Errors
     /// As [`Documents::commit`].
@@ -103,7 +103,7 @@ impl Documents {
                 encode(&journal),
             );
             let committed = self.commit(txn).await;
-            // Only a race for the journal is run again here: the caller has decided on the other keys.
+            // Retry only a conflict on the journal's key. A conflict on another key needs a new decision by the caller.
             let has_lost = matches!(
                 &committed,
                 Err(DocumentError::Store(Error::GuardFailed { key: lost, .. })) if **lost == *key
@@ -114,9 +114,9 @@ impl Documents {
         }
     }
 
-    /// The events of the journal at `key` after the one with the number `after` (without it, all that are
-    /// kept), and then each new one as it happens, until the journal is deleted or this member stops.
-    /// `from` is the revision of an earlier read of the journal.
+    /// Streams the events of the journal at `key`: first the stored ones after the number `after` (all, if that is
+    /// `None`), then each new one, until the journal is deleted or this member stops. `from` is the revision of an
+    /// earlier read of the journal.
     pub fn follow<K: Kind>(
         &self,
         key: String,
@@ -158,12 +158,12 @@ impl<K: Kind> Follower<K> {
             }
             if !std::mem::take(&mut self.is_first) {
                 match self.changes.next().await {
-                    // The watch covers all keys that begin with this one.
+                    // The watch covers every key that has the journal's key as a prefix, so skip other keys.
                     Ok(change) if *change.key != *self.key => continue,
                     Ok(change) if change.record.is_none() => return None,
                     Ok(_) => {}
                     Err(WatchError::Closed) => return None,
-                    // Too many changes were missed: the journal itself still has their events.
+                    // The watch has missed changes. Restart it; the journal itself still has the missed events.
                     Err(WatchError::Compacted { oldest }) => {
                         let (space, key) = (self.documents.space, self.key.clone());
                         self.changes = self.documents.member.watch(space, key, oldest);
@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_are_kept_and_numbered_on() {
+    fn a_journal_keeps_its_newest_events_with_their_numbers() {
         let mut journal = Journal::default();
         for _ in 0..MAX_EVENTS + 3 {
             journal.push((), "up".into());

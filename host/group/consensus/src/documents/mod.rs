@@ -12,7 +12,7 @@ pub use crate::documents::envelope::{DocumentError, Stored, decode, encode};
 pub use crate::documents::race::{Contention, LostRace, check_revision, until_settled};
 use crate::member::Member;
 
-/// The documents of one space.
+/// Reads and writes the versioned JSON documents in one space of the store.
 #[derive(Clone)]
 pub struct Documents {
     member: Member,
@@ -25,18 +25,18 @@ impl Documents {
         Self { member, space }
     }
 
-    /// The same documents, read and written through another handle.
+    /// A copy that reads and writes the same space through another `Member` handle.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         Self::new(member.clone(), self.space)
     }
 
-    /// Changes the document at `key`, as a request does. `decide` gets it if it exists, and commits. It runs again when
-    /// it loses a race.
+    /// Changes the document at `key` on behalf of a request. `decide` gets the current document, if it exists, and
+    /// commits the change. `decide` runs again if a concurrent change was committed first.
     ///
     /// # Errors
-    /// Those of `decide`, and [`DocumentError::Changed`] if the document, which is `what`, is not at the `expected`
-    /// revision.
+    /// Any error of `decide`, and [`DocumentError::Changed`] if the document is not at the `expected` revision. `what`
+    /// names the document in that error.
     pub async fn change<D, T, E, A>(
         &self,
         key: &str,
@@ -82,8 +82,8 @@ impl Documents {
         }
     }
 
-    /// The keys below `prefix`, without the prefix, and their documents. One may be unreadable while others
-    /// are not.
+    /// Lists the keys below `prefix`, without the prefix, with their documents. Each document is decoded separately, so
+    /// an unreadable one does not fail the list.
     ///
     /// # Errors
     /// When the store does not answer.
@@ -98,8 +98,8 @@ impl Documents {
         Ok(items.map(|(key, record)| (rest(&key), stored(&key, &record))).collect())
     }
 
-    /// The keys below `prefix`, without the prefix, and the revision of this list: a watch can start from
-    /// there.
+    /// Lists the keys below `prefix`, without the prefix. Also returns the revision of the list, from which a watch can
+    /// start.
     ///
     /// # Errors
     /// When the store does not answer.
@@ -114,10 +114,10 @@ impl Documents {
         Ok((names.collect(), state.revision()))
     }
 
-    /// Commits, and returns the revision.
+    /// Commits a transaction, and returns its revision.
     ///
     /// # Errors
-    /// The store's; [`GuardFailed`](crate::Error::GuardFailed) when another change was committed first.
+    /// Any error of the store; [`GuardFailed`](crate::Error::GuardFailed) when another change was committed first.
     pub async fn commit(&self, txn: Txn) -> Result<Revision, DocumentError> {
         Ok(self.member.txn(txn).await?.revision)
     }
@@ -128,7 +128,7 @@ pub fn revision_of<D>(stored: &Option<Stored<D>>) -> Revision {
     stored.as_ref().map_or(Revision::ZERO, |it| it.modified)
 }
 
-/// Writes of documents in a transaction.
+/// Adds guarded writes and deletions of documents to a transaction.
 pub trait PutDocument {
     /// Writes a document. The transaction fails unless `key` is still at the revision `read`, which is zero for a new
     /// key.

@@ -1,4 +1,5 @@
-//! Changes that meet other changes: the retries after a lost race, and the revision that a request expects.
+//! Optimistic concurrency: retries a change that lost a race with another, and checks the revision that a request
+//! expects.
 
 use std::time::Duration;
 
@@ -9,12 +10,13 @@ use tokio::time::{Instant, sleep};
 use crate::documents::DocumentError;
 use crate::error::Error;
 
-/// How often a change is retried at least, however long each attempt takes. Each lost race means that another change
+/// The minimum number of retries of a change, however long each attempt takes. Each lost race means that another change
 /// went through, so this many clients can change one key at the same time in a slow group.
 const RETRIES: u32 = 32;
-/// How long it is retried at least, so that a fast group serves more of them.
+/// The minimum time for which a change is retried, so that a fast group can serve more concurrent clients.
 const CONTENDS_FOR: Duration = Duration::from_secs(5);
-/// Between the later attempts. One that fails without waiting for the store must not hold its thread.
+/// The pause between attempts after the first `RETRIES`. Without it, an attempt that fails without waiting for the
+/// store would block its thread.
 const PAUSE: Duration = Duration::from_millis(1);
 
 /// An error that may mean that another change was committed first.
@@ -28,7 +30,8 @@ impl LostRace for DocumentError {
     }
 }
 
-/// The races that one change has lost. Most changes use it through [`until_settled`].
+/// Counts the races that one change has lost, and decides when it gives up. Most changes use this through
+/// [`until_settled`].
 #[derive(Default)]
 pub struct Contention {
     lost: u32,
@@ -36,7 +39,7 @@ pub struct Contention {
 }
 
 impl Contention {
-    /// Counts a lost race. Returns when the next attempt is due, or false if the change has to give up.
+    /// Counts a lost race. Returns true once the next attempt is due, or false if the change has to give up.
     pub async fn may_retry(&mut self) -> bool {
         let since = *self.since.get_or_insert_with(Instant::now);
         self.lost += 1;
@@ -48,10 +51,11 @@ impl Contention {
     }
 }
 
-/// Decides and commits, and starts over when another change was committed in between.
+/// Runs `attempt`, which decides on a change and commits it, and runs it again whenever another change was committed in
+/// between.
 ///
 /// # Errors
-/// The attempt's own. A lost race is an error only when [`Contention`] gives up.
+/// Any error of `attempt`. A lost race is returned only when [`Contention`] gives up.
 pub async fn until_settled<T, E, F, A>(mut attempt: F) -> Result<T, E>
 where
     E: LostRace,
@@ -93,7 +97,8 @@ mod tests {
 
     use super::*;
 
-    /// How many attempts were made and how long they took, if each takes `each` and the first `losses` lose.
+    /// Runs a change whose attempts each take `each`, and whose first `losses` attempts lose a race. Returns whether it
+    /// succeeded, the number of attempts, and the time taken.
     async fn contend(losses: u32, each: Duration) -> (bool, u32, Duration) {
         let (began, mut attempts) = (Instant::now(), 0);
         let settled = until_settled(|| {

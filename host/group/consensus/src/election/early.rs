@@ -1,7 +1,8 @@
 //! An early election after the leader's process has ended.
 //!
-//! Followers of a silent leader wait for its lease, and then for an election timeout. If its connection was closed,
-//! they only wait for the lease. A pre-vote comes first, which fails as long as a majority hears the leader.
+//! Followers of a silent leader wait for its lease to expire, and then for an election timeout. If the leader's
+//! connection was closed, they wait only for the lease. A pre-vote comes first, which fails as long as a majority hears
+//! the leader.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use tokio::time::sleep_until;
 use crate::election::eligibility::may_campaign;
 use crate::member::Core;
 
-/// Campaigns if `caller`, whose connection has ended, leads and is not heard again.
+/// Starts an early election if `caller`, whose connection has just closed, is the leader and is not heard from again.
 pub(crate) async fn campaign_after_disconnect(core: &Core, caller: MemberId) {
     let known = || (*core.leadership.borrow(), *core.leader_contact.lock());
     let before @ (leadership, heard) = known();
@@ -30,8 +31,8 @@ pub(crate) async fn campaign_after_disconnect(core: &Core, caller: MemberId) {
     }
 }
 
-/// How long after the leader's last message a voter campaigns: when the lease has ended, and one voter after the
-/// other, so that they do not split the vote.
+/// How long after the leader's last message a voter campaigns. Voters wait for the lease to expire, and then campaign
+/// one after the other so that they do not split the vote.
 fn delay(
     id: MemberId,
     voters: &[MemberId],

@@ -8,19 +8,20 @@ use crate::error::Error;
 use crate::member::{Core, Member, SILENCE};
 use crate::peers::Hello;
 
-/// Whether the last membership in this member's log has it, with this data directory. A learner votes when it is
-/// asked: the candidate may have the entry that makes it a voter, and need its vote.
+/// Whether this member may vote: the last membership in its log includes it, with this data directory. A learner also
+/// votes when asked, because the candidate may have the entry that makes it a voter, and need its vote.
 ///
-/// The entry in the log is enough. If it had to be applied first, members that lost power together
+/// The membership entry only has to be in the log. If it had to be applied first, members that lost power together
 /// right after a change could never elect the leader that commits it.
 pub(crate) fn may_vote(core: &Core) -> bool {
     is_admitted(&core.effective_membership(), &core.group)
 }
 
-/// Tells a removed member that it was removed, if the group continues without it.
+/// Fails with `Error::Removed` if `caller` is not in the membership and the group has a leader without it.
 pub(crate) fn check_member(core: &Core, caller: MemberId) -> Result<(), Error> {
     let membership = core.effective_membership();
-    // A member that lags does not know which members were added later.
+    // Trust the membership only if this member leads or hears the leader: one that lags does not know which members
+    // were added later.
     let goes_on = core.leadership.borrow().is_self || core.hears_leader(SILENCE);
     if membership.get_node(&caller).is_some() || !goes_on {
         return Ok(());
@@ -28,16 +29,17 @@ pub(crate) fn check_member(core: &Core, caller: MemberId) -> Result<(), Error> {
     Err(Error::removed(caller, &membership))
 }
 
-/// The answer to everything that a removed member asks, once this one has applied its removal.
+/// The error for any request from a removed member, once this member has applied the removal; `None` for other callers.
 pub(crate) fn removal_of(member: &Member, caller: MemberId) -> Option<Error> {
     let is_removed = member.registry().has_removed(caller);
     is_removed.then(|| Error::removed(caller, &member.core().effective_membership()))
 }
 
-/// Whether a removed member may have been added again, by entries that this one has not applied. Refusing the
-/// leader, or the candidate that alone could lead, would keep this one behind for ever.
+/// Whether a removed caller may have been added again, by entries that this member has not applied yet. If this member
+/// refused its leader, or the only candidate that could win, it would stay behind forever.
 ///
-/// `claimed` is how far the caller says that its log goes. That counts only while this member has no leader.
+/// `claimed` returns the last log id that the caller says it has. That claim counts only while this member has no
+/// leader.
 pub(crate) fn may_have_returned(
     core: &Core,
     caller: MemberId,
@@ -50,7 +52,7 @@ pub(crate) fn may_have_returned(
     !leadership.is_self && !core.hears_leader(SILENCE) && claimed() > core.log.last()
 }
 
-/// Handles a call from another group that takes this member for one of its own.
+/// Handles a call from another group that mistakes this member for one of its own.
 ///
 /// If this member founded its group alone and nobody has joined it, the member stops. It has lost its
 /// data, and a second group under its address would take writes that the first one never sees.
@@ -80,13 +82,14 @@ pub(crate) fn handle_other_group(member: &Member, hello: &Hello, theirs: Cluster
     }
 }
 
-/// Whether the membership has this data directory, and the group knows where it runs.
+/// Whether the membership includes this member with its current data directory, and has its current address.
 fn is_admitted(membership: &Membership, group: &Group) -> bool {
     let node = membership.get_node(&group.id);
     node.is_some_and(|node| node.is(group.incarnation())) && group.pending_move().is_none()
 }
 
-/// Whether this member may campaign: it is admitted as a voter, and has forgotten nothing.
+/// Whether this member may campaign: it is admitted as a voter, and the history checks have found neither missing
+/// committed entries nor a divergence.
 pub(crate) fn may_campaign(membership: &Membership, group: &Group) -> bool {
     is_admitted(membership, group)
         && membership.voter_ids().any(|voter| voter == group.id)

@@ -1,11 +1,11 @@
 //! The leader's heartbeats, and its resignation when no majority answers them.
 //!
-//! openraft waits for the reply to a heartbeat for one interval, and ignores a later one. On a long or lossy line,
-//! that loses a majority which is there. So its interval is set to the time that a reply may take
-//! ([`crate::RaftOptions`]), and heartbeats are started here.
+//! Heartbeats are triggered here and not by openraft. openraft waits for the reply to a heartbeat for one interval and
+//! ignores a later reply, so on a slow or lossy link it misses a majority that is there. Its interval is therefore set
+//! to the time that a reply may take ([`crate::RaftOptions`]).
 //!
-//! Nor does its leader resign. The followers that it still reaches would vote for nobody else, even where they and
-//! the others are a majority.
+//! An openraft leader also never steps down by itself when it loses its majority. The followers that it still reaches
+//! would vote for no other candidate, even if they could form a majority with the remaining voters.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,14 +19,15 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use crate::unsound::Defect;
 
-/// A leader resigns after so many election timeouts without a majority. Followers that hear nothing campaign after two.
+/// The number of election timeouts without a majority after which a leader steps down. Followers that hear nothing
+/// campaign after two.
 const TIMEOUTS: u64 = 3;
 
 /// Sends heartbeats whenever this member leads others, until the Raft core ends.
 pub(crate) async fn run(raft: Raft, (heartbeat_ms, (_, election_ms)): (u64, (u64, u64))) {
     let mut server = raft.server_metrics();
     let mut beats = interval(Duration::from_millis(heartbeat_ms.max(1)));
-    // Beats are counted, not time: a process that was suspended has not asked anybody.
+    // Count unanswered heartbeats and not elapsed time, because a suspended process has sent none.
     beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut answered, mut unanswered) = (None, 0);
     loop {
@@ -64,15 +65,16 @@ pub(crate) async fn run(raft: Raft, (heartbeat_ms, (_, election_ms)): (u64, (u64
     }
 }
 
-/// Whether the others are a majority of each set of voters. If not, a leader stands in nobody's way, and goes on
-/// without an election when they are back.
+/// Whether the members other than `leader` form a majority of each set of voters. If not, the leader blocks no election
+/// by staying, and continues without one when the others are back.
 fn can_elect_without(voters: &[BTreeSet<MemberId>], leader: MemberId) -> bool {
     let others = |voters: &BTreeSet<MemberId>| voters.iter().filter(|id| **id != leader).count();
     voters.iter().all(|voters| 2 * others(voters) > voters.len())
 }
 
-/// Votes for the lowest id in the next term, which any candidate of that term outranks. The Raft core refuses that if a
-/// majority has answered meanwhile. Returns none if the Raft core has ended.
+/// Makes the leader step down by voting for the lowest id in the next term, which any real candidate of that term
+/// outranks. The Raft core refuses that vote if a majority has answered meanwhile. Returns `None` if the Raft core has
+/// ended.
 async fn resign(raft: &Raft) -> Option<()> {
     let (term, last) = raft
         .with_raft_state(|state| (state.vote_ref().leader_id.term, state.log_ids.last().copied()))

@@ -1,4 +1,4 @@
-//! Who leads: heartbeats, who may vote and campaign, early elections, and the transfer of leadership.
+//! Leader election: heartbeats, who may vote and campaign, early elections, and the transfer of leadership.
 
 pub(crate) mod early;
 pub(crate) mod eligibility;

@@ -93,12 +93,12 @@ fn longest_election(core: &Core) -> Duration {
     Duration::from_millis(election_max_ms)
 }
 
-/// Hands leadership over to the first of these voters that takes it, and returns who leads then.
+/// Hands leadership over to the first of these voters that takes it, and returns the new leader.
 async fn hand_over_to(core: &Core, transferees: Vec<MemberId>) -> Result<MemberId, Error> {
     let mut leadership = core.leadership.clone();
     let limit = 4 * longest_election(core);
-    // A leader that has begun to hand over accepts no more writes, even if the transferee does not take over. So
-    // this goes on until another member leads, whether or not anyone waits for it.
+    // A leader that has begun to hand over accepts no more writes, even if the transferee does not take over. So a
+    // background task retries until another member leads, even after this call has timed out.
     let raft = core.raft.clone();
     let trying = retry_transfer(raft, leadership.clone(), transferees, limit / 2);
     tokio::spawn(core.stop.clone().run_until_cancelled_owned(trying));

@@ -1,9 +1,9 @@
 //! Detects old copies of a data directory that were put back.
 //!
-//! Such a copy lacks what its member promised since: votes, and entries that it acknowledged. It looks just
-//! like a member that was down for a while. So each start of a member is a *boot* with its own number and
-//! token. The group remembers the last boot of every member, and a directory lists the boots that it has reported.
-//! One that does not know the group's boot was copied before it, however often the copy is started.
+//! An old copy of a data directory lacks the votes and acknowledged entries that its member has made since, yet looks
+//! like a member that was merely down. So each start of a member is a *boot* with its own number and token. The group
+//! stores the last boot of every member, and a directory lists the boots that it has reported. A directory that does
+//! not list the group's boot was copied before that boot, however often the copy is started.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,17 +18,17 @@ use crate::error::StartError;
 use crate::member::{Member, WeakMember};
 
 const PREFIX: &str = "runs/";
-/// The pause before the group is asked again.
+/// The delay before a boot is reported to the group again after a failure.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// What the group remembers of a member.
+/// The latest boot of a member, as the group stores it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct LastBoot {
-    /// The data directory of the boot: an emptied directory starts to count again.
+    /// The data directory that the boot ran in. An emptied directory counts its boots from the beginning again.
     incarnation: Incarnation,
     #[serde(rename = "run")]
     boot: Boot,
-    /// When it was reported, in milliseconds since 1970; zero if its release does not say.
+    /// When the boot was reported, in milliseconds since 1970; zero if the member's release did not record that.
     #[serde(default)]
     pub began_ms: u64,
 }
@@ -43,16 +43,16 @@ impl LastBoot {
     }
 }
 
-/// A [`LastBoot`] as a state has it.
+/// A [`LastBoot`] together with its revision in the store.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct BootRecord {
-    /// When it was written.
+    /// The revision at which the record was written.
     pub revision: u64,
     pub last: LastBoot,
 }
 
 impl BootRecord {
-    /// Whether both come from the same write.
+    /// Whether both records come from the same write.
     pub(crate) fn is(&self, other: &Self) -> bool {
         self.revision == other.revision && self.last.boot == other.last.boot
     }
@@ -78,34 +78,34 @@ pub(crate) fn last_of(state: &State, id: MemberId, incarnation: Incarnation) -> 
 /// Begins the next boot of a directory.
 pub(crate) fn begin(file: &mut MemberFile, boot: Boot) {
     if file.reported.is_empty() {
-        // An older release may have reported its last boot.
+        // The directory has no list of reported boots yet, but an older release may have reported its last boot.
         file.reported.push(file.boot.unwrap_or(boot));
     }
     file.boot = Some(boot);
 }
 
-/// Whether a boot is missing among those that a directory has reported. An earlier one says nothing: it comes from a
-/// member that lags.
+/// Whether the boot that the group knows is missing from those that a directory has reported. A boot from before the
+/// list does not count, because it comes from a member that lags.
 pub(crate) fn has_forgotten(reported: &[Boot], known: Boot) -> bool {
     let first = reported.first();
     first.is_some_and(|first| first.has_forgotten(known)) && !reported.contains(&known)
 }
 
 impl Group {
-    /// The error of a directory that is an old copy.
+    /// The error with which a member refuses to run from an old copy of its directory.
     pub(crate) fn old_copy(&self) -> StartError {
         StartError::OldCopy { id: self.id, data: self.dir.path().to_path_buf() }
     }
 }
 
-/// Reports this boot to the group, and stops the member if the group knows one that its directory does not.
+/// Reports this boot to the group. Stops the member if the group knows a boot that the data directory does not.
 pub(crate) async fn report(member: WeakMember, boot: Boot) {
     while let Some(member) = member.running() {
         let group = &member.core().group;
         match record_boot(&member, boot).await {
             Ok(true) => return group.history.mark_recorded(),
             Ok(false) => return member.lifecycle().fail(group.old_copy().to_string()),
-            // Without a leader the question stays open.
+            // Without a leader, it is still unknown whether the directory is an old copy, so try again.
             Err(_) => {}
         }
         drop(member);
@@ -113,7 +113,8 @@ pub(crate) async fn report(member: WeakMember, boot: Boot) {
     }
 }
 
-/// Returns whether this boot is the latest that the group knows.
+/// Stores this boot as the member's latest. Returns false, and stores nothing, if the group knows a boot that this
+/// directory lacks.
 async fn record_boot(member: &Member, boot: Boot) -> Result<bool, DocumentError> {
     let documents = member.system_documents();
     let key = format!("{PREFIX}{}", member.id());
@@ -124,7 +125,7 @@ async fn record_boot(member: &Member, boot: Boot) -> Result<bool, DocumentError>
     if known.as_ref().is_some_and(|it| it.is_forgotten_by(group)) {
         return Ok(false);
     }
-    // Before the write, which may happen although it fails.
+    // List the boot in the directory before the write, because the write may commit even if it reports an error.
     let listed = group.update(|file| {
         let is_known = |it: &Boot| known.as_ref().is_some_and(|known| known.boot == *it);
         let outdated = file.reported.iter().position(is_known).unwrap_or(0);

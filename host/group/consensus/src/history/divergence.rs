@@ -1,4 +1,4 @@
-//! Two histories in one group, and which one to go on with.
+//! Records that a group has two diverged histories, and which one to continue with.
 
 use portolan_store::MemberId;
 use portolan_types::{Message, ToMessage, message};
@@ -6,32 +6,33 @@ use serde::{Deserialize, Serialize};
 
 use crate::directory::Group;
 
-/// Members have committed different entries. It is kept in `member.json` until `portolan recover`.
+/// The finding that members have committed different entries. It is kept in `member.json` until `portolan recover`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Divergence {
-    /// The member with the writes that were forgotten.
+    /// The member whose history should be kept: it has the writes that the other history lacks.
     pub keep: Branch,
-    /// A member that has gone on without them.
+    /// A member that has continued without the writes that `keep` has.
     pub other: MemberId,
-    /// The last entry that it is known to have committed.
+    /// The last entry that the member `other` is known to have committed.
     pub other_entry: u64,
-    /// Whether the summaries of both were compared. Otherwise `keep` is the member that has refused its leader.
+    /// Whether the history summaries of both members were compared. If not, `keep` is the member that has refused its
+    /// leader's entries.
     pub compared: bool,
 }
 
-/// A member and its data.
+/// One side of a divergence: a member, its data directory and its last applied entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Branch {
     pub id: MemberId,
     pub addr: String,
-    /// Its data directory.
+    /// The path of the member's data directory.
     pub data: String,
-    /// The last entry that it has applied.
+    /// The index of the last entry that the member has applied.
     pub entry: u64,
 }
 
 impl Divergence {
-    /// Of several findings, all members settle on the greatest: the one that keeps the most.
+    /// Orders findings of a divergence. All members settle on the greatest, which keeps the most entries.
     fn rank(&self) -> impl Ord {
         let Self { keep, other, .. } = self;
         (self.compared, keep.entry, keep.id, self.other_entry, *other)
@@ -59,7 +60,8 @@ impl Group {
         self.history.divergence.read().clone()
     }
 
-    /// Stops this member's service for good, or replaces the reason with a better one.
+    /// Stops this member's service permanently because of a divergence, or replaces the known divergence with one of
+    /// higher rank.
     pub(super) fn halt(&self, found: Divergence) {
         {
             let mut known = self.history.divergence.write();
@@ -71,7 +73,7 @@ impl Group {
         }
         self.history.eligibility_changed.notify_one();
         if let Err(error) = self.update(|file| file.divergence = self.divergence()) {
-            // The next start finds it again, or hears of it.
+            // A warning is enough: after a restart, the member detects the divergence again, or hears of it.
             tracing::warn!(%error, "cannot record that the group has two histories");
         }
     }

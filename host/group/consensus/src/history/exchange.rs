@@ -1,8 +1,8 @@
-//! When members exchange their summaries.
+//! Schedules the exchange of history summaries between members.
 //!
-//! A member that starts asks all others, again and again until the group has recorded its boot. Then it asks each until
-//! that one has answered once more, so every two members compare their histories after either has started. A
-//! divergence is told to everybody in the same way.
+//! A starting member asks all others repeatedly until the group has recorded its boot. Then it asks each member until
+//! that member has answered once more, so any two members compare their histories after either has started. A
+//! divergence is spread to all members in the same way.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,20 +19,20 @@ use crate::options::RaftOptions;
 use crate::peers::{Link, LinkError, RpcRequest};
 
 const TOPIC: &str = "history";
-/// The pause between two rounds, unless an election may be near.
+/// The pause between two rounds of exchanging summaries, unless an election may be near.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// How a member has answered.
+/// How another member has answered an exchange of history summaries.
 #[derive(PartialEq)]
 enum ExchangeOutcome {
     Nothing,
-    /// With its summary, or with the error of a member that has none for this one.
+    /// The member answered with its summary, or with an error.
     Answer,
-    /// With a boot of this member that this directory does not know.
+    /// The member knows a boot of this member that this data directory does not know.
     LaterBoot,
 }
 
-/// From now on, answers the summaries of other members with this one's.
+/// Registers the handler that answers another member's history summary with this member's own.
 pub(crate) fn answer(member: &Member) {
     member.answer_with(TOPIC, |member, theirs| {
         if let Ok(theirs) = serde_json::from_slice(theirs) {
@@ -42,10 +42,10 @@ pub(crate) fn answer(member: &Member) {
     });
 }
 
-/// Asks the members that run, before this one takes part in the group.
+/// Compares histories with the running members, before this member takes part in the group.
 ///
 /// # Errors
-/// [`StartError::OldCopy`] if one of them knows better than this directory.
+/// [`StartError::OldCopy`] if another member knows a boot or an acknowledged entry that this directory lacks.
 pub(crate) async fn check(
     checker: &HistoryChecker,
     log: &LogStore,
@@ -62,14 +62,14 @@ pub(crate) async fn check(
         outcome == ExchangeOutcome::LaterBoot
             || match_index::has_forgotten(last, log.was_torn(), confirmed)
     });
-    // With two histories, each directory is kept for the operator to look at.
+    // After a divergence, start anyway, so that the operator can inspect every directory.
     match is_old && group.divergence().is_none() {
         true => Err(group.old_copy()),
         false => Ok(()),
     }
 }
 
-/// Goes on asking, until the member is gone.
+/// Keeps exchanging history summaries with the other members until this member stops.
 pub(crate) async fn follow(member: WeakMember) {
     let mut compared = BTreeSet::new();
     let mut reported = None;
@@ -106,7 +106,7 @@ pub(crate) async fn follow(member: WeakMember) {
     }
 }
 
-/// Asks all other members but those that are `compared` already.
+/// Exchanges history summaries with all other members that are not in `compared`.
 async fn round(member: &Member, compared: &BTreeSet<MemberId>) -> Vec<(MemberId, ExchangeOutcome)> {
     if member.core().removed().is_some() {
         return Vec::new();

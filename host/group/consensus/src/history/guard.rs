@@ -1,4 +1,5 @@
-//! Checks the messages of Raft before its Raft core gets them: the Raft core assumes that no member forgets.
+//! Checks Raft messages against this member's history before the Raft core gets them. The core assumes that no member
+//! ever loses what it has acknowledged.
 
 use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use portolan_store::State;
@@ -10,7 +11,7 @@ use crate::error::Error;
 use crate::member::Core;
 
 impl HistoryChecker {
-    /// The answer to a candidate that lacks an entry which is known to be committed; none for other candidates.
+    /// The refusal for a candidate that lacks an entry known to be committed; `None` for other candidates.
     pub(crate) fn refuse_candidate(
         &self,
         core: &Core,
@@ -31,7 +32,7 @@ impl HistoryChecker {
         request: &AppendEntriesRequest<TypeConfig>,
     ) -> Result<(), Error> {
         if let Some(applied) = self.store.last_applied() {
-            // If the entries on both sides of the applied one fit, all do.
+            // It is enough to check the entries on both sides of the last applied one: if those fit, all do.
             let entries = &request.entries;
             let (up_to, after) =
                 entries.split_at(entries.partition_point(|it| it.log_id.index <= applied.index));
@@ -66,8 +67,9 @@ impl HistoryChecker {
     }
 
     fn contradicted_by(&self, vote: &Vote, applied: LogId, committed: Option<LogId>) {
-        // A former leader may have entries that were never committed, and the Raft core refuses it. This member's vote
-        // is read after `applied`, so it is not older than the leader that has committed that entry.
+        // Ignore a former leader: it may have entries that were never committed, and the Raft core refuses it anyway.
+        // This member's vote is read after `applied`, so the vote is not older than the leader that committed that
+        // entry.
         let leader = vote.leader_id();
         let is_replaced = self.log.vote().is_some_and(|it| it.leader_id() > leader);
         if is_replaced || leader < applied.committed_leader_id() {

@@ -1,9 +1,9 @@
 //! Detects old copies of a data directory that were made while its member ran.
 //!
-//! Such a copy belongs to the very boot that the group remembers, so [`crate::history::boots`] does not detect it. But
-//! a leader knows each member's *match index*: up to which committed entry it has confirmed its log. Every
-//! member keeps a copy of that knowledge, in case the leader is gone. A member that starts asks the others
-//! for it before it takes part again.
+//! A copy made while the member ran belongs to the same boot that the group has stored, so [`crate::history::boots`]
+//! does not detect it. But a leader knows each member's *match index*: the last committed entry that the member has
+//! acknowledged. Every member keeps a copy of these indexes, in case the leader is gone. A starting member asks the
+//! others for its own index before it takes part again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,25 +17,27 @@ use crate::options::RaftOptions;
 use crate::peers::{Link, RpcRequest};
 
 const TOPIC: &str = "confirmed";
-/// A start waits for this many heartbeat intervals for members that do not answer. Each has room for the round
-/// trips of a new connection, however far apart the members are.
+/// How many heartbeat intervals a starting member waits for members that do not answer. Each interval leaves time for
+/// the round trips of a new connection, however far apart the members are.
 const TIMEOUT_HEARTBEATS: u32 = 5;
-/// How often a member asks its leader. What was confirmed since the last time is lost with that leader.
+/// How often a member copies the match indexes from its leader. Progress since the last copy is lost if that leader is
+/// lost.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// A log whose last record was torn may lack this many confirmed entries: a disk has lied about an fsync. The leader
-/// sends them again, and until then [`crate::history`] keeps the member from electing anybody without them.
+/// How many acknowledged entries a log may lack if its last record was torn, which means that a disk has lied about an
+/// fsync. The leader sends them again, and until then [`crate::history`] keeps the member from voting for a candidate
+/// without them.
 const TORN: u64 = 16;
 
 /// For each member, the last committed entry that it is known to have on its disk. Entries that are not
 /// committed may be lost without harm.
 type Indexes = BTreeMap<MemberId, u64>;
 
-/// The match indexes that this member has seen as the leader, or has copied from one.
+/// The match indexes that this member has seen as the leader, or has copied from a leader.
 #[derive(Default)]
 pub(crate) struct MatchIndexes(Mutex<Indexes>);
 
 impl MatchIndexes {
-    /// What this member knows, including what it sees as the leader.
+    /// The match indexes that this member knows, updated with its own replication progress if it leads.
     fn current(&self, core: &Core) -> Indexes {
         let metrics = core.raft_metrics();
         let committed = metrics.cluster_committed.map_or(0, |id| id.index);
@@ -44,7 +46,7 @@ impl MatchIndexes {
         self.merge(core, matched.collect())
     }
 
-    /// Records what a leader reports, and returns all that is known of the group's members.
+    /// Merges the match indexes that a leader reports, and returns the known indexes of all current members.
     fn merge(&self, core: &Core, reported: Indexes) -> Indexes {
         let membership = core.effective_membership();
         let mut known = self.0.lock();
@@ -57,7 +59,7 @@ impl MatchIndexes {
     }
 }
 
-/// From now on, tells members that start what this one knows about them.
+/// Registers the handler that sends this member's match indexes to members that ask for them.
 pub(crate) fn answer(member: &Member) {
     member.answer_with(TOPIC, |member, _| {
         // postcard cannot fail on numbers.
@@ -65,7 +67,7 @@ pub(crate) fn answer(member: &Member) {
     });
 }
 
-/// Copies what the leader knows, until the member is gone. Pauses while all members are known to have every
+/// Keeps copying the leader's match indexes until the member stops. Pauses while all members are known to have every
 /// entry.
 pub(crate) async fn follow(member: WeakMember) {
     let mut known_up_to = None;
@@ -96,7 +98,7 @@ async fn ask_leader(member: &Member, leader: MemberId) -> Option<Indexes> {
     postcard::from_bytes(&answer).ok()
 }
 
-/// How long a member waits for the answer of another one.
+/// How long a member waits for another member's answer in a history check.
 pub(crate) fn rpc_timeout(raft: &RaftOptions) -> Duration {
     let (heartbeat_ms, _) = raft.timing();
     TIMEOUT_HEARTBEATS * Duration::from_millis(heartbeat_ms)
@@ -108,7 +110,7 @@ pub(crate) fn has_forgotten(last: u64, was_torn: bool, confirmed: Option<u64>) -
     confirmed.is_some_and(|confirmed| confirmed > last + forgiven)
 }
 
-/// Asks another member up to which entry this one has confirmed its log.
+/// Asks another member for this member's match index: the last entry that this member has acknowledged.
 pub(crate) async fn ask(group: &Group, link: &Link, rpc_timeout: Duration) -> Option<u64> {
     let question = RpcRequest::new(TOPIC, Vec::new());
     let answer = link.call(&question, rpc_timeout).await.ok()?;

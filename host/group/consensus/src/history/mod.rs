@@ -1,15 +1,17 @@
 //! Protects the group's history from a member that has forgotten a part of it.
 //!
-//! Raft assumes that a member keeps what it has acknowledged. An old copy of a data directory has not, and looks like
-//! a member that was down for a while. With a member that lags, it is a majority that lacks committed entries.
+//! Raft assumes that a member keeps what it has acknowledged. A member started from an old copy of its data directory
+//! has not, and looks like a member that was merely down. Together with a member that lags, it can form a majority that
+//! lacks committed entries.
 //!
-//! - A member that starts exchanges a [`summary`] with every other one ([`exchange`]). It ends if one of them knows a
-//!   later boot of it ([`crate::history::boots`]), or that it had more entries ([`crate::history::match_index`]).
-//! - Everybody remembers the last entry that anybody knows to be committed, and supports no candidate without it
+//! - A starting member exchanges a [`summary`] with every other member ([`exchange`]). It exits if another member knows
+//!   a later boot of it ([`crate::history::boots`]), or knows that it had more entries
+//!   ([`crate::history::match_index`]).
+//! - Every member remembers the last entry that any member knows to be committed, and votes for no candidate without it
 //!   ([`guard`]). In a sound group, such a candidate could not win anyway.
-//! - If those who know better are down, the rest elects a leader, and there are two histories. Summaries, entries and
-//!   snapshots are compared with what a member has applied. Whoever finds a contradiction keeps its data, and has
-//!   all members stop serving until an operator has chosen a directory ([`divergence`]).
+//! - If all members that could detect the old copy are down, the rest elect a leader, and there are two histories.
+//!   Summaries, entries and snapshots are compared with what a member has applied. A member that finds a contradiction
+//!   keeps its data, and makes all members stop serving until an operator has chosen a directory ([`divergence`]).
 
 pub(crate) mod boots;
 mod divergence;
@@ -33,9 +35,10 @@ pub(crate) use summary::HistoryChecker;
 /// What this member has learned of the group's history from others.
 #[derive(Default)]
 pub(crate) struct History {
-    /// The last entry that is known to be committed, and the member that has said so.
+    /// The last entry that is known to be committed, and the member that reported it.
     committed: Mutex<Option<(LogId, MemberId)>>,
-    /// Whether the log lacks that entry, and the group has not recorded this boot yet.
+    /// Whether this member's log lacks an entry that is known to be committed, while the group has not recorded this
+    /// boot yet.
     behind: AtomicBool,
     /// Whether the group has recorded this boot.
     recorded: AtomicBool,
@@ -45,7 +48,7 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// The history of a member that starts, with the divergence that its directory has recorded.
+    /// Creates the history state of a starting member, with the divergence that its directory has recorded, if any.
     pub(crate) fn new(divergence: Option<Divergence>) -> Self {
         Self { divergence: RwLock::new(divergence), ..Self::default() }
     }
@@ -55,7 +58,7 @@ impl History {
         !self.behind.load(Ordering::Acquire) && self.divergence.read().is_none()
     }
 
-    /// Why this member does not campaign although it knows of no divergence.
+    /// The reason why this member does not campaign, if that is a committed entry missing from its log.
     pub(crate) fn lag_reason(&self) -> Option<Message> {
         let (entry, member) = (*self.committed.lock())?;
         self.behind.load(Ordering::Acquire).then(|| {

@@ -1,4 +1,4 @@
-//! What a member says of its history, and whether two members have the same one.
+//! Summaries of a member's history, and the comparison that tells whether two members have the same history.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -14,23 +14,25 @@ use super::divergence::{Branch, Divergence};
 use crate::directory::Group;
 use crate::history::boots::{self, BootRecord};
 
-/// What a member says of its history. It travels as JSON, so that a release can add fields.
+/// A summary of a member's history, for comparison with other members. It is sent as JSON, so that a release can add
+/// fields.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct HistorySummary {
     member: Branch,
     state: StateSummary,
-    /// Checksums of its last applied entry and of its last one. An old copy may be elected in the same term a
-    /// second time, and then writes other entries under the same ids.
+    /// Checksums of the member's last applied entry and of the last entry in its log. Log ids alone are not enough: an
+    /// old copy may be elected in the same term a second time, and then writes other entries under the same ids.
     checksums: Vec<(LogId, u32)>,
-    /// The last entry that it knows to be committed, here or elsewhere.
+    /// The last entry that the member knows to be committed, on any member.
     committed: Option<LogId>,
-    /// The last start of a member that its history has, in milliseconds since 1970. It is later in the history that
-    /// began when an old copy was started.
+    /// The time of the latest member start in this history, in milliseconds since 1970. Of two diverged histories, the
+    /// one that began with the start of an old copy has the later time.
     last_start_ms: u64,
     divergence: Option<Divergence>,
 }
 
-/// What is compared of a state. It does not need the log, which may be purged.
+/// The parts of a member's state that are compared with other members. They do not depend on the log, which may be
+/// purged.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct StateSummary {
     applied: Option<LogId>,
@@ -39,7 +41,7 @@ pub(super) struct StateSummary {
 }
 
 impl HistorySummary {
-    /// What the member knows of the last boot of another one.
+    /// The last boot of the member `id` according to this summary.
     pub(super) fn boot_of(&self, id: MemberId) -> Option<&BootRecord> {
         self.state.boots.get(&id)
     }
@@ -50,7 +52,8 @@ impl StateSummary {
         Self { applied: state.applied, boots: boots::records(state) }
     }
 
-    /// Whether this state has passed the revision at which the other one recorded a boot, without that record.
+    /// Whether this state lacks a boot record of `other`, although it has passed the revision at which that record was
+    /// written.
     fn has_missed(&self, other: &Self) -> bool {
         let applied = self.applied.map_or(0, |id| id.index);
         other.boots.iter().any(|(id, theirs)| {
@@ -67,7 +70,7 @@ pub(crate) struct HistoryChecker {
     pub(super) log: LogStore,
     pub(super) store: Arc<Store>,
     started_ms: u64,
-    /// The end of the log at the start.
+    /// The last entry that this member had when it started.
     started_with: Option<LogId>,
 }
 
@@ -102,7 +105,7 @@ impl HistoryChecker {
         let state = StateSummary::of(&self.store.state());
         let ends = [state.applied, self.log.last()].into_iter().flatten();
         let entries = ends.filter_map(|id| self.log.entry(id.index));
-        // A leader was elected in this boot, and may not have recorded it yet.
+        // Count this member's own start if a leader was elected since: the boot may not be recorded in the state yet.
         let leader = |id: Option<LogId>| id.map(|id| *id.committed_leader_id());
         let has_gone_on = leader(state.applied) > leader(self.started_with);
         let starts = state.boots.values().map(|boot| boot.last.began_ms);
@@ -153,7 +156,7 @@ impl HistoryChecker {
             || theirs.has_missed(ours)
     }
 
-    /// Whether no log has both the entry that this member has applied and the other one.
+    /// Whether the entry that this member has applied and the entry `other` cannot be in the same log.
     pub(super) fn contradicts(&self, applied: LogId, other: LogId) -> bool {
         is_in_order(applied, other).map_or_else(
             || {
@@ -167,8 +170,8 @@ impl HistoryChecker {
     }
 }
 
-/// Whether `other` can be in a log with `applied`, by their ids: leaders follow one another in a log. None if it
-/// takes the log to tell.
+/// Whether `other` can be in one log with `applied`, judging by their ids alone: along a log, leader ids never
+/// decrease. `None` if only the log can tell.
 fn is_in_order(applied: LogId, other: LogId) -> Option<bool> {
     let leaders = other.committed_leader_id().cmp(applied.committed_leader_id());
     match (leaders, other.index.cmp(&applied.index)) {
@@ -178,7 +181,8 @@ fn is_in_order(applied: LogId, other: LogId) -> Option<bool> {
     }
 }
 
-/// Of the keys and values alone, so that it does not depend on how a release encodes them.
+/// The checksum of a log entry. It covers only keys and values, so that it does not depend on how a release encodes
+/// them.
 fn checksum(entry: &Entry) -> u32 {
     let mut sum = crc32fast::Hasher::new();
     if let Payload::Normal(command) = &entry.payload {

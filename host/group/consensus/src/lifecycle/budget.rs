@@ -1,4 +1,5 @@
-//! One budget for all that a member writes. The store comes first, and backups and plugins get the room that it leaves.
+//! One disk budget for all files that a member writes. The store comes first, and backups and plugins get the space
+//! that it leaves.
 
 use std::fs;
 use std::io;
@@ -13,10 +14,10 @@ use portolan_types::{Message, ToMessage as _, message};
 
 use super::room::{DiskRoom, PLENTY, space_for};
 
-/// Lists files that the member can do without, those first that it misses least.
+/// A function that lists files which may be removed to free space, least important first.
 type Expendables = Box<dyn Fn() -> Vec<PathBuf> + Send + Sync>;
 
-/// The room on a member's disk. All methods block as long as the disk does.
+/// The budget for the space on a member's disk. All methods do blocking I/O.
 pub struct DiskBudget {
     data: PathBuf,
     /// The directories of the log and the checkpoint.
@@ -24,7 +25,7 @@ pub struct DiskBudget {
     /// The bytes of live data, as of about a second ago.
     live: AtomicU64,
     expendables: Mutex<Vec<Expendables>>,
-    /// The file that is being written in place of another, and that one's size.
+    /// The unfinished file that will replace another, and the size of the file that it replaces.
     replacement: Mutex<Option<(PathBuf, u64)>>,
 }
 
@@ -47,12 +48,13 @@ impl DiskBudget {
         }
     }
 
-    /// Has the files that `list` returns removed when their room is needed, after those of earlier lists.
+    /// Registers a list of files that may be removed when their space is needed. Files of earlier lists are removed
+    /// first.
     pub fn may_remove(&self, list: impl Fn() -> Vec<PathBuf> + Send + Sync + 'static) {
         self.expendables.lock().push(Box::new(list));
     }
 
-    /// Counts the first `bytes` of an unfinished file as free, because it makes a file of that size expendable.
+    /// Counts up to `bytes` of an unfinished file as free space, because it will replace a file of that size.
     pub fn expect_replacement(&self, unfinished: PathBuf, bytes: u64) {
         let is_here = unfinished.parent().and_then(device_of) == device_of(&self.data);
         *self.replacement.lock() = is_here.then_some((unfinished, bytes));
@@ -83,10 +85,10 @@ impl DiskBudget {
         Ok(DiskRoom { total, free, used, expendable: replaced })
     }
 
-    /// Removes the files whose room the store needs, keeps the reserve whole, and returns the room.
+    /// Removes expendable files if the store needs their space, refills the reserve file, and returns the disk usage.
     pub(crate) fn settle(&self, live: u64) -> io::Result<DiskRoom> {
         self.live.store(live, Ordering::Relaxed);
-        // A member also works without a reserve.
+        // A failure to refill is ignored, because a member also works without a reserve file.
         let _ = reserve::refill(&self.data);
         let (room, needed) = (self.measure()?, space_for(live));
         if room.free > PLENTY + 2 * needed {
@@ -100,7 +102,7 @@ impl DiskBudget {
         Ok(DiskRoom { expendable: room.expendable + kept, ..room })
     }
 
-    /// By how many bytes the room in `dir` falls short for a new file, after which `replaced` bytes are expendable.
+    /// How many bytes are missing in `dir` for a new file of `bytes`, which replaces a file of `replaced` bytes.
     fn shortfall(&self, dir: &Path, bytes: u64, replaced: u64) -> io::Result<u64> {
         if device_of(dir) != device_of(&self.data) {
             return Ok((bytes + MIN_FREE_BYTES as u64).saturating_sub(size_and_free(dir)?.1));
@@ -112,15 +114,16 @@ impl DiskBudget {
         Ok(afterwards.max(meanwhile))
     }
 
-    /// Whether a file fits into `dir` without the removal of others.
+    /// Whether a file fits into `dir` without removing other files.
     pub fn has_room(&self, dir: &Path, bytes: u64) -> bool {
         self.shortfall(dir, bytes, 0).is_ok_and(|it| it == 0)
     }
 
-    /// Removes expendable files until a new one fits into `dir`. It takes the place of one with `replaced` bytes.
+    /// Removes expendable files until a new file of `bytes` fits into `dir`. The new file replaces one of `replaced`
+    /// bytes.
     ///
     /// # Errors
-    /// If that would not be enough. Nothing is removed then.
+    /// If removing all expendable files would not free enough space. Nothing is removed then.
     pub fn make_room(&self, dir: &Path, bytes: u64, replaced: u64) -> Result<(), Message> {
         let missing = self.shortfall(dir, bytes, replaced).map_err(|error| error.to_message())?;
         let files = self.expendables_beside(dir);
@@ -137,7 +140,8 @@ impl DiskBudget {
     }
 }
 
-/// Removes the first files until `missing` bytes are free. Returns the size of the rest.
+/// Removes files from the start of the list until `missing` bytes are freed. Returns the total size of the remaining
+/// files.
 fn remove(files: Vec<(PathBuf, u64)>, mut missing: u64) -> u64 {
     let mut kept = 0;
     for (file, bytes) in files {

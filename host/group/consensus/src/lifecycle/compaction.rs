@@ -1,6 +1,7 @@
-//! Keeps the log within its bounds, by what is on disk.
+//! Purges the Raft log according to its size and length on disk.
 //!
-//! openraft purges after a number of entries, which it counts anew from each start, and whatever their size.
+//! openraft's own policy is not enough: it purges after a number of entries, ignores their size, and restarts its count
+//! with each start.
 
 use std::time::Duration;
 
@@ -8,9 +9,10 @@ use tokio::time::{sleep, timeout};
 
 use crate::member::{Member, WeakMember};
 
-/// The log may have this many bytes, and half of the live data: a shorter log is sent faster than a snapshot.
+/// The log may grow to this many bytes plus half the size of the live data. Up to that size, sending the log is faster
+/// than sending a snapshot.
 const LOG_BYTES: u64 = 64 << 20;
-/// The pause between two looks while entries are applied, and while none is.
+/// The interval for checking the log's size while entries are being applied (`BUSY`), and while none are (`IDLE`).
 const BUSY: Duration = Duration::from_millis(25);
 const IDLE: Duration = Duration::from_secs(5);
 
@@ -21,7 +23,8 @@ pub(crate) async fn follow(member: WeakMember) {
         let due = purge_point(&member, applied);
         if let Some(index) = due {
             let covered = member.core().raft_metrics().snapshot;
-            // Both return at once. The end of the Raft core is reported elsewhere.
+            // Both triggers return at once. Their errors mean that the Raft core has ended, which is reported
+            // elsewhere.
             if covered.is_none_or(|id| id.index < index) {
                 let _ = raft.trigger().snapshot().await;
             }

@@ -25,7 +25,8 @@ const PROBE_BYTES: usize = 4_096;
 /// Trouble with a member's data directory that has lasted for at least ten seconds.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum DiskTrouble {
-    /// It was removed, replaced or unmounted while the member runs. What the member writes now is lost.
+    /// The data directory was removed, replaced or unmounted while the member runs. Anything that the member writes
+    /// from then on is lost.
     #[error("the data directory lost {path} while this member runs: what it writes there will be gone when it \
          ends; remove the member from the group and join it again with an empty directory", path = path.display())]
     #[message("group-data-directory-lost-while-member")]
@@ -33,7 +34,7 @@ pub enum DiskTrouble {
         /// The directory that is missing or was replaced.
         path: PathBuf,
     },
-    /// Files can be neither created nor written in it.
+    /// Files cannot be created or written in the data directory.
     #[error("the data directory {path} cannot be written: {reason}", path = path.display())]
     #[message("group-data-directory-cannot-written")]
     Unwritable {
@@ -42,7 +43,7 @@ pub enum DiskTrouble {
         /// The system's error.
         reason: Message,
     },
-    /// It does not answer at all.
+    /// File operations in the data directory hang.
     #[error("the data directory {path} does not answer: its disk or its server hangs", path = path.display())]
     #[message("group-data-directory-not-answer")]
     Silent {
@@ -51,7 +52,7 @@ pub enum DiskTrouble {
     },
 }
 
-/// The identities of the directories when the member started.
+/// The device and inode of the member's data directories at its start, used to detect that one was replaced.
 #[derive(Clone)]
 pub(crate) struct Directories {
     data: PathBuf,
@@ -59,14 +60,14 @@ pub(crate) struct Directories {
 }
 
 impl Directories {
-    /// Remembers the data directory and these directories in it.
+    /// Records the identities of the data directory and of the directories `inner` inside it.
     pub(crate) fn of(data: &Path, inner: [PathBuf; 2]) -> io::Result<Self> {
         let all = [data.to_path_buf()].into_iter().chain(inner);
         let known = all.map(|path| identity(&path).map(|id| (path, id)));
         Ok(Self { data: data.to_path_buf(), known: known.collect::<io::Result<_>>()? })
     }
 
-    /// The trouble at this moment; blocks as long as the disk does.
+    /// Checks the data directory for trouble at this moment. Does blocking I/O.
     fn probe(&self) -> Option<DiskTrouble> {
         for (path, known) in &self.known {
             match identity(path) {
@@ -97,7 +98,7 @@ fn identity(path: &Path) -> io::Result<(u64, u64)> {
     Ok((metadata.dev(), metadata.ino()))
 }
 
-/// Lets trouble through only once it has lasted for [`SUSTAINED`].
+/// Passes disk trouble on only once it has lasted for [`SUSTAINED`].
 #[derive(Default)]
 struct Debounce {
     since: Option<Instant>,
@@ -114,7 +115,7 @@ impl Debounce {
     }
 }
 
-/// Keeps `trouble`, the room and the log's inventory up to date until the member stops.
+/// Keeps `trouble`, the measured disk space and the log's inventory up to date until the member stops.
 pub(crate) async fn follow_disk(
     member: WeakMember,
     directories: Directories,
@@ -130,7 +131,7 @@ pub(crate) async fn follow_disk(
         let mut probe = tokio::task::spawn_blocking(move || {
             let room = budget.settle(live).ok();
             if !room.is_some_and(|it| it.is_full()) {
-                // The check below reports whatever keeps the inventory from being written.
+                // Ignore an error here: the probe below reports whatever keeps the inventory from being written.
                 let _ = log.write();
             }
             (here.probe(), room)
@@ -148,7 +149,8 @@ pub(crate) async fn follow_disk(
         if let Some((member, room)) = member.running().zip(room) {
             room::update(&member, room).await;
         }
-        // Users' writes must stop before they have used up the reserve.
+        // Measure again at once when the log finds the disk full: users' writes must stop before they have used up the
+        // reserve.
         let _ = tokio::time::timeout(INTERVAL, disk_is_full).await;
     }
 }

@@ -25,7 +25,7 @@ use crate::member::{Core, Member, SILENCE};
 #[error("{0}")]
 pub struct NotReady(pub Message);
 
-/// Says whether a member can serve, and ends it. [`Member::lifecycle`] returns it.
+/// Reports whether a member can serve, and shuts it down. [`Member::lifecycle`] returns it.
 #[derive(Clone, Copy)]
 pub struct Lifecycle<'a> {
     pub(crate) member: &'a Member,
@@ -35,7 +35,7 @@ pub struct Lifecycle<'a> {
 
 pub(crate) struct LifecycleState {
     checkpointer: Checkpointer,
-    /// Why this member cannot continue, once it cannot.
+    /// The reason for this member's permanent failure, once it has failed.
     failure: watch::Sender<Option<String>>,
     disk: watch::Receiver<Option<DiskTrouble>>,
     rooms: Rooms,
@@ -47,7 +47,7 @@ impl Lifecycle<'_> {
     /// the time of this call.
     ///
     /// # Errors
-    /// The reason, for the operator.
+    /// The reason why the member is not ready, worded for the operator.
     pub async fn ready(self) -> Result<(), NotReady> {
         const READY_TIMEOUT: Duration = Duration::from_secs(1);
         let failure = self.state.failure.borrow().clone().map(Message::verbatim);
@@ -105,12 +105,12 @@ impl Lifecycle<'_> {
         self.core.removed()
     }
 
-    /// What has been wrong with the data directory for ten seconds or more.
+    /// The trouble with the data directory, if it has lasted for ten seconds or more.
     pub fn disk_trouble(self) -> Option<DiskTrouble> {
         self.state.disk.borrow().clone()
     }
 
-    /// The room on its disk, as of about a second ago.
+    /// The space on this member's disk, as of about a second ago.
     pub fn disk_room(self) -> DiskRoom {
         self.state.rooms.own()
     }
@@ -132,7 +132,7 @@ impl Lifecycle<'_> {
         }
     }
 
-    /// Stops this member's work for good; only the first reason is kept.
+    /// Marks this member as permanently failed. Only the first reason is kept.
     pub(crate) fn fail(self, reason: String) {
         self.state.failure.send_if_modified(|known| {
             let first = known.is_none();
@@ -144,35 +144,36 @@ impl Lifecycle<'_> {
     /// Transfers leadership if this member leads, writes everything to disk and stops.
     ///
     /// # Errors
-    /// When the last checkpoint could not be written. Nothing is lost then: the log has it.
+    /// When the last checkpoint could not be written. Nothing is lost then, because the log has all changes.
     pub async fn shutdown(self) -> Result<(), Error> {
         if let Err(error) = transfer::transfer_leadership(self.core).await {
             tracing::warn!(%error, "leadership was not handed over; the others elect a leader");
         }
         self.core.stop.cancel();
-        // It may write files, and whoever asked for the end may open the directory again.
+        // Wait for the certificate task, which may write files: the caller may open the directory again right after the
+        // shutdown.
         self.member.0.renewal.join().await;
         if let Err(error) = self.core.raft.shutdown().await {
             tracing::warn!(%error, "the raft core did not end cleanly");
         }
         self.core.store.close();
         let log = self.core.log.inventory();
-        // An error loses nothing: the log's entries are on disk in any case.
+        // A failure to write the inventory loses nothing: the log's entries are on disk in any case.
         let _ = tokio::task::spawn_blocking(move || log.write()).await;
         let stopped = self.state.checkpointer.stop().await;
         self.core.group.dir.release();
         stopped.map_err(|error| self.core.fatal(&error))
     }
 
-    /// If members have committed different entries: what has happened, and which directory to recover from. The
-    /// member then serves nothing but stale reads.
+    /// If members have committed different entries, a message that says what happened and which directory to recover
+    /// from. The member then serves only stale reads.
     pub fn divergence(self) -> Option<Message> {
         self.core.group.divergence().map(|it| it.to_message())
     }
 
-    /// Conflicts between this member's group and others, as sentences: another daemon answers at the address of
-    /// one of its members, or another group takes this member for one of its own. The leader sees the
-    /// conflicts of all its members. This member works in spite of them.
+    /// Messages about conflicts with other groups: another daemon answers at the address of a member, or another group
+    /// mistakes this member for one of its own. The leader sees the conflicts of all its members. This member keeps
+    /// working despite them.
     pub fn conflicts(self) -> Vec<Message> {
         let membership = self.core.effective_membership();
         let others = membership.nodes().filter(|(id, _)| **id != self.core.id());

@@ -1,7 +1,7 @@
-//! Room on the disks: how much a member may use, and which writes the leader refuses before a disk is full.
+//! Disk space: how much a member may use, and which writes the leader refuses before a disk is full.
 //!
 //! The checkpoint takes up to three times the live data while it is rewritten, and the log up to a quarter of the
-//! space. What is left is for the daemon's own writes, such as a failover.
+//! space. The remainder is for the daemon's own writes, such as those of a failover.
 
 use std::collections::BTreeMap;
 
@@ -16,9 +16,9 @@ use crate::error::{Error, StartError};
 use crate::member::Member;
 
 const TOPIC: &str = "room";
-/// How long the leader believes what another member has said. Members repeat it each second.
+/// How long another member's report of its disk space stays valid at the leader. Members repeat the report each second.
 const BELIEVED_FOR: Duration = Duration::from_secs(4);
-/// For the log's newest files, the largest transaction, and the daemon's own writes.
+/// The disk space set aside for the log's newest files, the largest transaction, and the daemon's own writes.
 const RESERVE: u64 = 16 << 20;
 /// With more free space than this, a disk is not nearly full, however large it is.
 pub(super) const PLENTY: u64 = 1 << 30;
@@ -27,31 +27,31 @@ const SMALL: u64 = 64 << 10;
 /// How long a write waits for the log to be purged.
 const PURGED_WITHIN: Duration = Duration::from_secs(5);
 
-/// A member's file system, in bytes.
+/// The space on the file system of a member's data directory, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskRoom {
-    /// Its size.
+    /// The size of the file system.
     pub total: u64,
-    /// What is free.
+    /// The free space on the file system.
     pub free: u64,
-    /// What the log, the checkpoint and the reserve file take.
+    /// The space that the log, the checkpoint and the reserve file take.
     pub used: u64,
-    /// What the files take that the member removes when it needs their room.
+    /// The space taken by files that the member may remove when it needs room.
     pub expendable: u64,
 }
 
 impl DiskRoom {
-    /// Whether nothing but the reserve file is left to write to.
+    /// Whether the disk is full apart from the reserve file.
     pub fn is_full(self) -> bool {
         self.free + self.expendable < reserve::BYTES / 4
     }
 
-    /// What the member can use. Its own writes do not change this.
+    /// The total space that the member can use, including what it already uses. Its own writes do not change this.
     pub(crate) fn space(self) -> u64 {
         if self.is_full() { 0 } else { self.free + self.used + self.expendable }
     }
 
-    /// The live data up to which users' data may grow.
+    /// The size of live data up to which users' writes are accepted.
     pub fn capacity(self) -> u64 {
         capacity(self.space())
     }
@@ -67,12 +67,12 @@ fn capacity(space: u64) -> u64 {
     space.saturating_sub(RESERVE) / 5
 }
 
-/// The space in which so much live data can still grow a little.
+/// The disk space needed for `live` bytes of live data, with a little room to grow.
 pub(super) fn space_for(live: u64) -> u64 {
     RESERVE + 5 * (live + live / 16 + SMALL)
 }
 
-/// Whether something else has taken the room that the live data needs.
+/// Whether the space is too small for the existing live data, because other files have taken it.
 fn is_exhausted(space: u64, live: u64) -> bool {
     space < RESERVE + 4 * live
 }
@@ -81,8 +81,8 @@ fn is_users_put(op: &Op) -> bool {
     matches!(op, Op::Put { space: Space::User, .. })
 }
 
-/// Whether a transaction has to leave the last room to others. Deletes do not count, however many there are: they are
-/// the way out.
+/// Whether a transaction may be refused when space is short: it writes users' keys, or is large. Deletes never count,
+/// however many there are, because they free space.
 fn is_bulk(txn: &Txn) -> bool {
     let put = |op: &Op| match op {
         Op::Put { key, value, .. } => (key.len() + value.len()) as u64,
@@ -91,7 +91,7 @@ fn is_bulk(txn: &Txn) -> bool {
     txn.ops.iter().any(is_users_put) || txn.ops.iter().map(put).sum::<u64>() > SMALL
 }
 
-/// This member's room, and the space of other members whose disks are small.
+/// The disk space of this member, and of other members whose disks are small.
 pub(crate) struct Rooms {
     own: Mutex<DiskRoom>,
     others: Mutex<BTreeMap<MemberId, (u64, Instant)>>,
@@ -107,15 +107,15 @@ impl Rooms {
     }
 }
 
-/// The voter whose disk sets the limit.
+/// The voter whose disk space limits the size of the store, and that space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Tightest {
     id: MemberId,
     pub(crate) space: u64,
 }
 
-/// Each voter counts, so that no workload fills its disk. But exhausted disks of a minority are a fault like any other,
-/// which the group outlasts. `spaces` has the voters that have told theirs.
+/// Finds the voter with the least disk space, so that no workload fills any voter's disk. Exhausted disks of a minority
+/// are ignored, as a fault that the group tolerates. `spaces` has the voters that have reported their space.
 fn tightest(spaces: &[(MemberId, u64)], voters: usize, live: u64) -> Tightest {
     let exhausted = spaces.iter().filter(|it| is_exhausted(it.1, live)).count();
     let is_minority = 2 * exhausted < voters;
@@ -156,7 +156,8 @@ impl Member {
                 return Err(refusal);
             }
         }
-        // Writes can be faster than the checkpoint that lets the log be purged.
+        // Slow large writes down while the log is too big: writes can outpace the checkpoint that lets the log be
+        // purged.
         let mut deadline = None;
         let is_paced = is_bulk(txn) || txn.bytes() > SMALL;
         while is_paced && core.log.disk_bytes() + waiting() > (space / 4).max(RESERVE / 2) {
@@ -169,7 +170,7 @@ impl Member {
     }
 }
 
-/// Notes a new measurement, and tells the leader if this disk could set the limit.
+/// Records a new measurement of this member's disk, and reports it to the leader if this disk could limit the store.
 pub(crate) async fn update(member: &Member, room: DiskRoom) {
     *member.0.lifecycle.rooms.own.lock() = room;
     let leader = member.core().leadership.borrow().leader;
@@ -177,12 +178,12 @@ pub(crate) async fn update(member: &Member, room: DiskRoom) {
         && room.capacity() < member.0.limits.max_live_bytes
     {
         let told = postcard::to_stdvec(&(member.id(), room.space())).unwrap_or_default();
-        // A leader of an older release does not know the topic, and does without.
+        // Ignore an error: a leader of an older release does not know the topic, and works without the report.
         let _ = member.ask(leader, TOPIC, told, BELIEVED_FOR / 4).await;
     }
 }
 
-/// Hears what [`update`] tells from now on.
+/// Registers the handler for the disk space reports that other members send with [`update`].
 pub(crate) fn answer(member: &Member) {
     member.answer_with(TOPIC, |member, told| {
         if let Ok((id, space)) = postcard::from_bytes(told) {
@@ -220,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn deletes_are_never_too_many() {
+    fn deletes_never_make_a_transaction_bulk() {
         let txn = |ops| Txn { ops, ..Txn::default() };
         let put = |space, bytes| Op::Put { space, key: "k".into(), value: vec![0; bytes].into() };
         let deletes = (0..1_000)
@@ -234,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn every_voter_limits_the_data_unless_a_minority_has_lost_its_room_to_others() {
+    fn the_smallest_voter_disk_limits_the_data_unless_a_minority_is_exhausted() {
         const MIB: u64 = 1 << 20;
         let limit = |mebibytes: &[u64], voters| {
             let spaces = Vec::from_iter((1..).zip(mebibytes.iter().map(|it| it * MIB)));

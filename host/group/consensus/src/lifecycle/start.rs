@@ -50,13 +50,13 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     let mut group = identify(dir, &options).await?;
     group.versions = versions;
     let group = Arc::new(group);
-    // Before the log: an older daemon would take it for damaged.
+    // Check the feature level before opening the log, which an older daemon would mistake for damaged.
     if let Some(features) = group.file().features {
         features.check(&group.versions, group.dir.path())?;
     }
     invitation::offer(&group)?;
 
-    // The boot is recorded before the member promises anything.
+    // Record the boot before the member votes or acknowledges any entry.
     let boot = Boot::after(group.file().boot);
     group.update(|file| boots::begin(file, boot))?;
 
@@ -107,7 +107,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     let old_address = match checked.await {
         Ok(old_address) => old_address,
         Err(error) => {
-            // It has taken no part in the group yet.
+            // A failed shutdown does no harm, because the member has taken no part in the group yet.
             let _ = raft.shutdown().await;
             return Err(error);
         }
@@ -196,7 +196,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     Ok(member)
 }
 
-/// Reads or decides which member this is.
+/// Reads this member's identity from its directory, or creates one according to the start mode.
 async fn identify(dir: DataDir, options: &Options) -> Result<Group, StartError> {
     if let Some(file) = dir.read_member()? {
         if let Some(wanted) = options.id.filter(|wanted| *wanted != file.id) {
@@ -225,7 +225,7 @@ async fn identify(dir: DataDir, options: &Options) -> Result<Group, StartError> 
     }
 }
 
-/// Opens the log, and records that from now on it must exist.
+/// Opens the log, and records in `member.json` that a log must exist from then on.
 fn open_log(group: &Group, file_bytes: u64, telemetry: &Telemetry) -> Result<LogStore, StartError> {
     let log = group.dir.open_log(&group.file(), file_bytes, telemetry)?;
     group.update(|file| file.has_log = true)?;
@@ -239,7 +239,7 @@ async fn open_checkpoint(group: &Group, log: &LogStore) -> Result<(Checkpoint, S
     let purged = log.purged();
     let error = match Checkpoint::open(&path) {
         Ok((checkpoint, state)) if state.applied >= purged => return Ok((checkpoint, state)),
-        // It has lost its files and started empty.
+        // The checkpoint is behind the purged log: it has lost its files and opened empty.
         Ok(_) => CheckpointError::Behind,
         Err(error) => error,
     };

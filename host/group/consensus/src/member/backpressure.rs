@@ -1,7 +1,7 @@
 //! Backpressure: whether the links between the members can carry a large write in time.
 //!
-//! Every later write waits for it, those of a failover too. So one that would take too long is refused before it enters
-//! the log. Small writes are never refused.
+//! A large write delays every later write, including those of a failover. So a write that would take too long to
+//! replicate is refused before it enters the log. Small writes are never refused.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,15 +16,16 @@ use crate::member::Member;
 use crate::peers::Link;
 
 const TOPIC: &str = "admission";
-/// How long a write may take to reach a majority, with those that wait before it.
+/// How long a write may take to reach a majority, including the writes queued before it.
 const CARRIED_WITHIN: Duration = Duration::from_secs(30);
-/// A write of at most this size is small.
+/// A write of at most this size is never refused for a slow link.
 const SMALL: u64 = 16 << 10;
-/// So much may wait on any link.
+/// How many bytes may be queued without measuring the links.
 const UNMEASURED: u64 = 512 << 10;
-/// A rate is believed once this share of the waiting bytes was measured: a short burst passes faster than a transfer.
+/// A link's rate is trusted once it was measured over at least 1/`SAMPLE_SHARE` of the queued bytes, because a short
+/// burst passes faster than a long transfer.
 const SAMPLE_SHARE: u64 = 16;
-/// The most that is sent to measure a link, and the longest time.
+/// The most bytes (`PADDING_BYTES`) and the longest time (`MEASURED_WITHIN`) that are spent on measuring a link.
 const PADDING_BYTES: usize = 2 << 20;
 const MEASURED_WITHIN: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(5);
@@ -32,7 +33,7 @@ const POLL: Duration = Duration::from_millis(5);
 /// The members that a write must reach: a majority of each set.
 struct Route {
     sets: Vec<BTreeSet<MemberId>>,
-    /// To all of them but this one.
+    /// The links to all members in `sets`, except this member.
     links: Vec<(MemberId, Arc<Link>)>,
 }
 
@@ -46,8 +47,8 @@ impl Route {
         Self { sets, links }
     }
 
-    /// How many bytes reach a majority in time, by the rates that rest on at least `sample` bytes. Zero if no majority
-    /// has one.
+    /// How many bytes can reach a majority in time, using only rates measured over at least `sample` bytes. Zero if no
+    /// majority has such a rate.
     fn capacity(&self, sample: u64) -> u64 {
         majority_has(&self.sets, |id| {
             let Some((_, link)) = self.links.iter().find(|(other, _)| *other == id) else {
@@ -58,7 +59,8 @@ impl Route {
         })
     }
 
-    /// Refuses so many bytes behind those that wait, unless they fit. Measures the links before it refuses.
+    /// Refuses a write of `bytes` unless it can reach a majority in time behind the queued writes. Measures the links
+    /// before it refuses.
     async fn check(&self, bytes: u64, waiting: impl Fn() -> u64) -> Result<(), Error> {
         let fits = || {
             let all = bytes + waiting();
@@ -79,7 +81,7 @@ impl Route {
             () = known => {}
         }
         match (self.capacity(1), waiting()) {
-            // Members that are down or of an older release cannot be measured.
+            // Accept the write if no rate is known: members that are down or of an older release cannot be measured.
             (0, _) => Ok(()),
             (capacity, waiting) if capacity >= bytes + waiting => Ok(()),
             (capacity, waiting) => Err(Error::LinkTooSlow {
@@ -92,7 +94,7 @@ impl Route {
     }
 }
 
-/// The most that a majority of each set has.
+/// The largest amount that a majority of every set of members reaches.
 fn majority_has(sets: &[BTreeSet<MemberId>], amount_of: impl Fn(MemberId) -> u64) -> u64 {
     let of_set = |set: &BTreeSet<MemberId>| {
         let mut amounts: Vec<u64> = set.iter().map(|id| amount_of(*id)).collect();
@@ -113,7 +115,7 @@ pub(crate) async fn check(leader: &Member, bytes: u64) -> Result<(), Error> {
     }
     let membership = leader.core().effective_membership();
     let voters = membership.get_joint_config().clone();
-    // Boxed, because every write has room for this future.
+    // Boxed, because otherwise the future of every write would have to hold this rarely used one.
     Box::pin(Route::new(leader, voters).check(bytes, waiting)).await
 }
 
@@ -135,14 +137,14 @@ pub(crate) async fn check_ahead(member: &Member, bytes: u64) -> Result<(), Error
         let question = postcard::to_stdvec(&bytes).unwrap_or_default();
         let asked = member.ask(leader, TOPIC, question, 2 * MEASURED_WITHIN);
         let (own, answer) = tokio::join!(route.check(bytes, || 0), asked);
-        // Without an answer, the write finds out for itself.
+        // If the leader does not answer, go ahead: the leader checks the write again when it arrives.
         let theirs = answer.ok().and_then(|it| postcard::from_bytes(&it).ok());
         own.and(theirs.unwrap_or(Ok(())))
     });
     asked.await
 }
 
-/// Answers [`check_ahead`] from now on.
+/// Registers the handler that answers the requests of [`check_ahead`].
 pub(crate) fn answer(member: &Member) {
     let weak = member.downgrade();
     member.on_ask(TOPIC, move |question| {

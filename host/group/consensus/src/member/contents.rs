@@ -1,21 +1,21 @@
-//! All data of the store, for a reader that takes its time.
+//! A consistent view of all data in the store, for a slow reader.
 
 use std::sync::Arc;
 
 use portolan_store::{Key, Record, Revision, Space, State};
 
-/// Everything in the store as of one revision. Writes go on while it exists. Each of them copies what it
-/// changes, so keep this no longer than needed.
+/// Everything in the store as of one revision. Writes continue while this view exists, but each has to copy what it
+/// changes, so keep the view no longer than needed.
 #[derive(Clone)]
 pub struct Contents(pub(super) Arc<State>);
 
 impl Contents {
-    /// The revision that it shows.
+    /// The revision of the store that this view shows.
     pub fn revision(&self) -> Revision {
         self.0.revision()
     }
 
-    /// The tables themselves.
+    /// The underlying state of the store.
     pub fn state(&self) -> &State {
         &self.0
     }
@@ -25,7 +25,7 @@ impl Contents {
         self.0.keys(space)
     }
 
-    /// The rows after this one, space by space in key order; all rows without one.
+    /// The rows after the key `after`, space by space in key order; all rows if `after` is `None`.
     pub fn rows_after<'a>(
         &'a self,
         after: Option<&'a (Space, Key)>,

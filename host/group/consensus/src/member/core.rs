@@ -50,7 +50,7 @@ impl Core {
     }
 
     pub(crate) fn raft_metrics(&self) -> RaftMetrics<TypeConfig> {
-        // Cloned at once, because holding the guard can block the Raft core.
+        // Clone the metrics at once, because holding the guard can block the Raft core.
         self.raft.metrics().borrow_watched().clone()
     }
 
@@ -92,9 +92,9 @@ impl Core {
         self.store.applied().1.membership().clone()
     }
 
-    /// Where a member of the group is reached, and its data directory.
+    /// The address and the data directory's identity of a member of the group.
     pub(crate) fn node_of(&self, id: MemberId) -> Option<MemberNode> {
-        // On a member that lags, the effective membership may be newer than the applied one.
+        // Use the effective membership: on a member that lags, it may be newer than the applied one.
         self.raft.metrics().borrow_watched().membership_config.get_node(&id).cloned()
     }
 
@@ -112,7 +112,7 @@ impl Core {
         Error::Stopped { id, reason: Message::verbatim(reason) }
     }
 
-    /// Fails if the group has two histories.
+    /// Fails if the group has two diverged histories.
     pub(crate) fn check_history(&self) -> Result<(), Error> {
         match self.group.divergence() {
             Some(divergence) => Err(self.fatal(&divergence)),

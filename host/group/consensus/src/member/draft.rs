@@ -1,8 +1,8 @@
 //! A private copy of the store, on which a request can try changes.
 //!
-//! The reads and transactions of [`StoreDraft::member`] go to the copy. So the code of any domain checks a change after
-//! others that were not made yet, and several changes can become one transaction. Any other effect of a change, such as
-//! a line in the log, belongs into [`Member::side_effect`].
+//! The reads and transactions of [`StoreDraft::member`] go to the copy. So the code of any domain can check a change on
+//! top of others that are not committed yet, and several changes can become one transaction. Any other effect of a
+//! change, such as a log line, belongs in [`Member::side_effect`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,8 @@ use portolan_store::{Consistency, Op, Record, Revision, State, Txn};
 use crate::error::Error;
 use crate::member::{Destination, Inner, Member};
 
-/// Far above any revision of the log, and never the same twice: a cache takes no version of a draft for another.
+/// The next revision for a write to a draft. It is far above any revision of the log and never repeats, so that a cache
+/// cannot confuse a draft's version of a key with another.
 static NEXT_REVISION: AtomicU64 = AtomicU64::new(1 << 62);
 
 /// A copy of the store, with the transactions that were made on it. Clones share it.
@@ -27,7 +28,7 @@ struct Versions {
     transactions: Vec<Txn>,
 }
 
-/// A [`StoreDraft`] at one moment. It costs no copy of the data.
+/// The state of a [`StoreDraft`] at one moment. Taking it does not copy the data.
 #[derive(Clone)]
 pub struct Savepoint {
     state: State,
@@ -36,7 +37,7 @@ pub struct Savepoint {
 }
 
 impl Member {
-    /// A draft that begins with all that the group has acknowledged.
+    /// Creates a draft that starts from everything that the group has acknowledged.
     ///
     /// # Errors
     /// As a linearizable read ([`Member::get`]).
@@ -47,7 +48,7 @@ impl Member {
         Ok(StoreDraft(Arc::new(Mutex::new(versions)), Arc::clone(&self.0)))
     }
 
-    /// Does what goes with a transaction outside of the store. A draft leaves it out.
+    /// Runs a side effect that accompanies a transaction outside the store. On a draft's handle, the effect is skipped.
     pub fn side_effect<T>(&self, effect: impl FnOnce() -> T) -> Option<T> {
         (!matches!(self.1, Destination::Draft(_))).then(effect)
     }
@@ -71,7 +72,7 @@ impl StoreDraft {
         self.0.lock().apply(txn)
     }
 
-    /// The draft as it is now.
+    /// Takes a savepoint of the draft's current state.
     pub fn savepoint(&self) -> Savepoint {
         self.0.lock().now.clone()
     }
@@ -83,12 +84,13 @@ impl StoreDraft {
         versions.now = savepoint;
     }
 
-    /// About how many bytes its transactions carry.
+    /// The approximate size of the draft's transactions, in bytes.
     pub fn bytes(&self) -> u64 {
         self.0.lock().now.bytes
     }
 
-    /// All its transactions as one. It fails unless each key that one of them guards is as the draft has found it.
+    /// Merges the draft's transactions into one. The result fails on commit if any guarded key has changed since the
+    /// draft was created.
     pub fn transaction(&self) -> Txn {
         let versions = self.0.lock();
         let (mut guarded, mut last) = (BTreeMap::new(), BTreeMap::new());
@@ -163,7 +165,7 @@ mod tests {
         let data = tempfile::tempdir().unwrap();
         let member = start_ready(data.path()).await;
         let draft = member.draft().await.unwrap();
-        // In a task of its own, as a domain may spawn one.
+        // Write from a separate task, as domain code may do.
         let put = async |key: &str, read: Revision| {
             let txn = Txn::new().guard(Space::User, key, read).put(Space::User, key, "v");
             let drafted = draft.member();

@@ -39,7 +39,7 @@ impl Member {
         }
     }
 
-    /// Sends a request to one leader after the other, until one has carried it out or refused it.
+    /// Sends a request to the leader, and again to each new leader, until one has carried it out or refused it.
     pub(super) async fn deliver(&self, request: Forward) -> Result<ForwardReply, Error> {
         let started = Instant::now();
         let timeout = match request {
@@ -59,8 +59,8 @@ impl Member {
             let attempt = match request {
                 Forward::ReadIndex => tokio::select! {
                     reply = carried_out => reply,
-                    // A leader that hands over may never answer. All reads of this member wait for this one, and
-                    // it can be repeated.
+                    // Give up on a read when the leader changes: a leader that hands over may never answer, all reads
+                    // of this member wait for this request, and it is safe to repeat.
                     _ = leadership.changed() => Err(self.core().not_leader(None)),
                 },
                 _ => carried_out.await,
@@ -68,7 +68,8 @@ impl Member {
             match attempt {
                 // `NotLeader` means that the request was not carried out, so it can be retried.
                 Err(Error::NotLeader { .. }) => {}
-                // The leader has handed over so that the next one carries the request out.
+                // The leader has handed leadership over so that its successor carries the request out. Wait for that
+                // successor.
                 Ok(ForwardReply::HandedOver(_)) if !matches!(request, Forward::HandOver(_)) => {
                     waiting = Instant::now();
                 }
@@ -85,8 +86,8 @@ impl Member {
         }
     }
 
-    /// Has this leader carry out a request. Each way is boxed by itself: a write allocates no room for a change of the
-    /// membership, and the crates that write do not compile one.
+    /// Has `leader` carry out a request, locally or by forwarding. Each branch boxes its own future, so that a write
+    /// allocates no room for a membership change, and crates that only write do not compile one.
     fn carry_out<'a>(
         &'a self,
         leader: Option<MemberId>,
@@ -94,7 +95,7 @@ impl Member {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<ForwardReply, Error>> {
         match (leader, request) {
-            // Not through the read gate, which is the caller here.
+            // Bypass the read gate, because the read gate itself is the caller here.
             (Some(id), Forward::ReadIndex) if id == self.id() => {
                 Box::pin(self.read_index_as_leader().map_ok(ForwardReply::ReadIndex))
             }
@@ -129,7 +130,8 @@ impl Member {
         let span = portolan_trace::child!("raft.forward", leader);
         let called = async {
             match request {
-                // The leader knows how long a write takes on its links, and gives it up itself.
+                // A write has no fixed timeout here: the leader knows how long it takes on its links, and times it out
+                // itself.
                 Forward::Write(_) => link.call_until_silent(request, REQUEST_TIMEOUT).await,
                 _ => link.call(request, timeout).await,
             }
@@ -147,7 +149,7 @@ impl Member {
         }
     }
 
-    /// The read index, from the leader.
+    /// Asks the leader for the read index.
     async fn find_read_index(&self) -> Result<u64, Error> {
         match self.submit(Forward::ReadIndex).await? {
             ForwardReply::ReadIndex(index) => Ok(index),
@@ -156,7 +158,8 @@ impl Member {
     }
 }
 
-/// Makes one quorum check after another. Each serves all reads that were waiting when it began.
+/// Runs the quorum checks for linearizable reads, one after another. Each check serves all reads that were waiting when
+/// it began.
 pub(crate) async fn run_read_gate(
     member: WeakMember,
     mut inbox: mpsc::UnboundedReceiver<PendingRead>,

@@ -1,7 +1,7 @@
-//! A hook for all transactions of one handle.
+//! A hook that intercepts all transactions of one `Member` handle.
 //!
-//! A request may write through any domain crate. The API adds the guards of the client's token to those writes, and
-//! tells the audit about them.
+//! A request may write through any domain crate. With this hook, the API adds the guards of the client's token to those
+//! writes, and records them in the audit log.
 
 use std::sync::Arc;
 
@@ -12,33 +12,33 @@ use crate::error::Error;
 use crate::member::{Destination, Member, unexpected};
 use crate::peers::{Forward, ForwardReply};
 
-/// Stands between a handle and the leader.
+/// Intercepts the transactions of a `Member` handle on their way to the leader.
 pub trait WriteHook: Send + Sync {
     /// Is called for each transaction of the handle, and passes it on to `next`.
     fn write<'a>(&'a self, txn: Txn, next: Committer<'a>)
     -> BoxFuture<'a, Result<Revision, Error>>;
 
-    /// For whom the handle writes.
+    /// The client on whose behalf the handle writes.
     fn author(&self) -> Option<Author> {
         None
     }
 }
 
-/// For whom a handle writes.
+/// The client on whose behalf a `Member` handle writes.
 #[derive(Debug, Clone)]
 pub struct Author {
-    /// The client's name, as in the audit.
+    /// The client's name, as it appears in the audit log.
     pub name: String,
-    /// What the request does as a whole, if it says so.
+    /// The name of the larger operation that the write is part of, if the request gives one.
     pub via: Option<&'static str>,
 }
 
-/// The way from a [`WriteHook`] to the leader.
+/// Passes a transaction on from a [`WriteHook`] to the leader.
 #[derive(Clone, Copy)]
 pub struct Committer<'a>(pub(super) &'a Member);
 
 impl Committer<'_> {
-    /// The handle that writes.
+    /// The `Member` handle through which the transaction is written.
     pub fn member(&self) -> &Member {
         self.0
     }
@@ -62,7 +62,7 @@ impl Member {
         Self(Arc::clone(&self.0), Destination::Hook(hook))
     }
 
-    /// For whom this handle writes. None in the daemon's own work.
+    /// The client on whose behalf this handle writes. `None` for the daemon's own work.
     pub fn author(&self) -> Option<Author> {
         match &self.1 {
             Destination::Hook(hook) => hook.author(),

@@ -17,13 +17,14 @@ use crate::options::ReadMode;
 use crate::peers::{Forward, ForwardReply};
 use crate::unsound::Defect;
 
-/// A write is given up when replication has not advanced for this long.
+/// A write times out when replication has not advanced for this long.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(9);
-/// However it advances: the link may have slowed down since the write was admitted.
+/// The timeout of a write even if replication keeps advancing, because the link may have slowed down since the write
+/// was admitted.
 const LONGEST_WRITE: Duration = Duration::from_secs(300);
 /// The timeout of one quorum check.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
-/// The pause after a quorum check that too few have answered.
+/// The delay before a quorum check is repeated when too few voters have answered.
 const CONFIRM_AGAIN: Duration = Duration::from_millis(50);
 
 impl Member {
@@ -39,7 +40,8 @@ impl Member {
             Forward::HandOver(to) => {
                 transfer::hand_over_as_leader(self.core(), to).await.map(ForwardReply::HandedOver)
             }
-            // It goes on when its client has left, and is the same whichever member was asked.
+            // Use the direct handle: a membership change continues after its client has left, and must behave the same
+            // whichever member was asked.
             change => self.direct().membership().change_as_leader(change).await,
         }
     }
@@ -69,8 +71,8 @@ impl Member {
         }
     }
 
-    /// Waits for a commit for `timeout`, and beyond that while a majority answers and long entries are on their way to
-    /// a voter. The error is how long it has waited.
+    /// Waits for a commit for `timeout`, and longer while a majority answers and large entries are still being sent to
+    /// a voter. The error is the time waited.
     pub(crate) async fn while_replicating<T>(
         &self,
         timeout: Duration,
@@ -108,10 +110,10 @@ impl Member {
                 }
                 _ => Error::ChangeInProgress,
             },
-            // The entry was discarded for another leader's log. That leader may still have it, and commit
-            // it.
+            // The entry was replaced by another leader's log. The outcome is unknown, because that leader may still
+            // have the entry and commit it.
             RaftError::APIError(_) => Error::UnknownOutcome { what: what.into(), waited_ms: 0 },
-            // The entry may be in the log by now, here and elsewhere.
+            // The outcome is unknown, because the entry may already be in this member's log and in others.
             RaftError::Fatal(fatal) => Error::Interrupted {
                 what: what.into(),
                 reason: self.core().fatal(&fatal).to_message(),
@@ -119,8 +121,8 @@ impl Member {
         }
     }
 
-    /// The read index, as the leader knows it: by the lease if that is configured and valid, otherwise by a
-    /// quorum.
+    /// Determines the read index as the leader: from the lease if lease reads are configured and the lease is valid,
+    /// otherwise by a quorum check.
     pub(crate) async fn read_index_as_leader(&self) -> Result<u64, Error> {
         if Defect::ReadsWithoutQuorum.is_present() {
             return Ok(self.core().store.applied().0.map_or(0, |id| id.index));
@@ -144,7 +146,8 @@ impl Member {
                     Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
                         return Err(self.core().not_leader(forward.leader_id));
                     }
-                    // Raft waits less than an election timeout for the answers, and a busy member can miss that.
+                    // Retry, because Raft waits less than an election timeout for the answers, and a busy member can
+                    // miss that.
                     Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
                         tokio::time::sleep(CONFIRM_AGAIN).await;
                     }

@@ -1,24 +1,25 @@
-//! Lets a round of replication wait a moment for the writers that the last one has answered.
+//! Delays a round of replication briefly, so that the writers answered by the last round can join it.
 //!
-//! Busy writers send their next write as soon as they have an answer. A round that began with the first of them would leave
-//! the others to wait for a second one, and cost as much. Where waiting does not pay, it is tried ever more rarely.
+//! Busy writers send their next write as soon as they have an answer. A round that began with the first of them would
+//! leave the others to wait for a second round, which costs as much. If waiting does not pay, it is tried less often,
+//! with exponential backoff.
 
 use std::time::Duration;
 
 use tokio::sync::mpsc::Receiver;
 use tokio::time::{Instant, timeout_at};
 
-/// From the end of the last round. Timers may add another millisecond.
+/// The longest wait for more writes, counted from the end of the last round. Timers may add another millisecond.
 const LONGEST: Duration = Duration::from_millis(1);
-/// The most rounds between two tries.
+/// The most rounds that are skipped between two attempts to wait for more writes.
 const MAX_BACKOFF: u32 = 63;
 
 #[derive(Default)]
 pub(super) struct Linger {
-    /// None if the next round waits for nobody.
+    /// The last round, whose writers the next round waits for; `None` if the next round does not wait.
     last: Option<LastRound>,
     backoff: u32,
-    /// The rounds of the backoff that are still to come.
+    /// How many more rounds start without waiting, because of the backoff.
     skips: u32,
 }
 
@@ -26,19 +27,20 @@ struct LastRound {
     took: Duration,
     ended: Instant,
     answered: usize,
-    /// The writes that had arrived by its end.
+    /// How many writes were queued when the round ended.
     queued: usize,
 }
 
 impl LastRound {
-    /// Whether half of its writers are among so many, and were back within the time of two rounds.
+    /// Whether waiting paid off: the `taken` writes include at least half of this round's writers, and they returned
+    /// within the time of two rounds.
     fn was_worth_waiting_for(&self, taken: usize) -> bool {
         taken >= self.queued + self.answered.div_ceil(2) && self.ended.elapsed() <= 2 * self.took
     }
 }
 
 impl Linger {
-    /// Notes that a round has just answered its writers.
+    /// Records that a round has just answered its writers.
     pub(super) fn round_ended(&mut self, began: Instant, answered: usize, queued: usize) {
         let ended = Instant::now();
         let last = LastRound { took: ended - began, ended, answered, queued };
@@ -46,7 +48,7 @@ impl Linger {
         self.skips = self.skips.saturating_sub(1);
     }
 
-    /// One more write for a round that has `taken` some; none when it should begin.
+    /// Returns one more write for a round that has `taken` writes so far; `None` when the round should begin.
     pub(super) async fn next<T>(&mut self, inbox: &mut Receiver<T>, taken: usize) -> Option<T> {
         if let Ok(write) = inbox.try_recv() {
             return Some(write);
@@ -75,7 +77,8 @@ mod tests {
 
     use super::*;
 
-    /// Some of a round's writers return, one by one. Gives the size of the next round, and whether it began late.
+    /// Simulates a round after which `back` of its `answered` writers return, one by one. Returns the size of the next
+    /// round, and whether it began late.
     async fn round(
         linger: &mut Linger,
         took: Duration,
@@ -110,7 +113,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn waiting_that_does_not_pay_becomes_rare_until_it_pays_again() {
-        // Too few return, or the rounds are much shorter than the wait.
+        // Waiting does not pay if too few writers return, or if the rounds are much shorter than the wait.
         for (took, back) in [(LONGEST, 7), (Duration::ZERO, 15)] {
             let (mut linger, mut late) = (Linger::default(), vec![]);
             for number in 0..254 {

@@ -57,15 +57,15 @@ use crate::upgrade::features::KnownLevel;
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// A leader that is silent for this long counts as gone: it sends several messages a second.
 pub(crate) const SILENCE: Duration = Duration::from_secs(3);
-/// The limit for all changes of one transaction together: many values of the largest size must not fit in
-/// one.
+/// The size limit for all changes of one transaction together, so that one transaction cannot carry many values of the
+/// largest size.
 const MAX_TXN_BYTES: u64 = 8 << 20;
 
 /// A handle to this daemon's member; clones share it.
 ///
 /// A handle also says where its reads and writes go: through a [hook](Member::with_hook), or to a
-/// [draft](StoreDraft::member). Each domain has a method `through`, which binds it to such a handle. The binding goes
-/// wherever the domain's value goes, also into a task that it spawns.
+/// [draft](StoreDraft::member). Each domain has a method `through`, which returns a copy of the domain that is bound to
+/// such a handle. The binding stays with that copy, even in a task that it spawns.
 #[derive(Clone)]
 pub struct Member(pub(crate) Arc<Inner>, Destination);
 
@@ -74,11 +74,11 @@ pub struct Member(pub(crate) Arc<Inner>, Destination);
 enum Destination {
     Leader,
     Hook(Arc<dyn WriteHook>),
-    /// Its reads go there too.
+    /// Transactions go to a draft, and so do the handle's reads.
     Draft(StoreDraft),
 }
 
-/// The [`Core`], and the state of each part. The fields of that state are private to the part.
+/// The shared state behind all handles of a member: the [`Core`], and the private state of each component.
 pub(crate) struct Inner {
     pub core: Core,
     pub limits: Limits,
@@ -107,7 +107,7 @@ impl WeakMember {
         self.0.upgrade().map(Member::of)
     }
 
-    /// The member, unless it is gone or was told to stop.
+    /// The member, unless it was dropped or told to stop.
     pub(crate) fn running(&self) -> Option<Member> {
         self.upgrade().filter(|member| !member.core().is_stopping())
     }
@@ -127,7 +127,7 @@ pub struct Leadership {
 /// The result of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Committed {
-    /// The revision of its changes.
+    /// The revision of the transaction's changes.
     pub revision: Revision,
 }
 
@@ -135,8 +135,8 @@ impl Member {
     /// Opens the data directory and starts the member. With an empty directory it does what
     /// [`Options::start`] says; otherwise it rejoins its group by itself.
     ///
-    /// It returns when the member runs, which is before it has found a leader. A joining member waits here
-    /// until the group has answered.
+    /// Returns once the member runs, which is before it has found a leader. A joining member waits here until the group
+    /// has answered.
     ///
     /// # Errors
     /// A sentence that says what to do: see [`StartError`].
@@ -144,7 +144,8 @@ impl Member {
         Self::start_as(options, Versions::default()).await
     }
 
-    /// As [`Member::start`], with these versions: the program adds its commit, and tests name another release.
+    /// Like [`Member::start`], with explicit versions: the binary adds its Git commit, and tests pretend to be another
+    /// release.
     ///
     /// # Errors
     /// As [`Member::start`].
@@ -152,7 +153,7 @@ impl Member {
         options: Options,
         versions: Versions,
     ) -> BoxFuture<'static, Result<Member, StartError>> {
-        // Behind `dyn`, the Raft core is compiled here, and not once more in every crate that starts a member.
+        // Box the future, so that the Raft core is compiled here and not again in every crate that starts a member.
         Box::pin(lifecycle::start::start(options, versions))
     }
 
@@ -171,7 +172,7 @@ impl Member {
         MembershipManager { member: self, core: self.core(), change_lock: &self.0.change_lock }
     }
 
-    /// Invites daemons to the group, and lets them in.
+    /// Invites daemons to the group, and admits them.
     pub fn invitations(&self) -> Invitations<'_> {
         let (member, core) = (self, self.core());
         Invitations { member, core }
@@ -183,7 +184,7 @@ impl Member {
         CertificateManager { member, core }
     }
 
-    /// Says whether this member can serve, and ends it.
+    /// Reports whether this member can serve, and shuts it down.
     pub fn lifecycle(&self) -> Lifecycle<'_> {
         Lifecycle { member: self, core: self.core(), state: &self.0.lifecycle }
     }
@@ -222,14 +223,14 @@ impl Member {
         self.core().node_of(leader).map(|node| node.addr)
     }
 
-    /// The addresses of all members, learners included, as of what this one has applied.
+    /// The addresses of all members, learners included, in the last membership that this member has applied.
     pub fn addresses(&self) -> BTreeMap<MemberId, String> {
         let membership = self.core().applied_membership();
         let nodes = membership.nodes();
         nodes.map(|(id, node)| (*id, node.addr.clone())).collect()
     }
 
-    /// The voters' ids, including this member's if it is one.
+    /// The ids of the voters, including this member's if it is a voter.
     pub fn voters(&self) -> Vec<MemberId> {
         self.core().applied_membership().voter_ids().collect()
     }
@@ -259,7 +260,7 @@ impl Member {
         drafted.unwrap_or_else(|| self.core().store.get(space, key))
     }
 
-    /// When a key was last put, as this member has applied it; zero if it does not exist.
+    /// The revision at which a key was last written, as this member has applied it; zero if the key does not exist.
     pub fn modified(&self, space: Space, key: &str) -> Revision {
         let drafted = self.read_draft(|state| state.modified(space, key));
         drafted.unwrap_or_else(|| self.core().store.modified(space, key))
@@ -280,7 +281,7 @@ impl Member {
         Ok(drafted.unwrap_or_else(|| self.core().store.scan(space, &scan)))
     }
 
-    /// All keys as of one revision. Later writes do not change it, and it costs no copy.
+    /// A snapshot of all keys as of one revision. Later writes do not change it, and taking it copies no data.
     ///
     /// # Errors
     /// As [`Member::get`].
@@ -298,7 +299,7 @@ impl Member {
         Ok(Contents(self.core().store.image().0))
     }
 
-    /// Makes changes, all or none; returns when they are on a majority's disks and applied.
+    /// Commits a transaction atomically. Returns when the changes are on the disks of a majority, and applied.
     ///
     /// # Errors
     /// [`Error::GuardFailed`] when a guard did not hold; [`Error::TooLarge`], [`Error::EmptyKey`] and
@@ -325,8 +326,8 @@ impl Member {
         }
     }
 
-    /// As [`Member::txn`], for documents of this crate. The operator's limits on keys and values do not apply
-    /// to them.
+    /// Like [`Member::txn`], for this crate's own documents. The operator's limits on keys and values do not apply to
+    /// them.
     pub(crate) async fn commit_own(&self, txn: Txn) -> Result<(), Error> {
         self.submit(Forward::Write(Arc::new(txn))).await.map(drop)
     }
@@ -336,7 +337,7 @@ impl Member {
         self.core().store.watch(space, prefix.into(), from)
     }
 
-    /// Follows who leads.
+    /// A channel that reports each change of the leader.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.core().leadership.clone()
     }
@@ -347,7 +348,8 @@ impl Member {
         self.core().hears_leader(within)
     }
 
-    /// How long ago this member has last heard from a leader other than itself; none if it has not since its start.
+    /// How long ago this member last heard from a leader other than itself; `None` if it has heard none since its
+    /// start.
     pub fn leader_silence(&self) -> Option<Duration> {
         self.core().leader_contact.lock().map(|at| at.elapsed())
     }
@@ -355,7 +357,7 @@ impl Member {
     /// Confirms with a quorum that this member leads at this moment.
     ///
     /// # Errors
-    /// [`Error::NotLeader`] when another does, [`Error::NoLeader`] when no majority answers.
+    /// [`Error::NotLeader`] when another member leads, [`Error::NoLeader`] when no majority answers.
     pub async fn confirm_leadership(&self) -> Result<(), Error> {
         self.confirm_as_leader().await.map(drop)
     }
@@ -385,7 +387,7 @@ impl Member {
         }
         self.core().check_history()?;
         let index = self.0.read_gate.index().await?;
-        // The leader of another history may have answered.
+        // Check again, because the answer may have come from the leader of a diverged history.
         self.core().check_history()?;
         self.core().wait_applied(index).await
     }
@@ -406,7 +408,7 @@ impl Member {
             if key.is_empty() {
                 return Err(Error::EmptyKey);
             }
-            // The daemon's own keys may contain one of the user's.
+            // The key limit does not apply to the daemon's own keys, which may embed a user's key.
             if *space != Space::System {
                 within("key", key.len() as u64, limits.max_key_bytes as u64)?;
             }

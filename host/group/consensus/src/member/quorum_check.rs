@@ -1,13 +1,13 @@
 //! The quorum check of a read (ReadIndex, Raft §6.4), with as few messages as a majority needs.
 //!
-//! The leader notes how far the log is committed, and then asks voters whom they follow. If a majority still follows it,
-//! nobody else was elected before the read began. A voter answers from its stored vote, which changes before it grants
-//! another. No clock is involved in that. The Raft core is asked for the commit index when the log or the vote has
-//! changed, and whenever all voters are asked.
+//! The leader notes its commit index, and then asks voters which leader they follow. If a majority still follows it, no
+//! other leader was elected before the read began. A voter answers from its stored vote, which changes before it grants
+//! another, so no clock is involved. The Raft core is asked for the commit index when the log or the vote has changed,
+//! and whenever all voters are asked.
 //!
-//! Only those voters are asked that were the quickest when all were asked last. Whatever is unusual is left to the Raft
-//! core's own check, which is a heartbeat to everybody: a new leader, a change of the voters, a late answer, or a member
-//! of a release without this question.
+//! Only the voters that were quickest when all were last asked are asked. Unusual cases fall back to the Raft core's
+//! own check, a heartbeat to all members: a new leader, a change of the voters, a late answer, or a member whose
+//! release does not know this request.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,12 +27,12 @@ use crate::member::{Core, Member, SILENCE};
 use crate::peers::RpcRequest;
 
 const TOPIC: &str = "follows";
-/// How often all voters are asked.
+/// How often a quorum check asks all voters, to find the quickest majority again.
 const ALL_EVERY: Duration = Duration::from_millis(250);
-/// An answer is late after twice the usual time, and this.
+/// A voter's answer counts as late after twice the usual time plus this margin.
 const GRACE: Duration = Duration::from_millis(2);
 
-/// The claim that was confirmed last, and the quickest majority.
+/// The leadership claim that was confirmed last, and the majority of voters that answered quickest.
 #[derive(Default)]
 pub(crate) struct QuorumCheck(Mutex<Option<(Claim, Quickest)>>);
 
@@ -42,7 +42,7 @@ struct Quickest {
     found: Instant,
 }
 
-/// What a leader knows at one moment.
+/// A leader's claim to lead: its vote, its last committed entry and its membership at one moment.
 struct Claim {
     vote: Vote,
     committed: LogId,
@@ -50,7 +50,8 @@ struct Claim {
 }
 
 impl Claim {
-    /// None unless it has committed an entry of its own term, and its voters are settled.
+    /// The current claim; `None` unless this member leads, has committed an entry of its own term, and has no
+    /// membership change in progress.
     fn of(state: &RaftState<TypeConfig>) -> Option<Self> {
         let (vote, committed) = (*state.vote_ref(), *state.cluster_committed()?);
         let membership = state.membership_state.effective();
@@ -62,12 +63,14 @@ impl Claim {
         is_settled.then(|| Self { vote, committed, membership: Arc::clone(membership) })
     }
 
-    /// Whether the Raft core would say the same now. It can commit, or change the voters, only with an entry of its log.
+    /// Whether this claim still matches the Raft core's state. The log and the vote suffice to tell, because the core
+    /// can commit, or change the voters, only with a log entry.
     fn is_current(&self, log: &LogStore) -> bool {
         log.last() == Some(self.committed) && log.vote() == Some(self.vote)
     }
 
-    /// The voters that answer first and make a majority with the leader; none if too few of the `asked` follow it.
+    /// Asks voters to confirm the claim. Returns the first that form a majority with the leader; `None` if too few of
+    /// `asked` follow the leader.
     async fn confirm(&self, core: &Core, asked: Option<&[MemberId]>) -> Option<Vec<MemberId>> {
         let question = postcard::to_stdvec(&(self.vote, self.committed)).ok()?;
         let question = &RpcRequest::new(TOPIC, question);
@@ -87,10 +90,10 @@ impl Claim {
 }
 
 impl QuorumCheck {
-    /// The entry that a read must wait for, if this member still leads.
+    /// Confirms that this member still leads, and returns the index of the entry that a read must wait for.
     pub(crate) async fn read_index(&self, member: &Member) -> Result<u64, Error> {
         member.core().check_history()?;
-        // Taken, so that all are asked after a check that has failed.
+        // Take the cached majority out, so that all voters are asked after a failed check.
         let known = self.0.lock().take();
         let late = GRACE + 2 * known.as_ref().map_or(Duration::ZERO, |(_, it)| it.took);
         let by_heartbeat = || Box::pin(member.confirm_as_leader());
@@ -119,7 +122,7 @@ impl QuorumCheck {
     }
 }
 
-/// Answers the leader's question from now on.
+/// Registers the handler that answers the leader's quorum checks.
 pub(crate) fn answer(member: &Member) {
     member.answer_with(TOPIC, |member, question| {
         let claim = postcard::from_bytes(question);
@@ -127,7 +130,7 @@ pub(crate) fn answer(member: &Member) {
     });
 }
 
-/// Whether this member follows that leader, and shares its history.
+/// Whether this member follows the leader with this vote, and shares that leader's history.
 fn follows(member: &Member, (vote, committed): (Vote, LogId)) -> bool {
     let heartbeat = AppendEntriesRequest {
         vote,
@@ -157,7 +160,7 @@ mod tests {
         }
         let core = member.core();
         let claim = core.raft.with_raft_state(Claim::of).await.unwrap().unwrap();
-        // The member writes documents of its own.
+        // Stop the Raft core, because the member's own background writes would change the log.
         core.raft.shutdown().await.unwrap();
         let claim = Claim { committed: core.log.last().unwrap(), ..claim };
         assert!(claim.is_current(&core.log));

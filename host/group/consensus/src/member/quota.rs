@@ -1,7 +1,7 @@
 //! The store's quota: the limit for users, and the reserve above it.
 //!
-//! A failover is written to the store before it happens, and so is the audit. So users' keys, leases and locks end at
-//! `limits.max_live_bytes`, and the daemon's own documents may go on into a reserve.
+//! A failover is written to the store before it happens, and so is the audit log. So users' keys, leases and locks are
+//! refused at `limits.max_live_bytes`, while the daemon's own documents may use a reserve above that limit.
 
 use portolan_store::{LiveBytes, Owner, Txn};
 use serde::{Deserialize, Serialize};
@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::error::Error;
 use crate::member::Member;
 
-/// The reserve is this part of the limit.
+/// The reserve is the limit divided by this number.
 const RESERVE_PART: u64 = 8;
-/// The smallest reserve, in bytes. It exceeds what the audit keeps by default, which anybody can fill.
+/// The smallest reserve, in bytes. It exceeds the default size of the audit log, which any client can fill.
 const MIN_RESERVE: u64 = 256 << 20;
 /// From this share of the limit on, the store is nearly full.
 const NEARLY_FULL_PERCENT: u128 = 80;
@@ -23,7 +23,7 @@ pub struct Quota {
     pub users: u64,
     /// The daemon's own live data, in bytes.
     pub daemon: u64,
-    /// `limits.max_live_bytes`.
+    /// The configured `limits.max_live_bytes`.
     pub limit: u64,
 }
 
@@ -48,8 +48,8 @@ impl Quota {
         self.used() >= self.limit
     }
 
-    /// Whether the daemon's own data must not grow either. What users hold beyond the limit does not count: it was
-    /// written at the same moment, or before the limit was lowered.
+    /// Whether the reserve is used up, so that the daemon's own data must not grow either. Users' data beyond the limit
+    /// does not count: it comes from concurrent writes, or from before the limit was lowered.
     pub fn is_reserve_spent(self) -> bool {
         self.users.min(self.limit) + self.daemon >= self.limit.saturating_add(self.reserve())
     }
@@ -62,8 +62,7 @@ impl Member {
         Quota { users, daemon, limit: self.0.limits.max_live_bytes }
     }
 
-    /// Refuses a transaction that needs room where there is none. Deletes need none, and neither does the renewal of
-    /// a lease.
+    /// Refuses a transaction that would grow the store beyond its quota. Deletes and renewals of leases always pass.
     pub(crate) fn check_quota(&self, txn: &Txn) -> Result<(), Error> {
         let quota = self.quota();
         if !quota.is_full() {

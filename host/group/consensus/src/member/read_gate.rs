@@ -1,7 +1,7 @@
 //! Linearizable reads that share one quorum check.
 //!
-//! A check proves, for every read that began before it, that no other member led in between. So all reads
-//! that arrive during a check wait for the next one, and one round of messages answers them all.
+//! A quorum check proves, for every read that began before it, that no other member led in between. So all reads that
+//! arrive during a check wait for the next one, and one round of messages answers them all.
 
 use tokio::sync::{mpsc, oneshot};
 
@@ -21,7 +21,8 @@ impl ReadGate {
         (Self { waiters }, inbox)
     }
 
-    /// The entry that must be applied before a read sees all that was acknowledged when it began.
+    /// Returns the index of the entry that must be applied before a read sees everything that was acknowledged when the
+    /// read began.
     pub(crate) async fn index(&self) -> Result<u64, Error> {
         let (reply, answer) = oneshot::channel();
         self.waiters.send(reply).map_err(|_| Error::ShuttingDown)?;

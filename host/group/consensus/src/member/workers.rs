@@ -1,4 +1,4 @@
-//! The leader's workers: what runs while this member leads, with its errors and its progress.
+//! The leader's workers: background tasks that run while this member leads, with their errors and progress.
 
 use std::fmt::Display;
 use std::sync::{Arc, Weak};
@@ -11,16 +11,16 @@ use tokio_util::sync::CancellationToken;
 
 use crate::member::Member;
 
-/// A worker of the leader, for those who judge its health.
+/// The status of one background worker of the leader.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WorkerView {
-    /// Its work, with the part of it: `steering/zones`.
+    /// The name of the worker's job and of its part of that job, such as `steering/zones`.
     pub name: String,
-    /// When it started. Milliseconds since 1970, like the other times.
+    /// When the worker started, in milliseconds since 1970.
     pub since_ms: u64,
-    /// Why it fails. None if its last attempt succeeded.
+    /// Why the worker is failing. Null if its last attempt succeeded.
     pub error: Option<WorkerFailure>,
-    /// How far it is, if it has several tasks.
+    /// The worker's progress, if it has several tasks.
     pub progress: Option<String>,
 }
 
@@ -29,7 +29,7 @@ pub struct WorkerView {
 pub struct WorkerFailure {
     /// The last error.
     pub reason: Message,
-    /// When it failed first, without a success since.
+    /// When the current run of failures began, in milliseconds since 1970.
     pub since_ms: u64,
 }
 
@@ -46,19 +46,19 @@ impl WorkerView {
     }
 }
 
-/// Reports on one worker, which is listed until this is dropped.
+/// The handle through which a worker reports its status. The worker is listed until this is dropped.
 pub struct Worker {
     view: Arc<Mutex<WorkerView>>,
     all: Workers,
 }
 
 impl Worker {
-    /// A worker that no member lists, for work that runs without one.
+    /// Creates a worker that no member lists, for work that runs without a member.
     pub fn unlisted(name: &str) -> Self {
         Workers::default().start(name.to_owned())
     }
 
-    /// A worker for a part of this one's work. Each reports only for itself.
+    /// Starts a worker for a part of this worker's job. Each of the two reports its status separately.
     pub fn part(&self, name: impl Display) -> Self {
         let name = format!("{}/{name}", self.view.lock().name);
         self.all.start(name)
@@ -72,7 +72,7 @@ impl Worker {
         }
     }
 
-    /// Reports that an attempt failed and that another one follows. It is logged if the reason is new.
+    /// Reports that an attempt failed and will be retried. The failure is logged if its reason is new.
     pub fn failed(&self, reason: impl ToMessage) {
         let reason = reason.to_message();
         let mut view = self.view.lock();
@@ -140,7 +140,7 @@ impl Member {
                 () = shutdown.cancelled() => return,
                 led = leadership.wait_for(|now| now.is_self) => led.map(|now| now.term),
             };
-            // The member is gone.
+            // The channel is closed, so the member was dropped.
             let Ok(led) = led else { return };
             tracing::info!(what, term = led, "work of the leader starts");
             let term = shutdown.child_token();
@@ -161,7 +161,7 @@ impl Member {
         }
     }
 
-    /// The leader's workers that run on this member, in the order of their start. Empty if it does not lead.
+    /// The leader's workers that run on this member, in the order of their start. Empty if this member does not lead.
     pub fn workers(&self) -> Vec<WorkerView> {
         self.0.workers.views()
     }
@@ -175,7 +175,7 @@ mod tests {
     use crate::testing::start_ready;
 
     #[test]
-    fn a_worker_fails_since_its_first_error_and_a_reason_is_news_once() {
+    fn a_failure_keeps_its_first_time_and_each_reason_is_new_once() {
         let mut view =
             WorkerView { name: "zones".into(), since_ms: 1, error: None, progress: None };
         assert!(view.fail(&"no answer".into(), 10));

@@ -1,8 +1,8 @@
-//! Writes that share one round of replication.
+//! Group commit: concurrent writes share one round of replication.
 //!
-//! A round costs an fsync on every member and a message to each, however many entries it has. So writes that arrive
-//! during a round wait for the next one, and go to the Raft core together. That round may [linger](super::linger) for more
-//! writes. A writer that is alone does not wait.
+//! A round of replication costs an fsync on every member and a message to each, however many entries it has. So writes
+//! that arrive during a round wait for the next one, and go to the Raft core together. That round may
+//! [linger](super::linger) for more writes. A lone writer does not wait.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,11 +18,13 @@ use tokio::time::Instant;
 
 use super::linger::Linger;
 
-/// The most entries of one round, and of one message.
+/// The most entries in one round of replication, and in one message.
 pub(crate) const ROUND: usize = 1_024;
-/// A round takes no more writes once it has this many bytes: the Raft core encodes it without a pause.
+/// A round of replication takes no more writes once it has this many bytes, because the Raft core encodes it without
+/// yielding.
 const ROUND_BYTES: u64 = 1 << 20;
-/// How long a round holds the next one back. One that takes longer waits for distant members, or has no majority.
+/// The longest time that a round of replication delays the next one. A slower round is waiting for distant members, or
+/// has no majority.
 const HOLDS_FOR: Duration = Duration::from_millis(5);
 
 type Written = Result<WriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError>>;
@@ -34,7 +36,7 @@ pub(crate) struct WriteGate {
     waiting_bytes: Arc<AtomicU64>,
 }
 
-/// The bytes of a write count until it has ended, whether or not its writer still waits.
+/// Counts the bytes of a write as pending until the write has ended, whether or not its writer still waits.
 struct PendingBytes(Arc<AtomicU64>, u64);
 
 impl Drop for PendingBytes {
@@ -44,7 +46,7 @@ impl Drop for PendingBytes {
 }
 
 impl WriteGate {
-    /// Passes writes to this Raft core, until the gate is dropped.
+    /// Starts the task that passes queued writes to the Raft core. It runs until the gate is dropped.
     pub(crate) fn start(raft: Raft) -> Self {
         let (waiters, mut inbox) = mpsc::channel(ROUND);
         tokio::spawn(async move {
@@ -78,7 +80,7 @@ impl WriteGate {
     }
 }
 
-/// Waits for a write, and takes those behind it that fit.
+/// Collects the writes of the next round: waits for one write, and takes as many of the following ones as fit.
 async fn next_round(
     inbox: &mut mpsc::Receiver<PendingWrite>,
     linger: &mut Linger,
@@ -95,7 +97,7 @@ async fn next_round(
     Some(round)
 }
 
-/// Proposes writes, and answers each. A writer that is gone needs no answer.
+/// Proposes a round of writes to Raft, and answers each writer that is still waiting.
 async fn round(raft: Raft, waiters: Vec<PendingWrite>) {
     let (commands, replies): (Vec<_>, Vec<_>) = waiters.into_iter().unzip();
     let mut replies = replies.into_iter();
@@ -107,7 +109,7 @@ async fn round(raft: Raft, waiters: Vec<PendingWrite>) {
         }
     }
     for (reply, _) in replies {
-        // The Raft core has ended. Unlike the results, any call says why.
+        // The Raft core has ended. The stream of results does not say why, but any other call does.
         let fatal = raft.is_initialized().await.err().unwrap_or(Fatal::Stopped);
         let _ = reply.send(Err(fatal.into()));
     }

@@ -21,7 +21,7 @@ impl MembershipChange {
         Self { log_id, data: NoData::default(), membership }
     }
 
-    /// A member's address in this membership, and whether it votes; none if it is not in there.
+    /// A member's address in this membership, and whether it votes; `None` if the membership does not include it.
     pub fn member(&self, id: MemberId) -> Option<(&str, bool)> {
         let node = self.membership.get_node(&id)?;
         let votes = self.membership.voter_ids().any(|voter| voter == id);

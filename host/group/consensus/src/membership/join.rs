@@ -14,26 +14,26 @@ use crate::peers::{Forward, Join, Link, LinkError, PullSnapshot};
 
 type PullError = Box<dyn std::error::Error + Send + Sync>;
 
-/// For one attempt at one address.
+/// The timeout of one request to one address.
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before the group is asked again.
 const RETRY: Duration = Duration::from_secs(1);
-/// A wait is logged once in this many attempts.
+/// While the group does not answer, a warning is logged once in this many attempts.
 const REMIND_EVERY: u32 = 10;
-/// A new voter must catch up first, which takes time.
+/// The timeout of a request to become a voter. It is long because a new voter must catch up first.
 const VOTER_TIMEOUT: Duration = Duration::from_secs(65);
 
 /// Asks the group at one of `addresses` to accept this member, until one answers. Founding and joining
 /// members may be started in any order.
 ///
-/// The group's key comes back in clear, so this is for loopback and for `insecure` members. All others need
-/// an invitation ([`crate::membership::invitation`]).
+/// The group's key is sent in plaintext, so this way of joining is only for loopback and for `insecure` members. All
+/// others need an invitation ([`crate::membership::invitation`]).
 pub(crate) async fn ask_to_join(
     dir: DataDir,
     options: &Options,
     addresses: &[String],
 ) -> Result<Group, StartError> {
-    // A member that is reached over TLS needs a certificate, which only an invitation brings.
+    // A member that is reached over TLS needs a certificate, which only an invitation provides.
     let is_certified = !options.tls.is_clear(&options.advertise);
     let needs_invitation = |addr: &&String| is_certified || !options.tls.is_clear(addr);
     if let Some(addr) = addresses.iter().find(needs_invitation) {
@@ -59,7 +59,7 @@ pub(crate) async fn ask_to_join(
                     tracing::info!(id = reply.id, cluster = %reply.cluster, %addr, "accepted by the group");
                     return Ok(group);
                 }
-                // Its group is being founded, or has no majority at the moment.
+                // The group is still being founded, or has no majority at the moment, so try again.
                 Err(LinkError::Remote(
                     Error::NotInitialised { .. }
                     | Error::NoLeader { .. }
@@ -109,7 +109,7 @@ pub(crate) async fn take_role(member: WeakMember) {
             () = member.core().stop.cancelled() => return,
         };
         match result {
-            // It goes on where it is, once it is upgraded.
+            // Stop the member. After an upgrade, it continues joining from this point.
             Err(LinkError::Remote(error @ Error::TooOld { .. })) => {
                 return member.lifecycle().fail(error.to_string());
             }
@@ -118,7 +118,7 @@ pub(crate) async fn take_role(member: WeakMember) {
             }
             _ => {}
         }
-        // It holds the data directory.
+        // Drop the handles before sleeping, because they keep the data directory locked.
         drop((group, member));
         tokio::time::sleep(RETRY).await;
     }
@@ -129,7 +129,8 @@ async fn ask_for_role(member: &Member, group: &Group, request: Forward) -> Resul
         let submitted = member.submit(request).await;
         return submitted.map(drop).map_err(LinkError::Remote);
     }
-    // No leader has contacted this member yet: one of the addresses that it was started with forwards this.
+    // No leader has contacted this member yet, so send the request through one of the addresses that it was started
+    // with.
     let mut reason =
         LinkError::NotSent { addr: "the group".into(), reason: "no address to ask".into() };
     for addr in group.file().joining {

@@ -1,8 +1,8 @@
-//! Who belongs to the group.
+//! The membership of the Raft group: adding, promoting, moving and removing members.
 //!
-//! A daemon enters by an [`invitation`] or, in clear, by asking to [`join`], and gets its id from the [`registry`]. The
-//! leader makes one change at a time: a [`voter_change`] once the [`progress`] of the voters allows it, a new address
-//! ([`moving`]), or the [`rejoin`] of a removed member.
+//! A daemon enters by an [`invitation`] or, without TLS, by asking to [`join`], and gets its id from the [`registry`].
+//! The leader makes one change at a time: a [`voter_change`] once the [`progress`] of the voters allows it, a new
+//! address ([`moving`]), or the [`rejoin`] of a removed member.
 
 pub(crate) mod change;
 pub(crate) mod invitation;
@@ -33,14 +33,15 @@ use crate::upgrade::features;
 
 /// How long a new member may take to answer.
 const WELCOME_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause before it is asked again.
+/// The delay before a new member that does not answer yet is called again.
 const WELCOME_RETRY: Duration = Duration::from_millis(100);
-/// How long a change may take to be committed: a little less than the requester waits.
+/// How long a membership change may take to be committed: a little less than the requester waits.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long a change waits for those before it: longer than it takes to find that voters are not fit.
+/// How long a membership change waits for earlier changes. This is longer than an earlier change takes to find that
+/// voters are down or lag.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// Held by the change of the membership that this member is making as the leader.
+/// The lock that the leader holds while it makes a membership change.
 #[derive(Default)]
 pub(crate) struct ChangeLock(Mutex<()>);
 
@@ -86,21 +87,21 @@ impl<'a> MembershipManager<'a> {
     /// Removes a member, voter or learner, from the group.
     ///
     /// # Errors
-    /// [`Error::NotMembers`] when it is not in the group, [`Error::NotFit`] when the others would have no
+    /// [`Error::NotMembers`] when the member is not in the group, [`Error::NotFit`] when the others would have no
     /// majority without it.
     pub async fn remove_member(self, id: MemberId) -> Result<MembershipChange, Error> {
         self.change(Forward::RemoveMember(id)).await
     }
 
-    /// Makes a learner a voter, once it has caught up. Does nothing if it votes already.
+    /// Makes a learner a voter, once it has caught up. Does nothing if the member is already a voter.
     ///
     /// # Errors
-    /// [`Error::NotMembers`] when it is not in the group, [`Error::NotFit`] when it does not answer or lags.
+    /// [`Error::NotMembers`] when the member is not in the group, [`Error::NotFit`] when it does not answer or lags.
     pub async fn promote(self, id: MemberId) -> Result<MembershipChange, Error> {
         self.change(Forward::Promote(id)).await
     }
 
-    /// Makes a voter a learner. Does nothing if it does not vote.
+    /// Makes a voter a learner. Does nothing if the member is not a voter.
     ///
     /// # Errors
     /// As [`Self::remove_member`].
@@ -108,8 +109,8 @@ impl<'a> MembershipManager<'a> {
         self.change(Forward::Demote(id)).await
     }
 
-    /// Has the leader, whichever member it is, hand over to `to` or, without one, to the voter with the most
-    /// complete log. Returns who leads then.
+    /// Has the current leader hand leadership over to `to` or, if that is `None`, to the voter with the most complete
+    /// log. Returns the new leader.
     ///
     /// # Errors
     /// [`Error::NotMembers`] when `to` is not in the group, [`Error::NotHandedOver`] when it cannot lead or did
@@ -128,7 +129,7 @@ impl<'a> MembershipManager<'a> {
         }
     }
 
-    /// Accepts a member that asks to join, and returns its id, the group's id and the key. The membership
+    /// Accepts a member that asks to join, and returns its id, the group's id and the cluster key. The membership
     /// changes later, when the new member runs and asks the leader to make it a voter.
     pub(crate) async fn admit(self, join: Join) -> Result<JoinReply, Error> {
         let (Some(cluster), Some(key)) = (self.core.group.cluster(), self.core.group.key()) else {
@@ -139,7 +140,7 @@ impl<'a> MembershipManager<'a> {
             membership.nodes().find(|(_, node)| node.addr == join.addr).map(|(id, _)| *id);
         let registry = self.member.registry();
         let id = match join.id.or(at_address) {
-            // It is in the group already, and stopped before it could record that.
+            // The member is already in the group, but stopped before it could record that.
             Some(id) if is_member_at(&membership, id, &join.addr, Some(join.incarnation))? => id,
             wanted => registry.register(wanted, join.incarnation).await?,
         };
@@ -147,11 +148,12 @@ impl<'a> MembershipManager<'a> {
         Ok(JoinReply { id, cluster, key: key.to_bytes().to_vec() })
     }
 
-    /// Waits for the changes that are under way. Raft makes one at a time, and would refuse the next.
+    /// Waits for earlier membership changes, and returns the permit for the next. Raft makes one change at a time, and
+    /// would refuse a second.
     pub(crate) async fn acquire_permit(self) -> Result<ChangePermit<'a>, Error> {
         let guard = tokio::time::timeout(PERMIT_TIMEOUT, self.change_lock.0.lock()).await;
         let guard = guard.map_err(|_| Error::ChangeInProgress)?;
-        // The last change may have ended with another leader.
+        // Check leadership again, because the previous change may have ended with a handover.
         self.core.check_leading()?;
         Ok(ChangePermit { _guard: guard })
     }
@@ -162,7 +164,8 @@ impl<'a> MembershipManager<'a> {
         let change = async move {
             let manager = member.membership();
             match manager.begin_change(request.clone()).await {
-                // The requester may have left the group by now, and the next leader would not answer it.
+                // Pass the change on to the next leader from here: the requester may have left the group by now, and
+                // that leader would not answer it.
                 Ok(ForwardReply::HandedOver(_)) => manager.pass_on(request).await,
                 Err(Error::NotLeader { .. }) if member.core().check_leading().is_err() => {
                     manager.pass_on(request).await
@@ -180,7 +183,7 @@ impl<'a> MembershipManager<'a> {
         })
     }
 
-    /// Has the next leader go on with a change, which it may have completed by itself.
+    /// Has the next leader continue a membership change, which that leader may already have completed by itself.
     async fn pass_on(self, request: Forward) -> Result<ForwardReply, Error> {
         match (self.member.submit(request.clone()).await, request) {
             (Err(gone @ Error::NotMembers { .. }), Forward::RemoveMember(id)) => {
@@ -234,7 +237,7 @@ impl<'a> MembershipManager<'a> {
         }
     }
 
-    /// Begins a change that concerns member `id`.
+    /// Begins a change of the voters that concerns member `id`. Fails if that member is not in the group.
     async fn change_of(self, id: MemberId) -> Result<VoterChange<'a>, Error> {
         let change = VoterChange::begin(self.member).await?;
         match change.membership.get_node(&id) {
@@ -243,7 +246,8 @@ impl<'a> MembershipManager<'a> {
         }
     }
 
-    /// With `may_return`, the learner may be a member that was removed. That is for an operator to decide.
+    /// Adds a learner, as the leader. With `may_return`, the learner may be a member that was removed; only an
+    /// operator's request sets that.
     async fn add_learner_as_leader(
         self,
         id: MemberId,
@@ -257,7 +261,7 @@ impl<'a> MembershipManager<'a> {
         let known = is_member_at(&membership, id, &addr, None)?;
         let incarnation = match self.identify(id, &addr).await {
             Ok(incarnation) => incarnation,
-            // A member of the group need not answer: it may be down.
+            // A member that is already in the group need not answer: it may be down.
             Err(_) if known => return self.as_change().await,
             Err(error) => return Err(error),
         };
@@ -282,7 +286,7 @@ impl<'a> MembershipManager<'a> {
     async fn promote_as_leader(self, id: MemberId) -> Result<ForwardReply, Error> {
         let membership = self.membership_with(id).await?;
         if !membership.voter_ids().any(|voter| voter == id) {
-            // Before the permit is taken: a learner that has died must not hold up its own removal.
+            // Wait before taking the permit, so that a learner that has died does not hold up its own removal.
             progress::wait_for_learner(self.core, id).await?;
             let wanted = membership.voter_ids().chain([id]).collect();
             progress::wait_until_fit(self.core, &membership, &wanted).await?;
@@ -293,7 +297,7 @@ impl<'a> MembershipManager<'a> {
         change.carry_out().await
     }
 
-    /// Changes the membership, and gives up before the requester does.
+    /// Submits a membership change to Raft, and times out before the requester does.
     pub(crate) async fn replace_voters(
         self,
         _permit: &ChangePermit<'_>,
@@ -317,7 +321,8 @@ impl<'a> MembershipManager<'a> {
         }
     }
 
-    /// The data directory that runs as member `id` at `addr`; it belongs to this group or to none yet.
+    /// Asks the daemon at `addr` for the identity of its data directory. Fails unless it is member `id`, and belongs to
+    /// this group or to none yet.
     async fn identify(self, id: MemberId, addr: &str) -> Result<Incarnation, Error> {
         let cannot = |reason: Message| Error::cannot_add(id, addr, reason);
         // A member that has just been started may not listen yet.
@@ -361,8 +366,8 @@ impl<'a> MembershipManager<'a> {
         welcomed.map_err(|error| cannot(error.to_message()))
     }
 
-    /// The effective membership, from the Raft core itself: the metrics may be older than what a caller was
-    /// told.
+    /// The effective membership, read from the Raft core itself, because the metrics may lag behind a change that a
+    /// caller was already told of.
     pub(crate) async fn current_membership(self) -> Result<(LogId, Membership), Error> {
         let nobody = alias::LeaderIdOf::<TypeConfig>::new(0, 0);
         self.core
@@ -385,15 +390,15 @@ impl<'a> MembershipManager<'a> {
         Ok(membership)
     }
 
-    /// The current membership, as the result of a change that was made earlier.
+    /// The current membership in the form of a change result, for a request whose change was already made.
     pub(crate) async fn as_change(self) -> Result<MembershipChange, Error> {
         let (log_id, membership) = self.current_membership().await?;
         Ok(MembershipChange::new(log_id, membership))
     }
 }
 
-/// Whether member `id` is in the group already, at `addr` and with this data directory (any, if it is
-/// unknown). An error if one of the three belongs to another member.
+/// Whether member `id` is already in the group, at `addr` and with this data directory (any, if `incarnation` is
+/// `None`). Fails if the id or the address belongs to another member, or the id to another directory.
 pub(crate) fn is_member_at(
     membership: &Membership,
     id: MemberId,
@@ -415,7 +420,7 @@ pub(crate) fn is_member_at(
     }
 }
 
-/// Whether it has the form `host:port`, with brackets around an IPv6 host.
+/// Whether an address has the form `host:port`, with brackets around an IPv6 host.
 pub(crate) fn is_address(addr: &str) -> bool {
     let Some((host, port)) = addr.rsplit_once(':') else {
         return false;

@@ -1,15 +1,15 @@
 //! Members that move to another address.
 //!
-//! A member is its id and its data directory, wherever it runs. There are two ways to move one:
+//! A member is identified by its id and its data directory, not by its address. There are two ways to move a member:
 //!
 //! - An operator tells the group first ([`MembershipManager::set_address`]), and restarts the member at the new address
 //!   afterwards. Until then the others reach it at the old one ([`crate::peers`]).
 //! - The member starts at the new address and tells the group itself ([`announce`]).
 //!
-//! In the second case, the directory could be a copy whose original still runs, and the two would vote twice.
-//! So a member that has moved takes no part in elections until the group knows its address, and the leader
-//! changes the address only with a majority that does not need this member. The original then lacks an entry
-//! that this majority has: it cannot be elected, and with its vote nobody else who lacks that entry can.
+//! A member that starts at a new address could be a copy whose original still runs, and the two would vote twice. So a
+//! member that has moved takes no part in elections until the group knows its address, and the leader changes the
+//! address only with a majority that does not need this member. The original then lacks an entry that this majority
+//! has: it cannot be elected, and its vote cannot elect any other member that lacks that entry.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,15 +26,15 @@ use crate::membership::change::MembershipChange;
 use crate::membership::{MembershipManager, is_address, progress};
 use crate::peers::{Forward, Link, LinkError, Process, RpcRequest};
 
-/// The topic under which a member says which boot it is.
+/// The topic on which a member is asked for its current boot.
 const TOPIC: &str = "run";
-/// How long a member may take to answer at an address where it may be.
+/// The timeout for checking whether a member answers at its old or its new address.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
-/// How long the group may take to record an address: it first looks for a majority.
+/// How long the group may take to record a new address, including its search for a majority.
 const RECORDED_WITHIN: Duration = Duration::from_secs(65);
-/// The pause before the group is told again.
+/// The delay before a moved member announces its address to the group again.
 const RETRY: Duration = Duration::from_secs(1);
-/// A wait is logged once in this many attempts.
+/// While the group has not recorded the move, a warning is logged once in this many attempts.
 const REMIND_EVERY: u32 = 10;
 
 impl MembershipManager<'_> {
@@ -42,8 +42,8 @@ impl MembershipManager<'_> {
     /// restart it at the new one afterwards.
     ///
     /// # Errors
-    /// [`Error::NotMembers`] when it is not in the group, [`Error::AddressTaken`] and [`Error::CannotMove`] when
-    /// the address belongs to another member, or another one answers there.
+    /// [`Error::NotMembers`] when the member is not in the group, [`Error::AddressTaken`] when the address belongs to
+    /// another member, [`Error::CannotMove`] when another daemon answers there.
     pub async fn set_address(self, id: MemberId, addr: String) -> Result<MembershipChange, Error> {
         let by = None;
         self.change(Forward::SetAddress { id, addr, by }).await
@@ -78,7 +78,7 @@ impl MembershipManager<'_> {
         let moved = MemberNode { addr: addr.clone(), incarnation: node.incarnation };
         let change = ChangeMembers::SetNodes(BTreeMap::from([(id, moved)]));
         let permit = self.acquire_permit().await?;
-        // The change would bring back a member that was removed meanwhile.
+        // Check that the member is still in the group, or the change would bring back one that was removed meanwhile.
         self.membership_with(id).await?;
         let change = self
             .replace_voters(
@@ -92,7 +92,7 @@ impl MembershipManager<'_> {
         Ok(change)
     }
 
-    /// Checks what a process says: that it is member `id`, which now runs at `addr`.
+    /// Checks the claim of a process that it is member `id` and has moved to `addr`.
     async fn check_moved(
         self,
         id: MemberId,
@@ -107,7 +107,7 @@ impl MembershipManager<'_> {
             return Err(Error::StillThere { id, addr: node.addr.clone() });
         }
         let is_vouched_for = self.core.group.address_of(id, node) == addr;
-        // This member leads: the others have elected it where it is.
+        // If the moved member is this leader, the others have already elected it at its new address.
         let leads = id == self.core.id();
         if is_vouched_for || leads || progress::has_majority_without(self.core, id).await {
             return Ok(());
@@ -125,7 +125,7 @@ impl MembershipManager<'_> {
         })
     }
 
-    /// Checks that nobody else answers at the new address.
+    /// Checks that no other daemon answers at a member's new address.
     async fn check_address_free(
         self,
         id: MemberId,
@@ -144,14 +144,14 @@ impl MembershipManager<'_> {
                 )
             }
             (Err(_), Some(refusal)) => refusal,
-            // Mostly nobody answers yet.
+            // Usually nothing answers at the new address yet.
             _ => return Ok(()),
         };
         Err(Error::CannotMove { id, addr: addr.to_owned(), reason })
     }
 }
 
-/// Tells other members which boot of its data directory this process is.
+/// Registers the handler that tells other members which boot of its data directory this process is.
 pub(crate) fn answer(member: &Member) {
     // postcard cannot fail on numbers.
     let boot = postcard::to_stdvec(&member.core().group.file().boot).unwrap_or_default();
@@ -161,11 +161,10 @@ pub(crate) fn answer(member: &Member) {
     });
 }
 
-/// The address that this member has moved away from since its group last heard of it; none if it is where it
-/// was.
+/// The old address of this member if it has moved since its group last heard of it; `None` if it has not moved.
 ///
 /// # Errors
-/// [`StartError::RunsElsewhere`] when it still runs there: this directory is a copy.
+/// [`StartError::RunsElsewhere`] when the member still runs at its old address, so that this directory is a copy.
 pub(crate) async fn check(
     membership: &Membership,
     group: &Group,
@@ -224,16 +223,16 @@ pub(crate) async fn announce(member: WeakMember, old: String) {
             tracing::warn!("{reason}");
         }
         group.update_pending_move(reason);
-        // It holds the data directory.
+        // Drop the handles before sleeping, because they keep the data directory locked.
         drop((group, member));
         tokio::time::sleep(RETRY).await;
     }
 }
 
-/// Has the leader record this member's address. The leader does not know where this member is, and so has not
-/// called here: any member forwards the request.
+/// Has the leader record this member's new address. The leader cannot have called this member there yet, so the request
+/// goes to any member, which forwards it.
 async fn request_move(member: &Member, group: &Group) -> Result<(), Error> {
-    // Each start records its boot first.
+    // The boot is always set, because each start records it first.
     let Some(boot) = group.file().boot else {
         return Ok(());
     };
@@ -255,11 +254,11 @@ async fn request_move(member: &Member, group: &Group) -> Result<(), Error> {
     member.submit(request).await.map(drop)
 }
 
-/// Whether another process than this boot of member `id` answers at the address in `node`. The same process may
-/// be reached at both addresses.
+/// Whether a process of member `id` other than this boot answers at the address in `node`. The boots are compared
+/// because one process may be reachable at both addresses.
 async fn another_runs(group: &Group, id: MemberId, node: &MemberNode, boot: Option<Boot>) -> bool {
-    // Without the id: a founder of another group that is called by one takes it for a sign that it has lost
-    // its data (`eligibility.rs`).
+    // Call without naming the expected id: a lone founder of another group that is called by id concludes that it has
+    // lost its data, and stops (`eligibility.rs`).
     let link = Link::to(&node.addr).from(group);
     let Ok(there) = link.hello(ANSWERS_WITHIN).await else {
         return false;
@@ -272,7 +271,7 @@ async fn another_runs(group: &Group, id: MemberId, node: &MemberNode, boot: Opti
     answer.and_then(|answer| postcard::from_bytes(&answer).ok()) != Some(boot)
 }
 
-/// Why this member takes no part in the group yet.
+/// The message that says why a moved member takes no part in the group yet.
 fn pending_reason(group: &Group, old: &str, reason: &str) -> String {
     format!(
         "member {} has moved from {old} to {}, and the group does not know that yet: {reason}",

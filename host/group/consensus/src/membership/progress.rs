@@ -1,4 +1,4 @@
-//! Whether members are fit to vote: a voter that is down can block every write.
+//! Checks that members are up and caught up before they become voters: a voter that is down can block every write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,16 +17,16 @@ const FIT_TIMEOUT: Duration = Duration::from_secs(10);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(25);
 const POLL: Duration = Duration::from_millis(50);
 
-/// What the leader knows of a member.
+/// The replication progress of a member, as the leader sees it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Progress {
-    /// How long ago it last answered; none if it never did.
+    /// How long ago the member last answered the leader; `None` if it never did.
     heard: Option<Duration>,
-    /// Whether it answered recently enough.
+    /// Whether the member answered recently enough to count as up.
     is_active: bool,
-    /// How many entries it lacks.
+    /// How many log entries the member lacks.
     lag: u64,
-    /// The last entry that it has.
+    /// The index of the last entry that the member has.
     matched: u64,
 }
 
@@ -39,8 +39,8 @@ pub(crate) async fn wait_until_fit(
 ) -> Result<(), Error> {
     let present = &present.voter_ids().collect();
     let committed = core.store.applied().0.map_or(0, |id| id.index);
-    // Earlier answers do not count: the member may be gone, and a change that cannot be confirmed
-    // cannot be undone.
+    // Count only answers from now on: a member may have died since its last answer, and a change that cannot be
+    // confirmed cannot be undone.
     let asked = tokio::time::Instant::now();
     loop {
         let known = progress(core, asked.elapsed());
@@ -92,7 +92,7 @@ pub(crate) fn voters_heard_within(core: &Core, time: Duration) -> Vec<MemberId> 
     heard.into_iter().map(|(_, id)| id).collect()
 }
 
-/// Whether a majority of the voters answers this leader that does not include member `id`.
+/// Whether the voters that answer this leader form a majority even without member `id`.
 pub(crate) async fn has_majority_without(core: &Core, id: MemberId) -> bool {
     let voters: BTreeSet<MemberId> = core.effective_membership().voter_ids().collect();
     let asked = tokio::time::Instant::now();
@@ -111,7 +111,8 @@ pub(crate) async fn has_majority_without(core: &Core, id: MemberId) -> bool {
     }
 }
 
-/// All members as the leader sees them. One that did not answer `within` this time counts as down.
+/// The replication progress of all members, as the leader sees it. A member that did not answer `within` this time
+/// counts as down.
 fn progress(core: &Core, within: Duration) -> BTreeMap<MemberId, Progress> {
     let metrics = core.raft_metrics();
     let last = metrics.last_log_index.unwrap_or(0);
@@ -135,11 +136,12 @@ fn progress(core: &Core, within: Duration) -> BTreeMap<MemberId, Progress> {
     members.map(|(id, _)| (*id, progress_of(id))).collect()
 }
 
-/// The first member that would keep the change from being committed, or `wanted` from committing anything
-/// after it: a new one that is down or lacks an entry up to `committed`, or one that is down and leaves the others
-/// without a majority.
+/// The first member that would keep a change of the voters from being committed, or `wanted` from committing anything
+/// after it. That is a new voter that is down or lacks an entry up to `committed`, or any voter that is down and leaves
+/// the others without a majority.
 ///
-/// So a new voter has the entry that added it, without which it would take part in no election.
+/// Requiring all entries up to `committed` ensures that a new voter has the entry that added it, without which it would
+/// take part in no election.
 fn first_blocker(
     present: &BTreeSet<MemberId>,
     wanted: &BTreeSet<MemberId>,
@@ -191,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_voter_is_there_and_has_caught_up() {
+    fn a_new_voter_must_be_up_and_caught_up() {
         assert_eq!(stops(&[1], &[1, 2], &[FIT, FIT]), None);
         assert_eq!(stops(&[1], &[1, 2], &[FIT, GONE]), Some(2));
         assert_eq!(stops(&[1], &[1, 2], &[FIT, BEHIND]), Some(2));

@@ -1,4 +1,5 @@
-//! The registry of ids: every id that was ever given, and to which data directory. An id is never given to another one.
+//! The registry of member ids: every id that was ever assigned, and to which data directory. An id is never assigned to
+//! a second directory.
 //!
 //! Raft counts votes by id. An empty directory that starts with the id of a former voter would be counted
 //! as if it remembered what that voter had promised.
@@ -22,20 +23,21 @@ const PREFIX: &str = "members/";
 /// The data directory that an id was given to.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Registration {
-    /// None if the member was added before there were incarnations.
+    /// The identity of the data directory; `None` if the member was added by a release without incarnations.
     incarnation: Option<Incarnation>,
-    /// Whether the membership had the member when another one was changed. If it no longer has it, the
-    /// member was removed; a member that is not admitted yet may still be added.
+    /// Whether the member is known to have been in the membership, which is recorded when the membership changes. An
+    /// admitted member that is missing from the membership was removed; one that is not admitted yet may still be
+    /// added.
     #[serde(default)]
     admitted: bool,
-    /// What the leader knew of the member when it began to remove it. Of feature level 2.
+    /// The member's address and progress when the leader began to remove it. Stored from feature level 2 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     departure: Option<Departure>,
 }
 
 impl Document for Registration {}
 
-/// All ids that were ever given.
+/// The registrations of all member ids that were ever assigned.
 type Registrations = Vec<(MemberId, Stored<Registration>)>;
 
 /// Gives ids to data directories, and knows which members were removed.
@@ -88,7 +90,7 @@ impl<'a> Registry<'a> {
         }
     }
 
-    /// Records that these are members, and adds those that are not registered yet: a founder, and members
+    /// Marks all current members as admitted, and registers those that are not registered yet: a founder, and members
     /// from before there was a registry. Must run before the members in `leaving` are removed.
     pub(crate) async fn register_members(
         self,
@@ -118,8 +120,8 @@ impl<'a> Registry<'a> {
         Ok(())
     }
 
-    /// Whether the group has removed this member, as of what this one has applied. A member that lags does
-    /// not know it yet, and does not take new members for removed ones.
+    /// Whether the group has removed member `id`, according to the entries applied here. If this member lags, it may
+    /// not know of a removal yet, but it never mistakes a new member for a removed one.
     pub(crate) fn has_removed(self, id: MemberId) -> bool {
         if self.core.store.has_member(id) {
             return false;
@@ -130,18 +132,19 @@ impl<'a> Registry<'a> {
             decode::<Registration>(&key, &record.value)
                 .is_ok_and(|registration| registration.admitted)
         });
-        // Once more: it may have been added between the two.
+        // Check the membership again, because the member may have been added between the two reads.
         admitted && !self.core.store.has_member(id)
     }
 
-    /// What the leader knew of a removed member; none if an older release has removed it.
+    /// The address and progress of a removed member at its removal; `None` if an older release removed it.
     pub(crate) async fn departure_of(self, id: MemberId) -> Result<Option<Departure>, Error> {
         let registrations = self.registrations().await?;
         let registration = registrations.into_iter().find(|(known, _)| *known == id);
         Ok(registration.and_then(|(_, registration)| registration.document.departure))
     }
 
-    /// Boxed, like [`Self::registrations`]: the leader calls itself while it changes the membership.
+    /// Writes a registration. The future is boxed, like that of [`Self::registrations`], because the leader calls
+    /// itself recursively while it changes the membership.
     fn put(
         self,
         id: MemberId,

@@ -1,7 +1,7 @@
-//! A removed member that is added again.
+//! Checks whether a removed member may be added again.
 //!
-//! The same data directory with its log intact may rejoin. A copy of it may not: it lacks what the member has
-//! confirmed, or runs beside the original under the same id.
+//! The removed member's own data directory may rejoin if its log is intact. A copy of it may not: the copy lacks
+//! entries that the member has acknowledged, or runs beside the original under the same id.
 
 use std::time::Duration;
 
@@ -17,11 +17,11 @@ use crate::peers::{Link, RpcRequest};
 const TOPIC: &str = "returning";
 const ANSWERS_WITHIN: Duration = Duration::from_secs(5);
 
-/// What the leader knew of a member when it began to remove it.
+/// A member's address and progress when the leader began to remove it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Departure {
     addr: String,
-    /// The last committed entry that it had confirmed.
+    /// The last committed entry that the member had acknowledged.
     confirmed: u64,
 }
 
@@ -36,16 +36,16 @@ impl Departure {
     }
 }
 
-/// What a member says about its directory.
+/// What a returning member reports about its data directory, so that the leader can detect a copy.
 #[derive(Debug, Serialize, Deserialize)]
 struct DirectorySummary {
-    /// The boots that it has reported.
+    /// The boots that the directory has reported to the group.
     reported: Vec<Boot>,
-    /// The last entry of its log.
+    /// The index of the last entry in the member's log.
     last: u64,
 }
 
-/// Answers [`check`] from now on.
+/// Registers the handler that answers the requests of [`check`].
 pub(crate) fn answer(member: &Member) {
     member.answer_with(TOPIC, |member, _| {
         let directory = DirectorySummary {

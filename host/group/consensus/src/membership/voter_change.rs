@@ -1,7 +1,8 @@
 //! A change of the voters, from its decision to its end.
 //!
-//! It takes several log entries, and a handover if the leader is left out. It belongs to the leader, not to a request:
-//! what the membership does not tell of its goal is stored first, and every leader completes a change that it finds.
+//! A change of the voters takes several log entries, and a handover if the leader is left out. The leader owns the
+//! change, not the request: any part of the goal that the membership does not express is stored first, and every leader
+//! completes a change that it finds.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,13 +26,14 @@ use crate::upgrade::Feature;
 const KEY: &str = "voter-change";
 /// The pause before a step is tried again.
 const RETRY: Duration = Duration::from_millis(100);
-/// How often a step is tried while Raft refuses it: its leader's lease has lapsed, or the step before is not committed.
+/// How many times a step is tried while Raft refuses it, because the leader's lease has lapsed or the previous step is
+/// not committed.
 const ATTEMPTS: u32 = 100;
-/// A leader that hands over asks its successor to go on, and needs the answer while it is still a member. The successor
-/// waits this long before it goes on by itself.
+/// How long a new leader waits before it continues an unfinished change by itself. The previous leader asks it to
+/// continue, and needs the answer while it is still a member.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// The goal of a change.
+/// The goal of a change of the voters: who votes afterwards, and who leaves the group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Goal {
     pub voters: BTreeSet<MemberId>,
@@ -43,7 +45,7 @@ impl Document for Goal {}
 
 #[derive(Debug, PartialEq, Eq)]
 enum VoterStep {
-    /// Makes these the voters. With `retain`, former voters become learners.
+    /// Makes `voters` the voters. With `retain`, former voters become learners.
     SetVoters {
         voters: BTreeSet<MemberId>,
         retain: bool,
@@ -53,8 +55,8 @@ enum VoterStep {
 }
 
 impl Goal {
-    /// Where the group is going: to the stored goal, or to the last set of voters. A goal with unknown ids comes from
-    /// before a recovery or a restore.
+    /// The group's current goal: the stored one, or else the last set of voters. A stored goal with unknown ids is
+    /// ignored, because it comes from before a recovery or a restore.
     fn of(membership: &Membership, stored: Option<Self>) -> Self {
         let is_member = |id: &MemberId| membership.get_node(id).is_some();
         let stored = stored.filter(|goal| goal.voters.iter().all(is_member));
@@ -66,11 +68,11 @@ impl Goal {
         goal
     }
 
-    /// What `leader` does next; none at the goal.
+    /// The next step that `leader` takes towards the goal; `None` if the goal is reached.
     fn next_step(&self, membership: &Membership, leader: MemberId) -> Option<VoterStep> {
         let present: BTreeSet<MemberId> = membership.voter_ids().collect();
         let mut voters = self.voters.clone();
-        // A leader that is left out would not hear how its last writes end.
+        // Hand over before the leader is left out of the voters, or it would not learn the outcome of its last writes.
         if voters.insert(leader) && !self.voters.is_disjoint(&present) {
             return Some(VoterStep::HandOver);
         }
@@ -89,17 +91,17 @@ pub(crate) struct VoterChange<'a> {
     member: &'a Member,
     permit: ChangePermit<'a>,
     pub membership: Membership,
-    /// At first that of a change which is under way, or the present voters.
+    /// The goal of the change. It starts as that of an unfinished change, or else as the present voters.
     pub goal: Goal,
     /// The revision of the stored goal; zero without one.
     stored: Revision,
 }
 
 impl<'a> VoterChange<'a> {
-    /// Waits for the permit to change the membership, and reads what is under way.
+    /// Waits for the permit to change the membership, and reads the goal of any unfinished change.
     pub(crate) async fn begin(member: &'a Member) -> Result<Self, Error> {
-        // A new leader may not have applied the goal yet. Without a majority, the check of the voters names who is
-        // missing.
+        // Catch up first, because a new leader may not have applied the stored goal yet. Ignore an error: without a
+        // majority, the later check of the voters names the missing member.
         let _ = member.catch_up(Consistency::Linearizable).await;
         let permit = member.membership().acquire_permit().await?;
         let (_, membership) = member.membership().current_membership().await?;
@@ -110,7 +112,8 @@ impl<'a> VoterChange<'a> {
         Ok(Self { member, permit, goal: Goal::of(&membership, goal), membership, stored })
     }
 
-    /// Checks the goal, records it, and goes there. If it leaves this member out, that ends with a handover.
+    /// Checks the goal, stores it, and changes the membership until it is reached. If the goal leaves this member out,
+    /// this ends with a handover.
     ///
     /// # Errors
     /// [`Error::EmptyMembership`], [`Error::NotMembers`] and [`Error::NotFit`]: then nothing was changed.
@@ -126,7 +129,8 @@ impl<'a> VoterChange<'a> {
         }
         if goal.next_step(&self.membership, member.id()).is_some() {
             progress::wait_until_fit(member.core(), &self.membership, &goal.voters).await?;
-            // A joint membership tells the rest.
+            // The goal must be stored only if members leave or this leader is left out. A joint membership expresses
+            // any other goal.
             let takes_more = !goal.leaving.is_empty() || !goal.voters.contains(&member.id());
             if takes_more {
                 let (registry, leaving) = (member.registry(), &goal.leaving);
@@ -142,7 +146,8 @@ impl<'a> VoterChange<'a> {
         self.advance().await
     }
 
-    /// Adds learners. A goal that is reached is deleted first: it may name one of them as leaving.
+    /// Adds learners. A stored goal that has been reached is deleted first, because it may name one of the learners as
+    /// leaving.
     pub(crate) async fn add_learner(
         self,
         add: ChangeMembers<MemberId, MemberNode>,
@@ -188,7 +193,7 @@ impl<'a> VoterChange<'a> {
                 Err(error) => return Err(error),
             }
         }
-        // The last entry may be another leader's, and not committed yet.
+        // Wait for the last membership entry, which may come from another leader and not be committed yet.
         let (last, _) = manager.current_membership().await?;
         member.core().wait_applied(last.index).await?;
         if let Err(error) = self.forget().await {
@@ -207,7 +212,8 @@ impl<'a> VoterChange<'a> {
         Ok(())
     }
 
-    /// Completes a change that nobody else is making. One whose voters are no longer fit is called off where it stands.
+    /// Completes an unfinished change of the voters that no request is driving. If its voters are down or lag, the
+    /// change is cancelled at its current step.
     async fn complete(member: &'a Member) -> Result<(), Error> {
         let mut change = Self::begin(member).await?;
         if change.goal.next_step(&change.membership, member.id()).is_some() {
@@ -223,7 +229,7 @@ impl<'a> VoterChange<'a> {
     }
 }
 
-/// Completes the changes that this member finds while it leads.
+/// Completes any unfinished change of the voters that this member finds while it leads.
 pub(crate) async fn follow(member: WeakMember) {
     while let Some(member) = member.running() {
         let mut server = member.core().raft.server_metrics();
@@ -304,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_goal_of_this_group_a_joint_membership_ends_and_nobody_leaves() {
+    fn a_missing_or_foreign_goal_ends_a_joint_membership_and_removes_nobody() {
         let joint = membership(&[&[1, 2, 3], &[1, 2]], &[1, 2, 3]);
         for stored in [None, Some(goal(&[4, 5, 6], &[1, 2, 3]))] {
             let found = Goal::of(&joint, stored);

@@ -1,4 +1,5 @@
-//! When the leader committed what: how long a member has lacked an entry tells more than how many it lacks.
+//! Records when the leader committed its entries, to measure a member's lag in time. That says more than the number of
+//! entries that it lacks.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -6,10 +7,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// With one sample a second, a lag of up to ten minutes is told exactly.
+/// The most samples that are kept. With one sample a second, they measure a lag of up to ten minutes exactly.
 const MAX_SAMPLES: usize = 600;
 
-/// The last committed entry at some moments, oldest first.
+/// Samples of the commit index with their times, oldest first.
 #[derive(Default)]
 pub(crate) struct CommitTimes(Mutex<VecDeque<(u64, Instant)>>);
 

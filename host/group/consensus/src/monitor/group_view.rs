@@ -1,4 +1,4 @@
-//! The group as one member sees it, for those who judge its health.
+//! The group as one member sees it, for health checks.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub struct GroupView {
     pub leader: Option<MemberId>,
     /// The Raft term.
     pub term: u64,
-    /// All members, by id. Without this one if it was removed.
+    /// All members, ordered by id. The viewing member is missing if it was removed.
     pub members: Vec<MemberView>,
     /// The voters. There is more than one set during a membership change; each then needs its own majority.
     pub voters: Vec<BTreeSet<MemberId>>,
@@ -28,22 +28,24 @@ pub struct GroupView {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberView {
     pub id: MemberId,
-    /// Where it is reached.
+    /// The `host:port` at which the member is reached.
     pub address: String,
-    /// How long ago it answered the leader, in milliseconds. None if it never did, and in the view of any
+    /// How long ago the member last answered the leader, in milliseconds. None if it never did, and in the view of any
     /// member but the leader.
     pub heard_ms: Option<u64>,
-    /// How many log entries it lacks. None in the view of any member but the leader.
+    /// How many log entries the member lacks. None in the view of any member but the leader.
     #[serde(default)]
     pub lag: Option<u64>,
-    /// The shortest round trip from the leader during the last minute, in microseconds. None until it is known,
-    /// and in the view of any member but the leader.
+    /// The shortest round trip from the leader to the member during the last minute, in microseconds. None until it is
+    /// known, and in the view of any member but the leader.
     #[serde(default)]
     pub round_trip_us: Option<u64>,
-    /// For how long it has lacked a committed entry, in milliseconds. None in the view of any member but the leader.
+    /// For how long the member has lacked a committed entry, in milliseconds. None in the view of any member but the
+    /// leader.
     #[serde(default)]
     pub behind_ms: Option<u64>,
-    /// How many bytes reach it from the leader in a second. None unless much data was sent there lately.
+    /// The transfer rate from the leader to the member, in bytes per second. None unless much data was sent there
+    /// lately.
     #[serde(default)]
     pub bytes_per_second: Option<u64>,
 }

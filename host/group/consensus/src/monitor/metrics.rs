@@ -15,10 +15,10 @@ use crate::member::Member;
 /// Nanoseconds since the epoch.
 type Moment = u64;
 
-/// What `/metrics` shows inside `"Ok"`. Moments are nanoseconds since the epoch.
+/// The state of Raft, as `/metrics` shows it inside `"Ok"`. Times are in nanoseconds since the Unix epoch.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct MetricsView {
-    /// `{"Ok": null}`, or the error that has stopped Raft in `Err`.
+    /// Whether Raft is running: `{"Ok": null}`, or the error that has stopped it under `Err`.
     #[schemars(with = "serde_json::Map<String, serde_json::Value>")]
     running_state: Result<(), Fatal<TypeConfig>>,
     id: MemberId,

@@ -68,9 +68,8 @@ pub(crate) async fn follow_leadership(
     }
 }
 
-/// Lets this member campaign only while the membership has this data directory as a voter, here.
-/// Also follows the other members to new addresses, and records these, to find them if the checkpoint is ever
-/// lost.
+/// Applies a new membership: lets this member campaign only while it is a voter with this data directory and address,
+/// follows the other members to new addresses, and saves their addresses in case the checkpoint is ever lost.
 fn follow_membership(raft: &Raft, group: &Group, links: &Peers) {
     let metrics = raft.server_metrics().borrow_watched().clone();
     let membership = metrics.membership_config.membership();
@@ -85,7 +84,7 @@ fn follow_membership(raft: &Raft, group: &Group, links: &Peers) {
         group.clear_pending_move();
     }
     raft.runtime_config().elect(may_campaign(membership, group));
-    // A leader without other members has nothing to time.
+    // Switch Raft's timer off for a leader without other members, which needs no heartbeats or elections.
     let needs_ticks = metrics.state != ServerState::Leader || membership.nodes().count() > 1;
     raft.runtime_config().tick(needs_ticks || membership != committed);
     let peers: BTreeMap<MemberId, String> = membership
@@ -94,14 +93,15 @@ fn follow_membership(raft: &Raft, group: &Group, links: &Peers) {
         .map(|(id, node)| (*id, node.addr.clone()))
         .collect();
     let is_member = node.is_some();
-    // A member that catches up reads memberships from before it was added.
+    // Only a member that was admitted can be removed: one that catches up also reads memberships from before it was
+    // added.
     let removed = group.file().admitted && !is_member;
     group.set_excluded_by(removed.then(|| addresses(membership)));
     let written = group.update(|file| {
         file.alone &= peers.is_empty();
         file.admitted |= is_member;
         file.peers = peers;
-        // From now on the membership says it.
+        // Forget each address given by the operator once the committed membership has it.
         let is_elsewhere = |id: &MemberId, addr: &String| {
             let node = committed.get_node(id);
             node.is_some_and(|node| node.addr != *addr)
@@ -145,7 +145,7 @@ async fn core_ended(raft: &Raft) -> Message {
     }
 }
 
-/// Sets the gauges.
+/// Keeps the Prometheus gauges of Raft and the store up to date.
 pub(crate) async fn follow_core(member: WeakMember) {
     let mut was_led = false;
     while let Some(member) = member.running() {

@@ -1,4 +1,4 @@
-//! How long other work keeps the Raft core from its thread: a timer on the same runtime notes how late it is.
+//! Measures how long other work keeps the Raft core off its thread, by how late a timer on the same runtime fires.
 
 use std::time::Duration;
 
@@ -7,7 +7,8 @@ use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-/// The gauge shows the longest pause of this period and of the one before, so that each scrape of a minute sees it.
+/// The gauge shows the longest pause of the current and the previous period, so that a scrape once a minute sees every
+/// pause.
 const PERIOD: Duration = Duration::from_secs(60);
 /// The timer's interval while the runtime has work, and while it has hardly any.
 const BUSY: Duration = Duration::from_millis(10);
@@ -29,7 +30,8 @@ pub(crate) async fn measure(longest: Gauge, stop: CancellationToken) {
         }
         pauses[1] = pauses[1].max(began.elapsed().saturating_sub(interval));
         longest.set(pauses[0].max(pauses[1]).as_secs_f64());
-        // A worker reports its time when it parks, so one that never does seems idle, and is late.
+        // A late timer also counts as busy: a Tokio worker reports its busy time only when it parks, so one that never
+        // parks looks idle.
         let is_busy = worked() - before > interval / 10 || began.elapsed() > interval + BUSY;
         interval = if is_busy { BUSY } else { IDLE };
     }

@@ -10,13 +10,13 @@ use tokio::time::Instant;
 
 use crate::member::{Member, WeakMember};
 
-/// How often each member is asked.
+/// How often the round trip to each member is measured.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long an answer may take.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// The latest measurements count: those of about a minute.
+/// How many of the latest measurements are kept: those of about a minute.
 const MAX_SAMPLES: usize = 60;
-/// Fewer measurements say little. The first one may include the time to connect.
+/// The fewest measurements from which a round trip is reported. The first one may include the time to connect.
 const ENOUGH: usize = 5;
 
 /// The latest round trips to each member.
@@ -42,7 +42,7 @@ impl RoundTrips {
     }
 }
 
-/// Measures while this member leads, and records what is committed.
+/// While this member leads, measures the round trips to the others and samples the commit index.
 pub(crate) async fn measure(member: WeakMember) {
     while let Some(member) = member.running() {
         if member.core().leadership.borrow().is_self {
@@ -61,12 +61,13 @@ pub(crate) async fn measure(member: WeakMember) {
     }
 }
 
-/// Asks each other member for its identity, which it knows without its disk or the Raft core.
+/// Times a request for its identity to each other member, which answers without its disk or its Raft core.
 async fn ask_all(member: &Member) {
     let links = member.core().links();
     let asked = links.iter().map(|(id, link)| async move {
         let began = Instant::now();
-        // Behind data, a round trip says nothing about the distance.
+        // Discard the sample if the link is transferring data: queued behind that, a round trip says nothing about the
+        // distance.
         if link.hello(TIMEOUT).await.is_ok() && !link.is_transferring() {
             member.0.round_trips.add(*id, began.elapsed());
         }

@@ -18,12 +18,12 @@ pub struct Founding {
     dir: DataDir,
 }
 
-/// A group that its first member has not started yet.
+/// A newly founded group whose first member has not started yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Founded {
     /// The first member's id.
     pub id: MemberId,
-    /// Its certificate authority, by which clients know all its members.
+    /// The fingerprint of the group's certificate authority, by which clients authenticate all its members.
     pub authority: Fingerprint,
 }
 
@@ -37,10 +37,10 @@ pub fn holds_member(data: &Path) -> Result<bool, StartError> {
 }
 
 impl Founding {
-    /// Creates the directory if it does not exist, and holds it.
+    /// Creates the data directory if it does not exist, and locks it.
     ///
     /// # Errors
-    /// If it belongs to a member already, or to a running daemon.
+    /// If the directory already belongs to a member, or a running daemon holds it.
     pub fn begin(data: &Path) -> Result<Self, StartError> {
         let dir = DataDir::open(data)?;
         match dir.read_member()? {
@@ -49,12 +49,12 @@ impl Founding {
         }
     }
 
-    /// The directory. What must be there when the first member starts can be written now.
+    /// The path of the data directory, into which the caller can write files that the first member needs at its start.
     pub fn path(&self) -> &Path {
         self.dir.path()
     }
 
-    /// Founds the group. Up to the last step of this, the directory counts as empty.
+    /// Founds the group. The directory counts as empty until the last step has succeeded.
     ///
     /// # Errors
     /// If the directory cannot be written.
@@ -64,8 +64,8 @@ impl Founding {
     }
 }
 
-/// Draws the identity, the key and the certificate authority of a new group, and makes the directory its first
-/// member. The authority waits there until the group has a leader, which puts it into the store.
+/// Generates the id, the key and the certificate authority of a new group, and makes the directory its first member.
+/// The authority stays in the directory until the group has a leader, which puts it into the store.
 pub(crate) fn found_in(
     dir: &DataDir,
     id: Option<MemberId>,
@@ -79,7 +79,7 @@ pub(crate) fn found_in(
     file.alone = true;
     dir.write_key(&key)?;
     dir.tls()?.write_founded(&authorities)?;
-    // Last, because this makes the directory a member's.
+    // Write `member.json` last, because it makes the directory a member's.
     dir.write_member(&file)?;
     Ok((file, key, authorities.signing))
 }

@@ -1,7 +1,7 @@
 //! Recovery of a group that has lost its majority for good: one stopped directory becomes a new group.
 //!
-//! Everything in the directory's log is applied to its checkpoint, which then has this member as the only one. The
-//! new group has another id, so that a member of the old group that comes back is refused and does not interfere.
+//! Recovery applies the directory's whole log to its checkpoint, and makes this member the only one. The new group has
+//! another id, so that a member of the old group that comes back is refused and does not interfere.
 
 use std::fmt;
 use std::path::Path;
@@ -29,7 +29,7 @@ pub struct Recovery {
     vote: Option<Vote>,
     last: LogId,
     committed: Option<LogId>,
-    /// With every entry of the log, committed or not.
+    /// The state after applying every entry of the log, committed or not.
     state: State,
 }
 
@@ -86,8 +86,8 @@ impl Recovery {
         })?;
         let cluster = ClusterId::random();
         let group = NewGroup::found(&self.dir, cluster, &self.dir.read_key()?)?;
-        // The new identity first. With it the member reaches nobody of the old group, and it can do nothing
-        // before it has the checkpoint below.
+        // Write the new group id first. With it, the member can reach no member of the old group, and it can do nothing
+        // before it has the checkpoint written below.
         self.file.cluster = Some(cluster);
         self.file.founding = false;
         self.file.alone = false;
@@ -114,7 +114,7 @@ impl Recovery {
         Ok(group)
     }
 
-    /// The first entry of the last leader, as far back as the log reaches.
+    /// The index of the first entry of the last leader, as far back as the log reaches.
     fn last_term_begins(&self) -> u64 {
         let leader = self.last.committed_leader_id();
         let is_of_leader = |index| {
@@ -132,7 +132,7 @@ impl Recovery {
         to
     }
 
-    /// Which directory to take.
+    /// The advice for the operator on which directory to recover from.
     fn advice(&self) -> String {
         let Some(divergence) = &self.file.divergence else {
             return "Run this without --yes on each directory that is left, and take the one whose log ends last: \
@@ -239,13 +239,13 @@ mod tests {
     use crate::testing::{start, start_ready};
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_change_whose_new_voter_died_right_then_can_be_taken_back() {
+    async fn recovery_takes_back_a_voter_change_that_was_never_confirmed() {
         let data = tempfile::tempdir().unwrap();
         let member = start_ready(data.path()).await;
         member.txn(Txn::new().put(Space::User, "kept", "yes")).await.unwrap();
         member.lifecycle().shutdown().await.unwrap();
         drop(member);
-        // The last thing in the log: member 2 becomes a voter, which it never confirmed.
+        // Append a last entry that makes member 2 a voter, which that member never confirmed.
         let mut stuck = Recovery::examine(data.path()).await.unwrap();
         let mut nodes: BTreeMap<_, _> =
             stuck.state.membership.membership().nodes().map(|(id, it)| (*id, it.clone())).collect();
@@ -256,7 +256,7 @@ mod tests {
             payload: Payload::Membership(joint),
         };
         stuck.log.append([entry], IOFlushed::noop()).await.unwrap();
-        // Saving a vote waits for the disk.
+        // Save the vote to flush the log, because saving a vote waits for the disk.
         let vote = stuck.log.vote().unwrap();
         stuck.log.save_vote(&vote).await.unwrap();
         drop(stuck);

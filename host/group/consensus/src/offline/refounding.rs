@@ -15,20 +15,20 @@ use crate::certificates::authorities::Authorities;
 use crate::directory::DataDir;
 use crate::error::StartError;
 
-/// How far the revisions of the new group are ahead. The old group may have gone on without this data, and a client
-/// that remembers a revision from that time must not take another change for it.
+/// How far the revisions of a recovered or restored group are ahead of the old group's. The old group may have
+/// continued beyond this data, and its revisions, which clients may remember, must not be reused.
 pub(crate) const AHEAD: u64 = 1 << 24;
 
-/// A group that has taken the place of another one, and that its member has not started yet.
+/// A group that replaces another after a recovery or a restore. Its member has not started yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewGroup {
     pub id: String,
-    /// Its certificate authority, by which clients know all its members.
+    /// The fingerprint of the group's certificate authority, by which clients authenticate all its members.
     pub authority: Fingerprint,
 }
 
 impl NewGroup {
-    /// Founds the group's authority. It waits in the directory until the group has a leader.
+    /// Creates the new group's certificate authority, which stays in the directory until the group has a leader.
     pub(crate) fn found(
         dir: &DataDir,
         cluster: ClusterId,
@@ -40,8 +40,8 @@ impl NewGroup {
     }
 }
 
-/// Makes `state` the checkpoint of a group of one, far ahead of the old group's `revision`. When the member starts,
-/// its log goes on from there, as it does after a snapshot.
+/// Makes `state` the checkpoint of a group of one, far ahead of the old group's `revision`. When the member starts, its
+/// log continues from there, as it does after a snapshot.
 pub(crate) fn write_state(
     dir: &DataDir,
     mut state: State,

@@ -1,7 +1,7 @@
-//! Telling a stopped member where all members of its group have moved to.
+//! Tells a stopped member the new addresses of the members of its group.
 //!
-//! A group takes a member's new address from a majority ([`crate::membership::moving`]). If a majority has moved at
-//! once, its members find one another only after the operator has told each of them where they all are.
+//! A group needs a majority to record a member's new address ([`crate::membership::moving`]). If a majority has moved
+//! at once, its members find one another only after the operator has given each of them all new addresses.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,8 +12,8 @@ use portolan_store::MemberId;
 use crate::directory::{DataDir, MemberFile};
 use crate::error::StartError;
 
-/// New addresses for the stopped directory of a member, which stays locked until this is dropped. They replace
-/// those of the membership until the group itself has recorded them.
+/// New member addresses for the directory of a stopped member. They override those in the membership until the group
+/// itself has recorded them. The directory stays locked until this is dropped.
 pub struct Relocation {
     dir: DataDir,
     file: MemberFile,
@@ -36,7 +36,7 @@ impl Relocation {
         Ok(Self { dir, file })
     }
 
-    /// Records the addresses.
+    /// Writes the new addresses to `member.json`.
     ///
     /// # Errors
     /// When the directory cannot be written.

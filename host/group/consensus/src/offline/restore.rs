@@ -1,8 +1,8 @@
-//! A new group that begins with the data of another one.
+//! Restores a backup: founds a new group that begins with the data of another one.
 //!
-//! Its first member gets a data directory with a checkpoint and an empty log. The log goes on after the
-//! checkpoint's revision when the member starts, as it does after a snapshot. The new group has an id of its
-//! own, so members of the old one that come back are refused and do not interfere.
+//! The restored group's first member gets a data directory with a checkpoint and an empty log. When the member starts,
+//! the log continues after the checkpoint's revision, as it does after a snapshot. The new group has its own id, so
+//! members of the old group that come back are refused and do not interfere.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -19,11 +19,11 @@ use crate::offline::refounding::{self, NewGroup};
 use crate::upgrade::features::{self, FeatureLevel};
 use crate::upgrade::versions::Versions;
 
-/// What the store knows of the old group's members, by the beginnings of its keys in the space `system`. The
-/// new group has other members, certificates and keys.
+/// The key prefixes in the space `system` that describe the old group's members, certificates and cluster keys. These
+/// rows are not restored, because the new group has its own.
 const OF_MEMBERS: [&str; 4] = ["members/", "runs/", "tls/", "cluster-key"];
 
-/// What a file system itself puts into an empty directory.
+/// The directory entries that do not count as data when checking that a directory is empty.
 const NO_DATA: [&str; 2] = ["LOCK", "lost+found"];
 
 /// The data of a group that is about to be founded.
@@ -33,7 +33,7 @@ pub struct Restoration {
 }
 
 impl Restoration {
-    /// Whether the new group takes over a row: not if it is about the old group's members.
+    /// Whether a row is restored into the new group. Rows about the old group's members are not.
     pub fn keeps(space: Space, key: &str) -> bool {
         space != Space::System || !OF_MEMBERS.iter().any(|prefix| key.starts_with(prefix))
     }
@@ -45,12 +45,12 @@ impl Restoration {
         }
     }
 
-    /// The rest of each key that begins with `prefix`.
+    /// The keys that begin with `prefix`, without the prefix.
     pub fn names(&self, space: Space, prefix: &str) -> Vec<String> {
         self.state.list(space, prefix).map(|it| it.key[prefix.len()..].to_owned()).collect()
     }
 
-    /// Stores a document. One that replaces another keeps its revisions.
+    /// Stores a document. If it replaces another, it keeps that document's revisions.
     pub fn put<D: Document>(&mut self, space: Space, key: &str, document: &D) {
         let before = self.state.get(space, key).map(|it| (it.created, it.modified));
         let (created, modified) = before.unwrap_or((Revision(1), Revision(1)));
@@ -66,7 +66,8 @@ impl Restoration {
         self.state.set(space, key.into(), None);
     }
 
-    /// Changes each document below `prefix`. One that cannot be read stays as it is, and the group does not act on it.
+    /// Changes each document below `prefix`. An unreadable document stays as it is; the group does not act on such a
+    /// document.
     pub fn update<D: Document>(&mut self, space: Space, prefix: &str, change: impl Fn(&mut D)) {
         for (key, record) in Vec::from_iter(self.state.range(space, prefix, "")) {
             if let Ok(mut document) = decode::<D>(&key, &record.value) {
@@ -76,7 +77,8 @@ impl Restoration {
         }
     }
 
-    /// Gives the group the feature level of this release, so that no earlier one overlooks what was changed here.
+    /// Raises the new group to the feature level of this release, so that no older release can run it and miss the
+    /// changes made during the restore.
     ///
     /// # Errors
     /// [`StartError::TooOld`] if the `backup` has a later level, whose fields a change would drop.
@@ -87,12 +89,12 @@ impl Restoration {
         Ok(())
     }
 
-    /// The rows so far.
+    /// The rows that have been restored so far.
     pub fn state(&self) -> &State {
         &self.state
     }
 
-    /// The number of rows so far.
+    /// The number of rows that have been restored so far.
     pub fn rows(&self) -> u64 {
         self.state.rows()
     }
@@ -100,7 +102,7 @@ impl Restoration {
     /// Checks that a directory can become the data directory of a new group. Changes nothing.
     ///
     /// # Errors
-    /// [`StartError::NotEmpty`], or when it cannot be read.
+    /// [`StartError::NotEmpty`], or an I/O error when the directory cannot be read.
     pub fn check_empty(data: &Path) -> Result<(), StartError> {
         let read = |error| StartError::io("read", data)(error);
         let entries = match std::fs::read_dir(data) {
@@ -120,8 +122,8 @@ impl Restoration {
     /// `revision` is that of the data. `add_files` writes whatever else the member needs.
     ///
     /// # Errors
-    /// When the directory is not empty or cannot be written. What was begun must be removed before the next
-    /// attempt.
+    /// When the directory is not empty or cannot be written. Files from a failed attempt must be removed before the
+    /// next one.
     pub fn found(
         self,
         data: &Path,
@@ -141,7 +143,7 @@ impl Restoration {
         let cluster = ClusterId::random();
         let group = NewGroup::found(&dir, cluster, key)?;
         add_files().map_err(StartError::io("write", data))?;
-        // Last: without this file the directory belongs to no member.
+        // Write `member.json` last: without it, the directory belongs to no member.
         dir.write_member(&MemberFile::new(id, incarnation, Some(cluster)))?;
         Ok(group)
     }
@@ -174,7 +176,7 @@ mod tests {
         let (data, revision) = (new.path(), contents.revision());
         let group =
             restoration.found(data, 1, "127.0.0.1:21001", revision, &key, || Ok(())).unwrap();
-        // The member keeps everything over a restart, with whatever its log holds by then.
+        // The data must survive a restart, whatever the member's log holds by then.
         for round in 0..2 {
             let member = start_ready(data).await;
             assert_eq!(member.group_id().as_ref(), Some(&group.id));
@@ -190,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn what_belongs_to_the_old_members_stays_behind() {
+    fn rows_about_the_old_members_are_not_restored() {
         let mut restoration = Restoration::default();
         let record = Record { value: "x".into(), created: Revision(1), modified: Revision(1) };
         for (space, key) in [

@@ -1,4 +1,4 @@
-//! The hosts in addresses of members.
+//! Parses and normalises the hosts in members' addresses.
 
 use std::net::IpAddr;
 
@@ -9,7 +9,7 @@ pub(crate) fn host(addr: &str) -> String {
     spelled(bare.unwrap_or(host))
 }
 
-/// A host in one spelling: an IPv6 address has several.
+/// Normalises a host: a name to lower case, and an IP address to its canonical form.
 pub(crate) fn spelled(host: &str) -> String {
     match host.parse::<IpAddr>() {
         Ok(ip) => ip.to_string(),
@@ -17,11 +17,11 @@ pub(crate) fn spelled(host: &str) -> String {
     }
 }
 
-/// Whether an address leads to this machine, so that nobody else can listen. A name never counts as one,
-/// except `localhost`: others may resolve it to another address.
+/// Whether an address is a loopback address, whose traffic no other machine can see. No host name counts except
+/// `localhost`, because others may resolve a name to another address.
 pub(crate) fn is_loopback(addr: &str) -> bool {
     let host = host(addr);
-    // `127.1` is short for 127.0.0.1, and no name consists of numbers.
+    // `127.1` is short for 127.0.0.1. It cannot be a host name, because no name consists only of numbers.
     let is_short =
         || host.starts_with("127.") && host.chars().all(|c| matches!(c, '0'..='9' | '.'));
     host == "localhost"

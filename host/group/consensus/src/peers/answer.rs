@@ -1,4 +1,4 @@
-//! What a reply frame carries: an answer, or an error.
+//! Encodes the body of a reply frame: an answer, or an error.
 
 use bytes::Bytes;
 use portolan_types::Message;
@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
 
-/// An error on its way to another member. That member may be of an older release and not know the error, so its
-/// sentence comes with it.
+/// An error as it is sent to another member. Its text is included, because that member may run an older release that
+/// does not know the error.
 #[derive(Serialize, Deserialize)]
 struct WireError {
     sentence: String,
-    /// The error in postcard.
+    /// The error, encoded with postcard.
     error: Vec<u8>,
 }
 
-/// The body of a reply.
+/// Encodes an answer or an error as the body of a reply.
 pub(crate) fn encode<T: Serialize>(answer: Result<T, Error>) -> Bytes {
     let answer = answer.map_err(|error| WireError {
         sentence: error.to_string(),

@@ -20,16 +20,17 @@ use super::message::{Hello, HelloReply, PeerRequest};
 use crate::transport::wire::{self, FRAGMENTS_SINCE};
 use crate::transport::{Direction, Frame, NOT_AGREED, Part};
 
-/// Once so many bytes of requests wait for replies, all but the shortest wait for the window, like one long frame.
+/// Once requests of this many bytes in total are waiting for replies, all but the shortest further requests wait for
+/// the send window, like one long frame.
 const CROWDED: usize = 128 << 10;
-/// The shortest: heartbeats and votes are far below this.
+/// Requests up to this size never wait for the send window. Heartbeats and votes are far smaller.
 const NEVER_PACED: usize = 512;
-/// The kind of a frame that only measures the link. No message has it.
+/// The frame kind for padding, which is sent only to measure the link. No message has this kind.
 const PADDING: u8 = 0;
 
 pub(super) struct Connection {
     pub addr: String,
-    /// What it was opened with; none in clear.
+    /// The TLS credentials that the connection was opened with; `None` for plaintext.
     pub tls: Option<Arc<MemberTls>>,
     pub wire: wire::Sender,
     /// After a request has timed out, the connection is closed if it has been silent for this long.
@@ -62,7 +63,7 @@ impl Connection {
             reader: Mutex::new(None),
         });
         let reader = {
-            // Weak, so that dropping the link closes its connection.
+            // The reader holds a weak reference, so that dropping the link closes its connection.
             let connection = Arc::downgrade(&connection);
             tokio::spawn(async move {
                 while let Ok(Some(frame)) = frames.next().await {
@@ -80,7 +81,7 @@ impl Connection {
         connection
     }
 
-    /// Introduces the caller, and takes over the protocol that the other member names.
+    /// Sends the `Hello` that introduces the caller, and adopts the protocol version that the other member names.
     pub(super) async fn greet(
         &self,
         hello: &Hello,
@@ -103,7 +104,7 @@ impl Connection {
     ) -> Result<M::Reply, LinkError> {
         let mut body = postcard::to_stdvec(message)
             .map_err(|error| self.not_sent(&Message::verbatim(error)))?;
-        // Members that know no traces ignore what follows a message.
+        // Append the trace context. Members without tracing ignore bytes that follow a message.
         body.extend(portolan_trace::traceparent().unwrap_or_default().bytes());
         let reply = self.exchange(M::KIND, body.into(), deadline).await?;
         match answer::decode(&reply.body) {
@@ -112,10 +113,11 @@ impl Connection {
         }
     }
 
-    /// Sends bytes without a meaning, so that the rate is measured. Only fragments can be measured.
+    /// Sends padding bytes to measure the link's rate. Does nothing if the protocol has no fragments, because only
+    /// those can be measured.
     pub(super) async fn pad(&self, bytes: usize, deadline: Instant) {
         if self.protocol.load(Ordering::Relaxed) >= FRAGMENTS_SINCE {
-            // The reply is that there is no such message.
+            // Ignore the reply, which is always an "unknown message" error.
             let _ = self.exchange(PADDING, vec![0; bytes].into(), deadline).await;
         }
     }
@@ -160,7 +162,7 @@ impl Connection {
             if let Ok(reply) = timeout_at(deadline, &mut answer).await {
                 return reply.map_err(|_| self.broken());
             }
-            // A request that has arrived meanwhile gets its full time.
+            // If the request has only just finished its transfer, restart the timeout for its reply.
             let is_carried = self.wire.carries(id);
             let goes_on = match is_carried {
                 true => self.wire.is_transferring(),
@@ -192,7 +194,8 @@ impl Connection {
         }
     }
 
-    /// The error of a request without a reply. A transfer outlives it: a new connection would start from the beginning.
+    /// The error for a request that timed out. Also closes a silent connection, unless a transfer is in progress, which
+    /// a new connection would have to restart.
     fn timed_out(&self, started: Instant) -> LinkError {
         if self.wire.silence() > self.silence && !self.wire.is_transferring() {
             self.close();
@@ -244,7 +247,7 @@ mod tests {
     use crate::error::Error;
     use crate::testing::start_ready;
 
-    /// A message that only the next release has.
+    /// A message that this release does not know, as a later release might send it.
     #[derive(Serialize, Deserialize)]
     struct Later;
 

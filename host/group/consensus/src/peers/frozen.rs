@@ -1,6 +1,7 @@
-//! Messages as each release has sent them: `tests/fixtures/<release>/frames.txt` has a name and a frame per line.
+//! Checks compatibility with the messages that each release has sent: `tests/fixtures/<release>/frames.txt` has a name
+//! and a frame per line.
 //!
-//! The sample of that name says what the frame means. It must be read as that while its protocol is spoken.
+//! Each recorded frame must decode to the sample of the same name, for as long as its protocol version is supported.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -31,7 +32,7 @@ const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixt
 struct Sample {
     name: String,
     frame: Frame,
-    /// Reads a body as this message, and writes it again.
+    /// Decodes a body as this sample's message type, and encodes it again.
     again: fn(&[u8]) -> Option<Bytes>,
 }
 
@@ -152,7 +153,7 @@ fn samples() -> Vec<Sample> {
         ("read index", Ok(ForwardReply::ReadIndex(2))),
         ("membership", Ok(ForwardReply::Membership(MembershipChange::new(at(2), membership())))),
         ("handed over", Ok(ForwardReply::HandedOver(2))),
-        // The position of an error counts, so the last one notices any change before it.
+        // Errors are encoded by their position in the enum, so a sample of a late variant detects any change before it.
         ("not initialised", Err(Error::NotInitialised { id: 2, addr: addr() })),
         ("not the leader", Err(Error::NotLeader { id: 2, leader: Some(1) })),
         ("removed", Err(Error::Removed { id: 2, members: vec![addr()] })),

@@ -21,12 +21,12 @@ use crate::transport::{PeerAddress, Rate, dial, within};
 
 /// A member that does not accept a connection within this time counts as down.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// A connection is not given up for a shorter silence.
+/// The shortest silence after which a connection may be closed.
 const MIN_SILENCE: Duration = Duration::from_secs(1);
-/// The longest that a member may work on a request while it answers others.
+/// The longest wait for the reply to a long-running request, while the member still answers other requests.
 const LONGEST_WORK: Duration = Duration::from_secs(30 * 60);
 
-/// Why a request has no reply.
+/// Why a request to another member failed.
 #[derive(Debug, Clone, thiserror::Error, ToMessage)]
 pub(crate) enum LinkError {
     /// The request certainly did not reach the member.
@@ -41,7 +41,7 @@ pub(crate) enum LinkError {
     #[error("{addr} did not answer within {ms} ms")]
     #[message("group-not-answer-within-ms")]
     Timeout { addr: String, ms: u64 },
-    /// The member's own error.
+    /// The member answered with an error.
     #[error("{0}")]
     Remote(Error),
 }
@@ -49,19 +49,19 @@ pub(crate) enum LinkError {
 /// A connection to one member.
 pub(crate) struct Link {
     address: Mutex<PeerAddress>,
-    /// Which member is expected there, and how this one introduces itself.
+    /// The greeting that introduces this member and names the member that it expects at the address.
     hello: Hello,
     connection: Mutex<Option<Arc<Connection>>>,
-    /// Held by the request that opens a connection.
+    /// The lock that a request holds while it opens the connection.
     opening: tokio::sync::Mutex<()>,
-    /// Why the member there refuses this one, or is not the expected one.
+    /// Why the daemon at the address refuses this member, or is not the expected member.
     refusal: Mutex<Option<Message>>,
-    /// This member's certificate; without one, the link is in clear.
+    /// This member's TLS credentials; without them, the link uses plaintext.
     tls: Option<Tls>,
     telemetry: Option<Arc<Telemetry>>,
-    /// How long its connection may be silent while requests time out.
+    /// How long the connection may be silent, while requests time out, before it is closed.
     silence: Duration,
-    /// Where its connections run, whoever uses it first; none for the caller's runtime.
+    /// The runtime on which the link's connections run, regardless of who opens them; `None` for the caller's runtime.
     pub(super) runtime: Option<Handle>,
 }
 
@@ -81,7 +81,7 @@ impl Link {
         }
     }
 
-    /// Introduces itself as this member, with its certificate unless the address is reached in clear.
+    /// Makes the link introduce itself as this member, with its certificate unless the address is reached in plaintext.
     #[must_use]
     pub(crate) fn from(mut self, group: &Group) -> Self {
         self.hello.cluster = group.cluster();
@@ -91,7 +91,7 @@ impl Link {
         self
     }
 
-    /// Accepts only this member and, if it is known, only this data directory.
+    /// Makes the link accept only the member `id` and, if `incarnation` is known, only that data directory.
     #[must_use]
     pub(crate) fn expecting(mut self, id: MemberId, incarnation: Option<Incarnation>) -> Self {
         self.hello.to = Some(id);
@@ -99,26 +99,27 @@ impl Link {
         self
     }
 
-    /// Keeps a connection through a silence of this length.
+    /// Sets how long a connection may be silent before it is closed.
     #[must_use]
     pub(crate) fn tolerating(mut self, silence: Duration) -> Self {
         self.silence = silence.max(MIN_SILENCE);
         self
     }
 
-    /// Counts its requests in the metrics.
+    /// Makes the link count its requests in the metrics.
     #[must_use]
     pub(crate) fn measured(mut self, telemetry: Arc<Telemetry>) -> Self {
         self.telemetry = Some(telemetry);
         self
     }
 
-    /// Follows the member to another address. An open connection stays in use.
+    /// Switches the link to the member's new address. An open connection stays in use.
     pub(crate) fn follow_to(&self, addr: &str) {
         self.address.lock().move_to(addr);
     }
 
-    /// Why the member there is not the expected one; none if it is, or if nobody answers.
+    /// Why the daemon at the address refuses this member or is not the expected one; `None` if all is well, or if
+    /// nothing answers.
     pub(crate) fn refusal(&self) -> Option<Message> {
         self.refusal.lock().clone()
     }
@@ -133,7 +134,8 @@ impl Link {
         self.usable().is_some_and(|it| it.wire.is_transferring())
     }
 
-    /// Sends so many bytes without a meaning, for [`Link::rate`]. The caller stops waiting when it knows enough.
+    /// Sends up to `bytes` of padding to measure [`Link::rate`]. The caller drops the future once it has measured
+    /// enough.
     pub(crate) async fn measure(&self, bytes: usize) {
         let deadline = tokio::time::Instant::now() + CONNECT_TIMEOUT;
         if let Ok(connection) = self.connect(deadline).await {
@@ -141,8 +143,8 @@ impl Link {
         }
     }
 
-    /// As [`Link::call`], for a request whose work has no fixed duration, and which the member ends by itself. Waits
-    /// until the member has not answered anything for `timeout`.
+    /// Like [`Link::call`], for a request that has no fixed duration and that the other member times out itself. Gives
+    /// up only when that member has answered nothing for `timeout`.
     pub(crate) async fn call_until_silent<M: PeerRequest>(
         &self,
         message: &M,
@@ -152,7 +154,7 @@ impl Link {
         let falls_silent = async {
             loop {
                 tokio::time::sleep(timeout / 2).await;
-                // Boxed, because every request has room for this future.
+                // Boxed, because otherwise the future of every request would have to hold this one.
                 if Box::pin(self.hello(timeout / 2)).await.is_err() {
                     return;
                 }
@@ -224,7 +226,8 @@ impl Link {
         connection.filter(|it| it.is_open() && self.is_current(it))
     }
 
-    /// Opens a connection where the member answers first. Boxed, because every request has room for this future.
+    /// Connects to all of the member's addresses at once, and keeps the first connection that succeeds. The future is
+    /// boxed to keep the future of every request small.
     fn open(
         &self,
         deadline: tokio::time::Instant,
@@ -246,8 +249,8 @@ impl Link {
         })
     }
 
-    /// Opens a connection at one address, and introduces itself. The error is the reason and, if another daemon or
-    /// the member itself is the reason, its refusal.
+    /// Opens a connection to one address, and sends the greeting. The error is the reason for the failure, and also a
+    /// refusal if a daemon answered but is the wrong one or refuses this member.
     async fn open_at(
         &self,
         addr: &str,
@@ -278,12 +281,12 @@ impl Link {
         }
     }
 
-    /// Connects in clear or over TLS, whichever the other member expects.
+    /// Connects in plaintext or over TLS, whichever the other member expects.
     async fn dial(&self, addr: &str) -> io::Result<Arc<Connection>> {
         let members = self.tls.as_ref().and_then(Tls::members);
         if self.tls.as_ref().is_none_or(|tls| tls.is_clear(addr)) {
             match dial::upgrade(addr).await {
-                // The other member has stopped to speak in clear, and this one has not yet.
+                // The other member already requires TLS while this one is still set to plaintext, so fall back to TLS.
                 Err(error) if error.kind() == ErrorKind::Unsupported && members.is_some() => {}
                 opened => return opened.map(|io| Connection::start(io, addr, None, self.silence)),
             }
@@ -301,8 +304,8 @@ impl Link {
         Ok(Connection::start(stream, addr, Some(members), self.silence))
     }
 
-    /// Whether a connection was opened with this member's present certificate. The requests that wait on an
-    /// older one still get their replies.
+    /// Whether a connection was opened with this member's current certificate. Requests that wait on an older
+    /// connection still get their replies.
     fn is_current(&self, connection: &Connection) -> bool {
         let Some(used) = &connection.tls else {
             return true;
@@ -311,7 +314,7 @@ impl Link {
         present.is_some_and(|present| Arc::ptr_eq(used, &present))
     }
 
-    /// Remembers a refusal, and logs it once.
+    /// Records why the daemon at the address refused this member, and logs each new reason once.
     fn refused(&self, refusal: Option<Message>) {
         let mut known = self.refusal.lock();
         if let Some(error) = refusal.as_ref().filter(|_| *known != refusal) {
@@ -321,7 +324,7 @@ impl Link {
         *known = refusal;
     }
 
-    /// The identity of the member there.
+    /// Asks the daemon at the link's address for its identity.
     pub(crate) async fn hello(&self, timeout: Duration) -> Result<HelloReply, LinkError> {
         self.call(&self.hello, timeout).await
     }

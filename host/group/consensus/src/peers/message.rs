@@ -1,8 +1,8 @@
 //! The requests and replies between members.
 //!
-//! postcard writes the values of fields one after the other, and variants by their position. So a message never
-//! changes, and enums only grow at their ends. Another form of a message gets a kind of its own, which is sent where
-//! both members speak the protocol that has it.
+//! postcard encodes fields in order and variants by their position. So a message must never change, and enums may only
+//! grow at their ends. A new form of a message gets its own kind, which is sent only if both members speak a protocol
+//! version that has it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,12 +21,12 @@ use crate::error::Error;
 use crate::membership::change::MembershipChange;
 use crate::upgrade::Versions;
 
-/// A request and its reply.
+/// A request between members, with the type of its reply.
 pub(crate) trait PeerRequest: Serialize + DeserializeOwned + Send {
     type Reply: Serialize + DeserializeOwned + Send;
     /// The frame's kind. Never reused for another message.
     const KIND: u8;
-    /// Its name in metrics and errors.
+    /// The message's name in metrics and errors.
     const NAME: &'static str;
 }
 
@@ -62,7 +62,7 @@ messages! {
 /// The first message of every connection: who sends it, and which member it expects.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Hello {
-    /// The member that sends it; none if it has no id yet.
+    /// The sending member; `None` if the sender has no id yet.
     pub from: Option<PeerIdentity>,
     /// The sender's group; none if it belongs to none.
     pub cluster: Option<ClusterId>,
@@ -78,7 +78,7 @@ pub(crate) struct Hello {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct PeerIdentity {
     pub id: MemberId,
-    /// `host:port` where it is reached.
+    /// The `host:port` at which the member is reached.
     pub addr: String,
 }
 
@@ -93,7 +93,7 @@ pub(crate) struct HelloReply {
     pub versions: Versions,
 }
 
-/// Writes a field as JSON, which can grow.
+/// Serialises a field as a JSON string, so that later releases can add fields to it.
 mod as_json {
     use serde::de::{DeserializeOwned, Error as _};
     use serde::ser::Error as _;
@@ -145,7 +145,7 @@ pub(crate) struct PullSnapshot {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct PulledChunk {
     pub meta: SnapshotMeta,
-    /// None after the last one.
+    /// The next chunk of the snapshot; `None` after the last one.
     pub chunk: Option<Chunk>,
 }
 
@@ -153,7 +153,7 @@ pub(crate) struct PulledChunk {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Forward {
     Write(Arc<Txn>),
-    /// Asks up to which entry a member must have applied the log to read all that is acknowledged now.
+    /// Asks for the read index: the entry that a member must have applied to read everything that is acknowledged now.
     ReadIndex,
     AddLearner {
         id: MemberId,
@@ -173,14 +173,14 @@ pub(crate) enum Forward {
     SetAddress {
         id: MemberId,
         addr: String,
-        /// The member itself, if it asks; none for an operator.
+        /// The moved member's process, if that member asks itself; `None` if an operator asks.
         by: Option<Process>,
     },
-    /// Hands leadership over, to this member if one is named.
+    /// Hands leadership over, to the given member if there is one.
     HandOver(Option<MemberId>),
 }
 
-/// A running member: its data directory, and which boot of it this is.
+/// Identifies the process of a running member by its data directory and its boot.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Process {
     pub incarnation: Incarnation,
@@ -212,7 +212,8 @@ pub(crate) enum ForwardReply {
     Written(Revision),
     ReadIndex(u64),
     Membership(MembershipChange),
-    /// This member leads now. Unless the request was to hand over, it is still to be carried out there.
+    /// Leadership was handed over to the given member. Unless the request was for a handover, the new leader still has
+    /// to carry it out.
     HandedOver(MemberId),
 }
 
@@ -230,10 +231,11 @@ impl RpcRequest {
     }
 }
 
-/// Asks a group to accept this member; the reply has what it needs before it is added.
+/// Asks a group to accept this member. The reply has the id and the cluster key that the member needs before it is
+/// added.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Join {
-    /// The id that it wants; none for the next free one.
+    /// The member id that is asked for; `None` for the next free id.
     pub id: Option<MemberId>,
     pub addr: String,
     pub incarnation: Incarnation,

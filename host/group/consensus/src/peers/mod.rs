@@ -1,18 +1,17 @@
-//! The peers: binary frames between members.
+//! The protocol between members: requests and replies in binary frames.
 //!
 //! A member opens one connection to each other member's only listener, and sends its requests there. The
 //! other member opens its own connection for its requests. Requests are answered in any order.
 //!
-//! Members may be of different releases. The first message of a connection tells the other member which protocols the
-//! caller speaks, and the answer names the newest one that both speak. Messages that the other one does not know are
-//! answered with an error.
+//! Members may run different releases. The first message of a connection lists the protocol versions that the caller
+//! speaks, and the answer names the newest one that both speak. A message that the receiver does not know is answered
+//! with an error.
 //!
-//! An address says where a member is reached, not who it is: each connection checks its id and its data
-//! directory. So a member can move.
+//! An address only says where a member is reached. Each connection checks the member's id and data directory, so a
+//! member can move.
 //!
-//! Connections are over TLS, and both sides present certificates of the group. Where only administrators of
-//! every member can connect ([`crate::Tls`]), they are in clear, and begin with an HTTP/1.1 upgrade at
-//! [`crate::PEER_PATH`].
+//! Connections use TLS, and both sides present certificates of the group. Where only administrators of every member can
+//! connect ([`crate::Tls`]), connections are in plaintext, and begin with an HTTP/1.1 upgrade at [`crate::PEER_PATH`].
 //!
 //! `transport` carries the frames. [`message`] has the requests and replies, and [`answer`] what
 //! replies are wrapped in. [`link`] is the client side, with its [`connection`]; [`server`] is the server side.

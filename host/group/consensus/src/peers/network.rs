@@ -1,4 +1,4 @@
-//! The peers, as openraft uses them.
+//! Implements openraft's network traits on top of the links to other members.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -29,16 +29,17 @@ use crate::error::Error;
 use crate::monitor::telemetry::Telemetry;
 use crate::options::RaftOptions;
 
-/// For the reply to entries that have arrived. A follower's disk may stall for longer than a heartbeat.
+/// The timeout for a follower's reply after entries have reached it. A follower's disk may stall for longer than a
+/// heartbeat.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the entries of one message take to send, so that the first of them are not committed much later than they
-/// could be.
+/// The target time for sending the entries of one message, so that the first of them are not committed much later than
+/// they could be.
 const BATCH_TIME: Duration = Duration::from_secs(2);
-/// So much is sent in one message before the link is measured, and at least.
+/// The smallest size limit for the entries of one message. It also applies until the link is measured.
 const MIN_BATCH_BYTES: u64 = 64 << 10;
-/// For the reply to one chunk of a snapshot, about 1 MiB.
+/// The timeout for the reply to one chunk of a snapshot, about 1 MiB.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
-/// For writing a whole snapshot to the other member's disk.
+/// The timeout for the other member to write a whole snapshot to its disk.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(600);
 
 type Called<T> = Result<T, RPCError<TypeConfig>>;
@@ -69,7 +70,7 @@ impl Peers {
         }
     }
 
-    /// The link to member `id`. It stays the same when the member moves.
+    /// The link to member `id`. The same link is kept when the member moves.
     pub(crate) fn link(&self, id: MemberId, node: &MemberNode) -> Arc<Link> {
         let mut links = self.links.lock();
         let key = (id, node.incarnation);
@@ -83,16 +84,17 @@ impl Peers {
             .measured(self.telemetry.clone());
         link.runtime = Some(self.runtime.clone());
         let link = Arc::new(link);
-        // A link from before this member had a group would introduce itself wrongly forever.
+        // Cache the link only once this member has a group, because an earlier link would keep introducing it without
+        // one.
         if self.group.cluster().is_some() {
             links.insert(key, link.clone());
         }
         link
     }
 
-    /// Takes over the addresses of a committed membership.
+    /// Switches the links to the addresses in a committed membership.
     ///
-    /// An uncommitted one does not count: whoever answers at a new address must not help to commit it
+    /// An uncommitted membership is not used, because the daemon at a new address must not help to commit that address
     /// ([`crate::membership::moving`]).
     pub(crate) fn follow(&self, committed: &Membership) {
         let links = self.links.lock();
@@ -118,10 +120,10 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
     }
 }
 
-/// One member as openraft's replication addresses it.
+/// openraft's client for one other member.
 pub(crate) struct PeerNetwork {
     link: Arc<Link>,
-    /// The last entry that the member has taken.
+    /// The last entry that the member has acknowledged.
     matched: Option<LogId>,
     retention: LogRetention,
     group: Arc<Group>,
@@ -135,7 +137,7 @@ impl PeerNetwork {
                 self.group.record_removal(members.clone());
             }
             match error {
-                // Retried at once: the next connection may work.
+                // openraft retries a `NetworkError` at once, which suits a broken connection: the next one may work.
                 LinkError::Broken { .. } => NetworkError::new(&error).into(),
                 _ => Unreachable::new(&error).into(),
             }
@@ -143,7 +145,7 @@ impl PeerNetwork {
     }
 }
 
-/// Keeps the entries that fit into so many bytes, and at least one. Returns whether any were left out.
+/// Truncates `entries` to those that fit into `max_bytes`, but keeps at least one. Returns whether any were left out.
 fn cut(entries: &mut Vec<Entry>, max_bytes: u64) -> bool {
     let (count, mut bytes) = (entries.len(), 0);
     let fitting = entries.iter().take_while(|entry| {
@@ -168,7 +170,8 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         }
         let is_long = |entry: &Entry| payload_bytes(&entry.payload) > MIN_BATCH_BYTES;
         if request.prev_log_id != self.matched && request.entries.iter().any(is_long) {
-            // The leader is looking for the end of the member's log, and would send the entries in vain.
+            // The leader is still searching for the end of the member's log. Probe without entries first, so that large
+            // ones are not sent in vain.
             let probe = AppendEntriesRequest { entries: Vec::new(), ..request };
             match self.call::<AppendEntriesRequest<TypeConfig>>(&probe, APPEND_TIMEOUT).await? {
                 AppendEntriesResponse::Success => {}

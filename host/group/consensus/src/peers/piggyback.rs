@@ -1,8 +1,8 @@
 //! Lets the commit index travel with the next entries.
 //!
-//! openraft tells a follower of each commit in a message of its own, and the next entries wait for its answer. While
-//! writes follow one another closely, that message is held back for a moment, and left out if entries come: they carry
-//! the commit, too. Heartbeats are streams of one message, so they never wait.
+//! openraft tells a follower of each commit in a separate message, and the next entries wait for its answer. While
+//! writes follow one another closely, that message is held back for a moment, and dropped if entries come, because they
+//! carry the commit index too. Heartbeats are streams of one message, so they never wait.
 
 use std::time::Duration;
 
@@ -11,14 +11,15 @@ use openraft::raft::AppendEntriesRequest;
 use portolan_store::raft::TypeConfig;
 use tokio::time::{Instant, timeout};
 
-/// After entries that were less than this apart, more are expected.
+/// If two messages with entries are less than this apart, more entries are expected soon.
 const CLOSELY: Duration = Duration::from_millis(5);
-/// How long they are waited for.
+/// How long a message with only a commit index is held back to wait for entries.
 const HELD_FOR: Duration = Duration::from_millis(1);
 
 type Append = AppendEntriesRequest<TypeConfig>;
 
-/// The messages to send. An answer acknowledges all up to its entry, so one that is left out needs none.
+/// Drops commit-only messages that are closely followed by another message. A dropped message needs no answer, because
+/// an answer acknowledges everything up to its entry.
 pub(super) fn piggyback(appends: impl Stream<Item = Append> + Unpin) -> impl Stream<Item = Append> {
     let start = (appends.fuse(), None::<Instant>, false);
     stream::unfold(start, |(mut appends, mut last, mut is_busy)| async move {
@@ -43,7 +44,8 @@ mod tests {
 
     use super::*;
 
-    /// Takes and returns messages as their time in milliseconds and their number of entries.
+    /// Runs messages through `piggyback`. Each message, given or returned, is its time in milliseconds and its number
+    /// of entries.
     async fn sent(given: &[(u64, usize)]) -> Vec<(u64, usize)> {
         let (began, vote) = (Instant::now(), Vote::new_committed(1, 1));
         let appends = stream::iter(given).then(|(at, count)| async move {

@@ -1,4 +1,4 @@
-//! The log of refused connections. Anybody can cause one, so the log has a rate limit.
+//! Logs refused connections. Any client can cause a refusal, so the log has a rate limit.
 
 use std::fmt::Display;
 use std::net::IpAddr;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// More lines than this in a minute would help nobody, and could fill the disk.
+/// The most refusals that are logged in a minute. More would not help, and could fill the disk.
 const LINES: u64 = 30;
 const PERIOD: Duration = Duration::from_secs(60);
 
@@ -16,14 +16,14 @@ pub struct RefusalLog(Mutex<LineBudget>);
 
 struct LineBudget {
     began: Instant,
-    /// Lines in the current minute.
+    /// How many lines were logged in the current minute.
     lines: u64,
-    /// How many were left out since the last line.
+    /// How many refusals were not logged since the last line.
     omitted: u64,
 }
 
 impl RefusalLog {
-    /// An empty log.
+    /// Creates a log whose rate limit is unused.
     pub fn new() -> Self {
         Self(Mutex::new(LineBudget { began: Instant::now(), lines: 0, omitted: 0 }))
     }
@@ -44,7 +44,7 @@ impl Default for RefusalLog {
 }
 
 impl LineBudget {
-    /// Whether to write a line. If so, returns how many were left out before it.
+    /// Applies the rate limit. If a line may be written, returns how many refusals were omitted before it.
     fn admit(&mut self) -> Option<u64> {
         if self.began.elapsed() >= PERIOD {
             self.began = Instant::now();
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_left_out_is_counted_with_the_next_line() {
+    fn omitted_refusals_are_counted_in_the_next_line() {
         let log = RefusalLog::new();
         let mut state = log.0.lock();
         for _ in 0..LINES {

@@ -1,6 +1,7 @@
 //! Questions from member to member, about what only the other member can observe.
 //!
-//! They carry no state of the group. The member that asks decides what an answer means, or a missing one.
+//! Questions between members carry no replicated state. The asking member decides what an answer, or a missing one,
+//! means.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -22,23 +23,23 @@ type RpcHandler = Arc<dyn Fn(Vec<u8>) -> AbortOnDropHandle<Vec<u8>> + Send + Syn
 #[derive(Default)]
 pub(crate) struct RpcHandlers(RwLock<HashMap<&'static str, RpcHandler>>);
 
-/// Why a question has no answer.
+/// Why a question to another member got no answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("member {id}: {reason}")]
 #[message("group-member-failed")]
 pub struct AskError {
-    /// Who was asked.
+    /// The member that was asked.
     pub id: MemberId,
-    /// What went wrong.
+    /// Why the member did not answer.
     pub reason: Message,
 }
 
 /// How long [`Member::ask`] waits. A plain [`Duration`] is [`AskTimeout::Answer`].
 #[derive(Debug, Clone, Copy)]
 pub enum AskTimeout {
-    /// For the answer.
+    /// Waits this long for the answer.
     Answer(Duration),
-    /// Until the member has answered nothing at all for this long: for work that it ends by itself.
+    /// Waits until the member has answered nothing at all for this long. For work that the member times out itself.
     Silence(Duration),
 }
 
@@ -49,8 +50,8 @@ impl From<Duration> for AskTimeout {
 }
 
 impl Member {
-    /// Lets `handler` answer the questions of other members on `topic`. It runs on the caller's runtime, so the work
-    /// of a domain never holds the thread of Raft, where questions arrive.
+    /// Registers `handler` for the questions of other members on `topic`. It runs on the runtime that registers it, so
+    /// a domain's work never blocks Raft's thread, where questions arrive.
     pub fn on_ask<F>(
         &self,
         topic: &'static str,

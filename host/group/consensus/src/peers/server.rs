@@ -33,11 +33,11 @@ use crate::transport::{Direction, Frame, wire};
 /// The state of one connection.
 #[derive(Default)]
 struct Session {
-    /// How the caller has proved who it is; none in clear.
+    /// The certificate with which the caller has authenticated; `None` on a plaintext connection.
     certificate: Option<PeerCertificate>,
     /// Whether the caller has introduced itself as a member of this group.
     same_group: AtomicBool,
-    /// The calling member, by its certificate or, in clear, by its own word.
+    /// The calling member's id: from its certificate or, on a plaintext connection, from its greeting.
     caller: OnceLock<MemberId>,
     /// The snapshot that the leader is sending.
     incoming: IncomingSnapshot,
@@ -49,7 +49,7 @@ struct Session {
 struct PeerCertificate {
     chain: Vec<CertificateDer<'static>>,
     remote: IpAddr,
-    /// Whether its removal was logged.
+    /// Whether the refusal of this caller as a removed member was already logged.
     reported: AtomicBool,
 }
 
@@ -80,7 +80,7 @@ impl Member {
 }
 
 impl Session {
-    /// Why the caller gets no answer; none if it belongs to the group.
+    /// The error with which the caller is refused; `None` if it belongs to the group.
     fn refusal(&self, member: &Member, frame: &Frame) -> Option<Error> {
         if !self.same_group.load(Ordering::Acquire) {
             return Some(member.core().not_initialised());
@@ -108,7 +108,7 @@ impl Session {
     }
 }
 
-/// How far the caller's log goes, according to an election's or a leader's message.
+/// The last log id that the caller claims to have, according to its vote request or its append request.
 fn progress_in(frame: &Frame) -> Option<LogId> {
     match frame.kind {
         VoteRequest::<TypeConfig>::KIND | PreVote::KIND => {
@@ -118,7 +118,7 @@ fn progress_in(frame: &Frame) -> Option<LogId> {
         AppendEntriesRequest::<TypeConfig>::KIND => {
             let request: AppendEntriesRequest<TypeConfig> =
                 postcard::from_bytes(&frame.body).ok()?;
-            // Every leader begins its term with an entry.
+            // Every leader begins its term with an entry, so its log has at least one entry of that term.
             Some(LogId::new(request.vote.leader_id, 0))
         }
         _ => None,
@@ -159,7 +159,8 @@ async fn serve(
     }
 }
 
-/// Unlike its caller, it is not generic, so [`answer`] is compiled once, and not for each kind of connection.
+/// Answers a request in a new task. This is not generic, unlike its caller, so [`answer`] is compiled once and not for
+/// each kind of connection.
 fn answer_in_task(member: Member, session: Arc<Session>, frame: Frame, queue: wire::Sender) {
     tokio::spawn(async move {
         let reply = Frame {
@@ -177,7 +178,7 @@ async fn answer(member: &Member, session: &Session, frame: &Frame) -> Bytes {
     match frame.kind {
         Hello::KIND => return reply(frame, |hello| hello_from(member, session, hello)).await,
         kind if !member.versions().speaks(frame.protocol) => return unknown(kind),
-        // With a certificate, the caller belongs to the group already.
+        // Only a caller without a certificate may join: one with a certificate already belongs to the group.
         Join::KIND if session.certificate.is_none() => {
             return reply(frame, |join| member.membership().admit(join)).await;
         }
@@ -254,8 +255,8 @@ async fn reply<M: PeerRequest>(frame: &Frame, handle: impl AsyncFnOnce(M) -> Ans
     }
 }
 
-/// Members of different groups refuse each other. A member is identified by its id and its data directory,
-/// not by what answers at its address.
+/// Answers a greeting, unless the caller belongs to another group or expects another member. A member is identified by
+/// its id and its data directory, not by its address.
 async fn hello_from(member: &Member, session: &Session, hello: Hello) -> Result<HelloReply, Error> {
     let group = &member.core().group;
     let (id, cluster) = (group.id, group.cluster());
@@ -273,7 +274,7 @@ async fn hello_from(member: &Member, session: &Session, hello: Hello) -> Result<
         return Err(Error::Replaced { id, addr: group.advertise.clone() });
     }
     if let Some(caller) = hello.from {
-        // The first hello opens the connection; a later one only asks again.
+        // The first greeting fixes the caller's id for the connection; a later one must repeat that id.
         let known = *session.caller.get_or_init(|| caller.id);
         if known != caller.id {
             return Err(Error::WrongMember { asked: caller.id, found: known });
@@ -292,10 +293,10 @@ async fn hello_from(member: &Member, session: &Session, hello: Hello) -> Result<
     Ok(HelloReply { id, cluster, incarnation, protocol, versions: group.versions.clone() })
 }
 
-/// Whether this member may take part in the caller's election.
+/// Fails unless this member may take part in the caller's election.
 ///
-/// A directory that has lost its data must not help to elect a member that lacks entries which this one had
-/// acknowledged. So it votes only once it has the log entry that added it, and with it all earlier ones.
+/// A directory that has lost its data must not help to elect a member that lacks entries which this member had
+/// acknowledged. So a member votes only once it has the log entry that added it, and with that entry all earlier ones.
 fn may_elect(core: &Core, session: &Session) -> Result<(), Error> {
     if !eligibility::may_vote(core) {
         return Err(core.not_initialised());
@@ -312,7 +313,7 @@ async fn forwarded(member: &Member, request: Forward) -> Result<ForwardReply, Er
         Forward::AddLearner { .. }
         | Forward::AddVoter { .. }
         | Forward::SetAddress { by: Some(_), .. } => member.submit(request).await,
-        // Boxed, because the task of every message has room for this future.
+        // Boxed, because otherwise the task of every message would have to hold this future.
         _ => Box::pin(member.lead(request)).await,
     }
 }

@@ -1,4 +1,4 @@
-//! Opening a connection to a member: over TLS, or in clear by an HTTP upgrade.
+//! Opens a connection to a member: over TLS, or in plaintext by an HTTP upgrade.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -15,13 +15,14 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// The path of the upgrade.
+/// The HTTP path at which a plaintext connection is upgraded to the protocol between members.
 pub const PEER_PATH: &str = "/raft/peer";
-/// The code of the API's error for a request in clear to a member that only speaks TLS.
+/// The API's error code for a plaintext request to a member that only speaks TLS.
 pub const TLS_REQUIRED: &str = "tls_required";
-/// What a connection in clear is upgraded to: frames, whatever protocol the members agree on in them.
+/// The protocol name in the HTTP `Upgrade` header. It covers the framing only; members agree on a protocol version
+/// inside the frames.
 pub const PEER_PROTOCOL: &str = "portolan-peer/1";
-/// How much is read of the response of a server that does not switch to the protocol.
+/// The most bytes that are read from the response of a server that refuses the upgrade.
 const LONGEST_REFUSAL: usize = 4096;
 
 /// Opens a connection over TLS to the member of this name.
@@ -35,7 +36,7 @@ pub(crate) async fn secure(
     TlsConnector::from(Arc::clone(config)).connect(name, stream).await
 }
 
-/// Whether a connection failed because of the certificate that was presented there.
+/// Whether a connection failed because the other side's certificate was not accepted.
 pub(crate) fn is_untrusted(error: &io::Error) -> bool {
     let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
     matches!(tls, Some(rustls::Error::InvalidCertificate(_)))
@@ -69,7 +70,7 @@ async fn ask_to_upgrade(stream: TcpStream, host: &str) -> io::Result<Response<In
         .await
         .map_err(io::Error::other)?;
     tokio::spawn(async move {
-        // Ends when the upgrade takes over the connection, or with an error that the request also gets.
+        // The connection future ends when the upgrade takes over, or with an error that the request also gets.
         let _ = connection.with_upgrades().await;
     });
     let request = Request::get(PEER_PATH)

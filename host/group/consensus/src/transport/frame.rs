@@ -1,66 +1,66 @@
-//! Frames: `length u32, crc32 u32, id u64, kind u8, protocol u8, direction u8, part u8` (big endian), then the
-//! body in postcard. The length is that of the body, and the checksum is of all that follows it. This never changes:
-//! members of any two releases can read one another's frames.
+//! Frames: `length u32, crc32 u32, id u64, kind u8, protocol u8, direction u8, part u8` (big endian), then the body in
+//! postcard. The length is that of the body, and the checksum covers everything after the checksum. This layout never
+//! changes, so members of any two releases can read one another's frames.
 
 use std::io;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-/// The protocol of the frames with which two members agree on one.
+/// The protocol number in frames that are sent before two members have agreed on a version.
 pub(crate) const NOT_AGREED: u8 = 0;
 const HEADER: usize = 20;
-/// Where the part of a frame begins that its checksum covers.
+/// The offset in a frame from which its checksum is computed.
 const CHECKED: usize = 8;
-/// Far above any real message; a longer frame does not belong to this protocol.
+/// The size limit of a frame's body. It is far above any real message, so a longer frame does not belong to this
+/// protocol.
 pub(super) const MAX_BODY: usize = 256 << 20;
 
 /// Whether a frame is a request or a reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Direction {
-    /// From the member that has opened the connection.
+    /// Sent by the member that has opened the connection.
     Request,
-    /// To that member.
+    /// Sent to the member that has opened the connection.
     Reply,
 }
 
-/// Which part of a message a frame has ([`super::wire`]). Protocol 1 only has whole ones.
+/// Which part of a message a frame carries ([`super::wire`]). Protocol 1 has only whole messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Part {
-    /// All of it.
+    /// The frame carries the whole message.
     Whole = 0,
     /// A fragment, and more follow under the same id.
     More = 1,
     /// The last fragment.
     Last = 2,
-    /// No more fragments follow, and those before are void.
+    /// The message is cancelled: no more fragments follow, and the earlier ones are discarded.
     Abandoned = 3,
-    /// The id says how many more fragments have arrived.
+    /// An acknowledgement of fragments. The frame's id field says how many more have arrived.
     Receipt = 4,
 }
 
-/// One frame.
+/// One frame on a connection between members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Frame {
-    /// Chosen by the requester; the reply carries the same.
+    /// The request id, chosen by the requester and repeated in the reply.
     pub id: u64,
-    /// Which message it is.
+    /// The kind of message that the frame carries.
     pub kind: u8,
     /// The protocol that the two members have agreed on, or [`NOT_AGREED`].
     pub protocol: u8,
-    /// Request or reply.
     pub direction: Direction,
-    /// The whole message, or which part of it.
+    /// Whether the frame carries a whole message, or which part of one.
     pub part: Part,
-    /// The message, or the fragment.
+    /// The encoded message, or a fragment of it.
     pub body: Bytes,
 }
 
 impl Frame {
-    /// The bytes on the wire.
+    /// Encodes the frame as it is sent on the wire.
     pub(crate) fn encode(&self) -> Bytes {
         let mut bytes = BytesMut::with_capacity(HEADER + self.body.len());
-        // A body is at most `MAX_BODY` long, which fits.
+        // A body is at most `MAX_BODY` long, so its length fits a `u32`.
         bytes.put_u32(self.body.len() as u32);
         bytes.put_u32(0);
         bytes.put_u64(self.id);

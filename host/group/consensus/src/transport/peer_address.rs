@@ -1,22 +1,21 @@
-//! Where a member is dialled, also while it moves.
+//! The addresses at which a member is dialled, including its old one during a move.
 
-/// Where one member is dialled.
+/// The current address of one member, and its earlier address during a move.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PeerAddress {
-    /// The address that the group knows.
+    /// The address that the group has for the member.
     known: String,
-    /// Where the member was before, until it has answered at the known address: an operator can tell the group
+    /// The member's previous address, kept until the member has answered at the new one. An operator can tell the group
     /// of a move before it happens.
     earlier: Option<String>,
 }
 
 impl PeerAddress {
-    /// A member at this address.
     pub(crate) fn new(known: String) -> Self {
         Self { known, earlier: None }
     }
 
-    /// The address that the group knows.
+    /// The address that the group has for the member.
     pub(crate) fn known(&self) -> &str {
         &self.known
     }
@@ -27,18 +26,18 @@ impl PeerAddress {
         std::iter::once(&self.known).chain(earlier).cloned().collect()
     }
 
-    /// The group knows the member at this address now.
+    /// Records the member's new address, and keeps the previous one as a fallback.
     pub(crate) fn move_to(&mut self, addr: &str) {
         if self.known == addr {
             return;
         }
         let left = std::mem::replace(&mut self.known, addr.to_owned());
-        // It may never have answered at the address that it leaves.
+        // Keep an existing earlier address: the member may never have answered at the one that is being replaced.
         let earlier = self.earlier.take().unwrap_or(left);
         self.earlier = Some(earlier).filter(|earlier| earlier != addr);
     }
 
-    /// The member has answered at this address.
+    /// Records that the member has answered at `addr`. An answer at its new address ends the move.
     pub(crate) fn record_answer(&mut self, addr: &str) {
         if self.known == addr {
             self.earlier = None;
@@ -62,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn a_move_that_is_called_off_or_changed_starts_where_the_member_still_is() {
+    fn a_cancelled_or_changed_move_keeps_the_original_address() {
         let mut address = PeerAddress::new("old:1".into());
         address.move_to("new:1");
         address.move_to("newer:1");

@@ -1,34 +1,36 @@
-//! How much data may be on its way over a connection, and how fast the connection is.
+//! The send window of a connection: how much data may be in flight, and how fast the connection is.
 //!
-//! TCP fills the queue in front of the slowest link, and heartbeats would wait there for seconds. So, as in LEDBAT
-//! (RFC 6817), the window grows while receipts return about as fast as the fastest one did, and shrinks when they are
-//! late.
+//! TCP fills the queue in front of the slowest link, and heartbeats would wait there for seconds. So, as in LEDBAT (RFC
+//! 6817), the window grows while receipts (acknowledgements of fragments) return about as fast as the fastest one did,
+//! and shrinks when they are late.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How long other messages may wait behind data.
+/// The target for the queueing delay that bulk data adds to other messages.
 const TARGET_DELAY: Duration = Duration::from_millis(50);
-/// The window of a connection that has been idle, and the smallest one.
+/// The smallest send window in bytes, which is also the initial window after an idle period.
 const MIN_WINDOW: usize = 16 << 10;
-/// How much the window may exceed what the round trip needs. A link that slows down suddenly has this much to drain.
+/// By how many bytes the window may exceed what the round trip needs. A link that slows down suddenly has this much to
+/// drain.
 const HEADROOM: f64 = (256 << 10) as f64;
-/// The sizes of fragments.
+/// The smallest and the largest size of a fragment, in bytes.
 pub(super) const MIN_FRAGMENT: usize = 4 << 10;
 const MAX_FRAGMENT: usize = 64 << 10;
-/// How long a fragment takes to send, within these sizes.
+/// The target time for sending one fragment, which sets its size between `MIN_FRAGMENT` and `MAX_FRAGMENT`.
 const FRAGMENT_TIME: Duration = Duration::from_millis(5);
-/// After this long without data, the window starts anew.
+/// After this long without data, the send window is reset to its minimum.
 const IDLE: Duration = Duration::from_secs(2);
-/// After this long without data, the measured rate says nothing.
+/// After this long without data, the measured rate is discarded.
 const RATE_LASTS: Duration = Duration::from_secs(10);
-/// Earlier measurements count half once so much time, or so many bytes, were measured.
+/// Once a rate covers this much time (`RATE_TIME`) or this many bytes (`RATE_BYTES`), the weight of earlier
+/// measurements is halved.
 const RATE_TIME: Duration = Duration::from_secs(2);
 const RATE_BYTES: u64 = 4 << 20;
 
-/// So many bytes have crossed a connection in so much time.
+/// The measured throughput of a connection: a number of bytes and the time that they took.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Rate {
     /// How many bytes were measured.
@@ -37,7 +39,7 @@ pub(crate) struct Rate {
 }
 
 impl Rate {
-    /// How many bytes cross in this time.
+    /// How many bytes the connection carries in `time` at this rate.
     pub(crate) fn within(self, time: Duration) -> u64 {
         (self.bytes as f64 * time.as_secs_f64() / self.time.as_secs_f64().max(1e-6)) as u64
     }
@@ -51,20 +53,21 @@ impl Rate {
     }
 }
 
-/// A fragment without a receipt.
+/// A fragment that was sent and is not acknowledged yet.
 struct Sent {
     frame: u64,
     bytes: usize,
     at: Instant,
 }
 
-/// The receipts of one round trip.
+/// Statistics of the receipts (acknowledgements) that arrive during one round trip.
 struct Round {
     began: Instant,
     fastest: Duration,
     total: Duration,
     receipts: u32,
-    /// Whether data has waited for the window. Otherwise a larger one is untested.
+    /// Whether the window was full during the round. The window grows only then, because a larger one would otherwise
+    /// be untested.
     was_full: bool,
 }
 
@@ -74,16 +77,16 @@ impl Round {
     }
 }
 
-/// The sending side of a connection. It has no clock of its own.
+/// The send window of a connection. Callers pass the time in; it reads no clock.
 pub(super) struct Window {
     size: usize,
     in_flight: VecDeque<Sent>,
     in_flight_bytes: usize,
-    /// The round trip without a queue.
+    /// The shortest round trip seen, taken as the round trip without queueing.
     base: Duration,
     round: Round,
     rate: Rate,
-    /// The last receipt, or the first fragment after a pause.
+    /// When data last made progress: the time of the last receipt, or of the first fragment after a pause.
     moved: Instant,
 }
 
@@ -100,18 +103,18 @@ impl Window {
         }
     }
 
-    /// What the connection has carried lately; none if it has carried no data.
+    /// The recent throughput of the connection; `None` if it has carried no data lately.
     pub(super) fn rate(&self, now: Instant) -> Option<Rate> {
         (self.rate.bytes > 0 && !self.has_idled(RATE_LASTS, now)).then_some(self.rate)
     }
 
-    /// The most bytes that are sent in one piece.
+    /// The current size of a fragment, in bytes.
     pub(super) fn fragment_bytes(&self, now: Instant) -> usize {
         let fitting = self.rate(now).map_or(0, |rate| rate.within(FRAGMENT_TIME));
         fitting.clamp(MIN_FRAGMENT as u64, MAX_FRAGMENT as u64) as usize
     }
 
-    /// How many bytes the next fragment may have; none until a receipt comes.
+    /// How many bytes the next fragment may have; `None` while the window is full.
     pub(super) fn available(&mut self, now: Instant) -> Option<usize> {
         if self.has_idled(IDLE, now) {
             let rate = self.rate(now).unwrap_or_default();
@@ -123,7 +126,7 @@ impl Window {
         (!is_full).then(|| self.fragment_bytes(now).min(self.size / 4))
     }
 
-    /// Records a fragment of this frame.
+    /// Records that a fragment of this frame was sent.
     pub(super) fn send(&mut self, frame: u64, bytes: usize, at: Instant) {
         if self.in_flight.is_empty() {
             self.moved = at;
@@ -158,7 +161,7 @@ impl Window {
         self.in_flight.iter().any(|sent| sent.frame == frame)
     }
 
-    /// Since when a receipt is awaited; none if none is.
+    /// Since when the sender has been waiting for a receipt; `None` if no fragment is in flight.
     pub(super) fn waits_since(&self) -> Option<Instant> {
         (!self.in_flight.is_empty()).then_some(self.moved)
     }
@@ -167,7 +170,8 @@ impl Window {
         self.in_flight.is_empty() && now - self.moved > time
     }
 
-    /// Ends a round. Its fastest receipt shows the standing queue: a lost packet makes the others late, too.
+    /// Resizes the window at the end of a round trip. The round's fastest receipt measures the standing queue, because
+    /// a lost packet also delays the other receipts.
     fn resize(&mut self) {
         let round = &self.round;
         let factor = match round.total / round.receipts < self.base + TARGET_DELAY / 2 {
@@ -224,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_measured_long_ago_does_not_count() {
+    fn an_old_rate_is_discarded_and_the_window_is_reset() {
         let (mut window, now, ..) = saturate(12_500_000, Duration::from_millis(20));
         window.receipt(u64::MAX, now);
         assert!(window.size > MIN_WINDOW);

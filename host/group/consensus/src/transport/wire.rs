@@ -1,8 +1,8 @@
-//! Frames on one connection, so that a short one never waits for a long one.
+//! Multiplexes frames on one connection, so that a short frame never waits for a long one.
 //!
-//! A long frame travels in fragments, which take turns with those of other long frames. The receiver sends receipts,
-//! and only a window of fragments is without one. Short frames pass at once. A member that does not speak
-//! [`FRAGMENTS_SINCE`] gets every frame whole.
+//! A long frame travels in fragments, which take turns with those of other long frames. The receiver acknowledges
+//! fragments with receipts, and the send window limits how many are unacknowledged. Short frames are sent at once. A
+//! member that does not speak [`FRAGMENTS_SINCE`] gets every frame whole.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -21,16 +21,18 @@ use super::window::{MIN_FRAGMENT, Rate, Window};
 
 /// The first protocol that has fragments.
 pub(crate) const FRAGMENTS_SINCE: u8 = 2;
-/// Data that stands still for this long has stopped. TCP has sent a lost packet several times by then.
+/// A transfer without progress for this long counts as stalled. TCP has retransmitted a lost packet several times by
+/// then.
 const STALL: Duration = Duration::from_secs(10);
-/// How many long frames take turns; further ones wait.
+/// How many long frames are interleaved at a time; further ones wait.
 const INTERLEAVED: usize = 64;
-/// Short frames that wait for the socket; further ones wait for room.
+/// How many short frames may be queued for the socket; further senders wait for room.
 const QUEUE: usize = 256;
-/// How much is read or written at once. Most frames arrive whole: one system call reads them, not one for each part.
+/// The size of the read and write buffers. With it, one system call reads most frames whole.
 const BUFFER: usize = 64 << 10;
 
-/// Splits a connection. The task ends when all senders are gone and their frames are written.
+/// Splits a connection into a sender, a receiver and a writer task. The task ends when all senders are dropped and
+/// their frames are written.
 pub(crate) fn open<Io: AsyncRead + AsyncWrite + Send + 'static>(
     io: Io,
 ) -> (Sender, Receiver<ReadHalf<Io>>, JoinHandle<io::Result<()>>) {
@@ -69,7 +71,7 @@ impl Sender {
         frame.body.len() > MIN_FRAGMENT && frame.body.len() > fitting()
     }
 
-    /// Queues a frame. With `is_paced` it waits for the window, if its protocol has fragments.
+    /// Queues a frame. With `is_paced`, the frame waits for the send window, if its protocol has fragments.
     pub(crate) async fn send(&self, frame: Frame, is_paced: bool) -> Result<(), Closed> {
         if !is_paced || frame.protocol < FRAGMENTS_SINCE || self.is_closed() {
             return self.queue.send(frame.encode()).await.map_err(|_| Closed);
@@ -79,7 +81,7 @@ impl Sender {
         Ok(())
     }
 
-    /// Stops sending a frame. The receiver drops what it has of it.
+    /// Stops sending a frame. The receiver discards the fragments that it already has.
     pub(crate) fn abandon(&self, id: u64) {
         let mut transfers = self.transfers();
         if let Some(frame) = transfers.outgoing.iter_mut().find(|frame| frame.id == id) {
@@ -104,7 +106,7 @@ impl Sender {
         moved.map_or(!transfers.outgoing.is_empty(), |at| at.elapsed() < STALL)
     }
 
-    /// How long ago anything arrived.
+    /// How long ago the last frame arrived on this connection.
     pub(crate) fn silence(&self) -> Duration {
         self.transfers().heard.elapsed()
     }
@@ -124,7 +126,8 @@ impl Sender {
     }
 }
 
-/// The receiving half of a connection. Long frames are only sent while it is read.
+/// The receiving half of a connection. It must be read for long frames to be sent, because it also receives their
+/// receipts.
 pub(crate) struct Receiver<R> {
     io: BufReader<R>,
     shared: Arc<Shared>,
@@ -147,12 +150,12 @@ impl<R: AsyncRead + Unpin> Receiver<R> {
     }
 }
 
-/// The long frames of a connection.
+/// The state of the fragmented frames that a connection is sending and receiving.
 struct Transfers {
-    /// What is left to send of each.
+    /// The unsent remainder of each outgoing long frame.
     outgoing: VecDeque<Frame>,
     window: Window,
-    /// What has arrived of each, by its id.
+    /// The fragments received so far of each incoming long frame, by frame id.
     incoming: HashMap<u64, BytesMut>,
     /// How many fragments have arrived since the last receipt.
     owed: u64,
@@ -170,7 +173,7 @@ impl Transfers {
         }
     }
 
-    /// The receipt or fragment that is due.
+    /// The next receipt or fragment to send, if one is due.
     fn next(&mut self, now: Instant) -> Option<Frame> {
         if self.owed > 0 {
             return Some(Frame {
@@ -189,7 +192,7 @@ impl Transfers {
         Some(fragment)
     }
 
-    /// A fragment of the frame whose turn it is.
+    /// Cuts a fragment of up to `bytes` off the long frame whose turn it is.
     fn cut(&mut self, bytes: usize) -> Option<Frame> {
         let mut frame = self.outgoing.pop_front()?;
         if frame.part == Part::Abandoned {
@@ -205,7 +208,7 @@ impl Transfers {
         Some(fragment)
     }
 
-    /// Takes what has arrived, and returns the frame that it completes.
+    /// Processes an arriving frame, fragment or receipt. Returns a whole frame if one is complete.
     fn take(&mut self, frame: Frame, now: Instant) -> io::Result<Option<Frame>> {
         self.heard = now;
         match frame.part {
@@ -236,7 +239,7 @@ impl Transfers {
     }
 }
 
-/// Writes frames until all senders are gone. What is due together is flushed together.
+/// Writes frames until all senders are dropped. Frames that are due together are flushed together.
 async fn write_all(
     io: impl AsyncWrite + Unpin,
     mut queue: mpsc::Receiver<Bytes>,
@@ -258,7 +261,7 @@ async fn write_all(
         }
         io.flush().await?;
     }
-    // Nobody reads receipts any more, and no short frame follows.
+    // Send the remaining fragments without the window: receipts are not read any more, and no short frame follows.
     let rest = || shared.transfers.lock().cut(BUFFER);
     while let Some(fragment) = rest() {
         io.write_all(&fragment.encode()).await?;

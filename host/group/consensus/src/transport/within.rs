@@ -1,4 +1,4 @@
-//! Work whose sockets and tasks belong to another runtime.
+//! Runs a future on the caller's thread with its sockets and tasks on another runtime.
 
 use std::future::poll_fn;
 use std::pin::pin;

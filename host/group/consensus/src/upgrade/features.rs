@@ -1,9 +1,9 @@
 //! The group's feature level: what may be written, because every member can read it.
 //!
-//! Members of two releases work together while an operator upgrades one after the other. A release may bring
-//! documents, commands or files that the one before cannot read. It then has a new level, and writes them only once
-//! the group has that level, too. The leader raises the group's level when every member has the next one. Nobody
-//! lowers it: from then on, an older daemon refuses to start, and the group does not take it in.
+//! Members of two releases work together during a rolling upgrade. A release that brings documents, commands or files
+//! that its predecessor cannot read has a new feature level, and writes them only once the group has that level too.
+//! The leader raises the group's level when every member supports the next one. The level is never lowered: from then
+//! on, an older daemon refuses to start, and the group does not admit it.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -20,29 +20,29 @@ use crate::error::{Error, StartError};
 use crate::member::{Member, WeakMember};
 use crate::upgrade::versions::{FEATURES, Versions};
 
-/// The only document of this kind, in the space `system`. Without it, the group has the first level.
+/// The key of the group's feature level in the space `system`. Without this document, the group has level 1.
 pub(crate) const KEY: &str = "features";
 
 /// A feature level of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeatureLevel {
-    /// Its number, from 1 on.
+    /// The number of the level, starting at 1.
     pub level: u32,
-    /// The release that members need at least.
+    /// The oldest release that supports this level.
     pub release: String,
 }
 
 impl Document for FeatureLevel {}
 
 impl FeatureLevel {
-    /// A level, as a member with these versions describes it.
+    /// Describes a level, with the oldest release that supports it as far as a member with these versions knows.
     pub(crate) fn new(level: u32, versions: &Versions) -> Self {
         let index = level.saturating_sub(1) as usize;
         let release = FEATURES.get(index).copied();
         Self { level, release: release.unwrap_or(&versions.release).to_owned() }
     }
 
-    /// The level of the group that this state is of, if it was ever raised.
+    /// The feature level stored in this state, if the group's level was ever raised.
     pub(crate) fn of(state: &State) -> Option<Self> {
         let record = state.get(Space::System, KEY)?;
         decode(KEY, &record.value).ok()
@@ -61,74 +61,80 @@ impl FeatureLevel {
     }
 }
 
-/// The feature level that the founder of a group had, in the space `system`. Groups that releases before 0.3.0 have
-/// founded lack it.
+/// The key, in the space `system`, of the feature level that the group's founder had. Groups founded by releases before
+/// 0.3.0 lack it.
 pub const FOUNDED: &str = "founded";
 
-/// What may be written only once every member can read it, with its feature level.
+/// A kind of data that may be written only once every member can read it. Each belongs to a feature level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Feature {
-    /// All that the first release writes.
+    /// All data that the first release writes.
     FirstRelease,
-    /// What protects the data of sharded clusters: handovers, losses, the processes of masters, and their events.
+    /// The records that protect the data of sharded clusters: handovers, data losses, the process ids of masters, and
+    /// their events.
     ClusterSafety,
-    /// The goal of a change of the voters, and what a member had when it was removed.
+    /// The stored goal of a change of the voters, and the address and progress of a member at its removal.
     StoredVoterChange,
-    /// The addresses that a line's record leaves out, a site's `min_healthy`, and a service's `update_only`.
+    /// The addresses that are left out of a line's DNS record, a site's `min_healthy`, and a service's `update_only`.
     AddressHealth,
-    /// A binding's `verify`, and the findings of verification.
+    /// The `verify` setting of a zone's binding to a provider, and the findings of that verification.
     Verification,
     /// The setting `tsig` of the provider `local`.
     TransferKeys,
-    /// Several bindings of one zone, and the binding in its history.
+    /// Several provider bindings for one zone, and the binding named in each entry of the zone's history.
     Mirrors,
     /// The keys of signed zones.
     Dnssec,
-    /// The verdicts of the observers of lines, and their history.
+    /// The health verdicts of the observers of ISP lines, and their history.
     LineHealth,
-    /// Line sources and their networks.
+    /// The sources of ISP line data, and the networks that they list.
     LineData,
     /// The history of what people changed in zones.
     ChangeHistory,
-    /// That a trusted plugin replaces an included one, and reports that name included plugins.
+    /// Trusted plugins that replace one included in the daemon, and reports that name included plugins.
     IncludedPlugins,
-    /// Webhooks that name a plugin; trusted notifiers and steering policies, and the use `path` of credentials.
+    /// Webhooks that name a plugin, trusted notifier and steering policy plugins, and credentials with the use `path`.
     Notifiers,
     /// Replica sets, TLS to nodes, and the placement, drains and outages of nodes.
     ReplicaSets,
     /// Evacuations of sites with their plans, hooks and windows, and services that follow the masters of a cluster.
     Evacuations,
-    /// What a checkpoint notes so that watches resume after a restart.
+    /// The list of operations without effect that a checkpoint stores, so that watches can resume after a restart.
     WatchHistory,
-    /// The evidence of forecasts and plans, sites that are found by addresses, the names that belong to a site, recovery
-    /// objectives, accepted differences between nodes, what a chosen master still lacks, and the answers that resolvers may still hold.
+    /// The evidence of forecasts and plans, sites that are found by addresses, the names that belong to a site,
+    /// recovery objectives, accepted differences between nodes, the data that a chosen master still lacks, and the
+    /// answers that resolvers may still cache.
     Evidence,
-    /// Names with any octets; at the provider `local`, DNAME records and a zone's own NS and DNSKEY records.
+    /// DNS names with arbitrary octets; and, at the provider `local`, DNAME records and a zone's own NS and DNSKEY
+    /// records.
     ZoneContents,
     /// The ids and arguments of messages, in documents and in answers to other members.
     MessageIds,
     /// The timeline, incidents and availability; e-mail, heartbeats, and the language and time zone of a webhook.
     Timeline,
-    /// Site resources, their plugins, their steps in plans and the services that follow them; hooks for losses and checks.
+    /// Site resources, their plugins, their steps in plans and the services that follow them; also hooks for losses and
+    /// checks.
     SiteResources,
     /// The private networks and the backup schedule that administrators set for all members.
     GroupSettings,
-    /// What shows that a server is a node of a cluster, the settings that Portolan has replaced at a node, and the
-    /// Sentinels that decide for a replica set.
+    /// The evidence that a server is a node of a cluster, the settings that Portolan has replaced at a node, and the
+    /// Sentinels that control a replica set.
     NodeIdentity,
-    /// The attributes of records, the plugins that have them, the TTL that clients get, the silence in a verdict,
-    /// and the possible loss of a forced move.
+    /// The attributes of DNS records, the plugins that support them, the TTL that clients get, the silence in a health
+    /// verdict, and the possible data loss of a forced move.
     RecordAttributes,
-    /// Clusters, zones, site resources and hooks that are only watched, and the marks of what comes from a backup.
+    /// Clusters, zones, site resources and hooks that are only watched and not changed, and the marks on data that was
+    /// restored from a backup.
     Watching,
-    /// The headline, the severity and the services of an incident, the least severity of a webhook, and the end of a resource's move.
+    /// The headline, the severity and the services of an incident, the minimum severity of a webhook, and the end of a
+    /// resource's move.
     Effects,
-    /// The components of plugins in backups.
+    /// The WebAssembly components of plugins, attached to backups.
     Attachments,
 }
 
 impl Feature {
-    /// Whether the group that this state is of has it.
+    /// Whether the group's feature level in this state includes the feature.
     pub(crate) fn is_in(self, state: &State) -> bool {
         FeatureLevel::of(state).map_or(1, |it| it.level) >= self.level()
     }
@@ -166,18 +172,21 @@ impl Feature {
     }
 }
 
-/// How often a member with a higher level than the group's tries to raise it, and how often other members look.
+/// How often a member checks the group's feature level: while its own level is higher (`INTERVAL`), and otherwise
+/// (`RARELY`).
 const INTERVAL: Duration = Duration::from_secs(1);
 const RARELY: Duration = Duration::from_secs(60);
-/// How long another member may take to tell its level.
+/// How long another member may take to report its feature level.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 
-/// A level that the group has reached. It saves decoding the document for each write and each answer to a member.
+/// A cache of a feature level that the group has reached. It saves decoding the document for each write and each answer
+/// to a member.
 #[derive(Default)]
 pub(crate) struct KnownLevel(AtomicU32);
 
 impl Member {
-    /// Whether every member has a feature, now and for ever. Ask before you write what older members cannot read.
+    /// Whether every member supports a feature. Once true, this stays true. Check it before writing data that older
+    /// members cannot read.
     pub fn has_feature(&self, feature: Feature) -> bool {
         let (KnownLevel(known), needed) = (&self.0.known_level, feature.level());
         if known.load(Ordering::Acquire) < needed {
@@ -186,7 +195,7 @@ impl Member {
         known.load(Ordering::Acquire) >= needed
     }
 
-    /// JSON as each member can read it. None if it is that already.
+    /// Strips message ids from JSON while some member cannot read them. `None` if the JSON needs no change.
     pub(crate) fn for_all_members(&self, json: &[u8]) -> Option<Vec<u8>> {
         (!self.has_feature(Feature::MessageIds)).then(|| without_ids(json))?
     }
@@ -227,14 +236,14 @@ pub(crate) fn check_level(member: &Member, id: MemberId, versions: &Versions) ->
     Err(Error::TooOld { id, release: versions.release.clone(), needed: group.release })
 }
 
-/// Raises the group's level to the highest one that every member has. An older member that is added at the same
-/// moment stops when it learns of this.
+/// Raises the group's feature level to the highest one that every member supports. An older member that is added at the
+/// same moment stops when it learns of the new level.
 async fn raise_level(member: &Member) -> Result<(), Error> {
     let links = member.core().links();
     let asked = links.iter().map(|(_, link)| link.hello(ANSWERS_WITHIN));
     let mut level = member.versions().features;
     for reply in join_all(asked).await {
-        // A member that is down may come back as it was.
+        // Do not raise the level while a member is down: it may come back with its old release.
         let Ok(reply) = reply else { return Ok(()) };
         level = level.min(reply.versions.features);
     }
@@ -290,7 +299,8 @@ pub(crate) async fn follow(member: WeakMember) {
     }
 }
 
-/// Writes the level into the data directory, where an older daemon finds it before anything that it cannot read.
+/// Writes the group's feature level into `member.json`, where an older daemon finds it before any data that it cannot
+/// read.
 fn remember(group: &Group, level: FeatureLevel) -> Result<(), StartError> {
     let known = group.file().features.map_or(1, |known| known.level);
     match level.level > known {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The feature levels, from 1 on: the first release that has each. [`crate::Feature`] says what they bring.
+/// The first release of each feature level, starting with level 1. [`crate::Feature`] says what each level adds.
 pub const FEATURES: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0"];
 
 /// The oldest and the newest protocol between members that this daemon speaks. The newest one of a release is
@@ -13,22 +13,23 @@ const PROTOCOLS: (u8, u8) = (1, 2);
 
 /// What a member tells others about its version.
 ///
-/// It travels as JSON, so that a release can add fields. They need a default, for members that do not send them.
+/// The versions are sent as JSON, so that a release can add fields. A new field needs a default, for members that do
+/// not send it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {
     /// The daemon's release, such as `0.1.0`.
     pub release: String,
-    /// The commit that the daemon was built from. Only the program knows it.
+    /// The Git commit that the daemon was built from. The binary fills this in, because this crate does not know it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
-    /// The oldest and the newest protocol between members that it speaks.
+    /// The oldest and the newest version of the protocol between members that the daemon speaks.
     pub protocols: (u8, u8),
-    /// The highest feature level that it has, see [`FEATURES`].
+    /// The highest feature level that the daemon supports, see [`FEATURES`].
     pub features: u32,
 }
 
 impl Default for Versions {
-    /// Those of this daemon.
+    /// The versions of this daemon.
     fn default() -> Self {
         Self {
             release: env!("CARGO_PKG_VERSION").to_owned(),
@@ -45,7 +46,7 @@ impl Versions {
         (oldest..=newest).contains(&protocol)
     }
 
-    /// The newest protocol that both speak.
+    /// The newest protocol version that both members speak.
     pub(crate) fn common(&self, other: &Self) -> Option<u8> {
         let newest = self.protocols.1.min(other.protocols.1);
         (self.speaks(newest) && other.speaks(newest)).then_some(newest)

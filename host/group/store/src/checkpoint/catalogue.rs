@@ -1,4 +1,4 @@
-//! The catalogue: one entry in sled, replaced in one durable step.
+//! The checkpoint's catalogue: one entry in sled that says which rows are valid, replaced in one durable step.
 //!
 //! sled's own `flush` does not wait for the disk on Linux (it issues `sync_file_range`), so every
 //! change ends with an `fsync` of its files and their directory.
@@ -17,10 +17,11 @@ use crate::raft::{LogId, StoredMembership};
 use crate::replay::VoidOps;
 
 const KEY: &[u8] = b"checkpoint";
-/// Older daemons neither read nor renew it, so it names the log entry that it belongs to.
+/// The catalogue's key for the operations that had no effect. Older daemons neither read nor update it, so its value
+/// names the log entry that it belongs to.
 const VOID_KEY: &[u8] = b"void-ops";
 const VERSION: u8 = 1;
-/// sled's page cache, for the one entry.
+/// The size of sled's page cache, which only has to hold the catalogue's one entry.
 const CACHE_BYTES: u64 = 1 << 20;
 
 /// The content of the catalogue: which rows are valid, and which log entry they reflect.
@@ -28,11 +29,11 @@ const CACHE_BYTES: u64 = 1 << 20;
 pub(super) struct CatalogueEntry {
     /// The number in the rows file's name.
     pub file: u64,
-    /// The valid part of that file.
+    /// The valid part of the rows file.
     pub extent: Extent,
-    /// The last log entry that it reflects.
+    /// The last log entry that the checkpoint reflects.
     pub applied: Option<LogId>,
-    /// The membership as of that entry.
+    /// The membership as of the checkpoint's last log entry.
     pub membership: StoredMembership,
 }
 
@@ -54,10 +55,9 @@ impl Catalogue {
             .path(dir)
             .cache_capacity(CACHE_BYTES)
             .mode(sled::Mode::LowSpace)
-            // Only `write` flushes.
+            // Disable background flushes: only `write` flushes.
             .flush_every_ms(None);
-        // sled panics on some kinds of damage and on some errors of the machine, where it should return an
-        // error.
+        // Catch panics: sled panics, instead of returning an error, on some kinds of damage and some system errors.
         let db = match std::panic::catch_unwind(AssertUnwindSafe(|| config.open())) {
             Ok(opened) => opened?,
             Err(_) => {
@@ -68,7 +68,7 @@ impl Catalogue {
         Ok(Self { db, dir: dir.to_path_buf() })
     }
 
-    /// The entry; none if the catalogue is new.
+    /// Reads the catalogue's entry; `None` if the catalogue is new.
     pub(super) fn read(&self) -> Result<Option<CatalogueEntry>, CheckpointError> {
         let Some(bytes) = self.db.get(KEY)? else {
             return Ok(None);
@@ -84,14 +84,15 @@ impl Catalogue {
         Ok(Some(stored.entry))
     }
 
-    /// The operations without effect up to this log entry, if they were noted for it or for a later one.
+    /// The operations without effect up to the log entry `applied`, if they were recorded for that entry or a later
+    /// one.
     pub(super) fn void_ops(&self, applied: Option<LogId>) -> Option<VoidOps> {
         let bytes = self.db.get(VOID_KEY).ok()??;
         let (noted_at, void): (Option<LogId>, _) = postcard::from_bytes(&bytes).ok()?;
         (noted_at >= applied).then_some(void)
     }
 
-    /// They go to disk with the next entry.
+    /// Records the operations without effect. They reach the disk with the next write of the catalogue's entry.
     pub(super) fn note_void_ops(
         &self,
         applied: Option<LogId>,
@@ -103,7 +104,7 @@ impl Catalogue {
         Ok(())
     }
 
-    /// Returns when the entry is on disk.
+    /// Replaces the catalogue's entry, and returns when it is on disk.
     pub(super) fn write(&self, entry: &CatalogueEntry) -> Result<(), CheckpointError> {
         let stored = CatalogueRecord { version: VERSION, entry: entry.clone() };
         let bytes = postcard::to_stdvec(&stored)
@@ -169,7 +170,7 @@ fn sync_tree(dir: &Path) -> io::Result<()> {
         } else if kind.is_file() {
             match File::open(entry.path()) {
                 Ok(file) => file.sync_all()?,
-                // sled deletes files in the background.
+                // A file may be gone already, because sled deletes files in the background.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(error),
             }
@@ -184,8 +185,8 @@ mod tests {
     use crate::raft::{Command, Payload, Vote};
     use crate::{Revision, Space, Txn};
 
-    /// As feature level 2 writes it. Noted at entry 9 of leader 1 in term 2: after entry 7, only operation 1 of entry 8
-    /// had no effect.
+    /// A record of void operations as feature level 2 writes it, made at entry 9 of leader 1 in term 2. It says that
+    /// after entry 7, only operation 1 of entry 8 had no effect.
     const VOID_OPS: &[u8] = &[1, 2, 1, 9, 7, 1, 8, 1];
 
     #[test]

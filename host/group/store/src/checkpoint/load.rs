@@ -1,4 +1,5 @@
-//! Makes the state of a rows file. One thread reads and checks its rows, while the caller's sorts and packs them.
+//! Loads the state from a rows file. One thread reads and checks the rows, while the calling thread sorts and packs
+//! them.
 
 use std::panic::resume_unwind;
 use std::path::Path;
@@ -10,7 +11,7 @@ use super::rows::{Extent, RowsFile};
 use crate::state::{ROW_OVERHEAD, State};
 use crate::types::{Key, Record, Space};
 
-/// So much is sorted at once. Three such batches are in memory beside the state.
+/// How many bytes of rows are sorted at once. Three such batches are in memory beside the state.
 const BATCH_BYTES: usize = if cfg!(test) { 256 << 10 } else { 16 << 20 };
 
 /// The rows of each space, in the order of the file.
@@ -34,7 +35,7 @@ fn read(
     extent: Extent,
     batches: &SyncSender<Batch>,
 ) -> Result<RowsFile, CheckpointError> {
-    // Only a panic ends the receiver early.
+    // Ignore a failed send: the receiver ends early only if it panics.
     let send = |batch| drop(batches.send(batch));
     let (mut batch, mut bytes) = (Batch::default(), 0);
     let file = RowsFile::open(path, extent, |space, key, record| {

@@ -3,10 +3,10 @@
 //! Reads never use it. A background thread ([`thread`]) writes the changes about once a second. Entries
 //! that a durable checkpoint covers may be purged from the log; a restart replays the log from there.
 //!
-//! It has two parts. Changed rows are appended to a *rows file* ([`rows`]), which is rewritten from the
-//! state when more of it is stale than live. The *catalogue* ([`catalogue`], in sled) says in one durable
-//! step which rows file is valid, up to which byte, and which log entry it reflects. Anything else in the
-//! directory is left over from a crash and is ignored.
+//! The checkpoint has two parts. Changed rows are appended to a *rows file* ([`rows`]), which is rewritten from the
+//! state when more of it is stale than live. The *catalogue* ([`catalogue`], in sled) says in one durable step which
+//! rows file is valid, up to which byte, and which log entry it reflects. Anything else in the directory is left over
+//! from a crash and is ignored.
 
 mod catalogue;
 mod error;
@@ -46,14 +46,15 @@ impl Checkpoint {
     /// Opens the checkpoint in `root` (created if it does not exist) and reads the state that it holds.
     ///
     /// # Errors
-    /// [`CheckpointError::Io`] says nothing about the data; any other error means that it is damaged.
+    /// [`CheckpointError::Io`] says nothing about the data; any other error means that the checkpoint is damaged.
     pub fn open(root: &Path) -> Result<(Self, State), CheckpointError> {
         std::fs::create_dir_all(root)?;
         let catalogue = Catalogue::open(&root.join(CATALOGUE))?;
         let ((rows, mut state), entry) = match catalogue.read()? {
             Some(entry) => (load::load(&rows_path(root, entry.file), entry.extent)?, entry),
             None => {
-                // sled opens an empty store if its files are missing or if it cannot make sense of them.
+                // Make sure that the checkpoint is really new: sled also opens an empty store if its files are missing
+                // or unreadable.
                 for path in entries(root, ROWS)? {
                     if RowsFile::has_rows(&path)? {
                         let reason = format!("it is empty, though {} has rows", path.display());
@@ -75,8 +76,8 @@ impl Checkpoint {
         Ok((checkpoint, state))
     }
 
-    /// The last log entry that the checkpoint in `root` reflects, if it is whole. Nothing is written to its disk: sled
-    /// opens a copy of the catalogue elsewhere.
+    /// The last log entry that the checkpoint in `root` reflects, if the checkpoint is intact. Nothing is written to
+    /// the checkpoint's disk: sled opens a copy of the catalogue elsewhere.
     pub fn peek(root: &Path) -> Option<LogId> {
         let read_copy = |place: PathBuf| {
             let copy = tempfile::tempdir_in(place).ok()?;
@@ -107,17 +108,19 @@ impl Checkpoint {
         Ok(damaged)
     }
 
-    /// The last log entry that it reflects.
+    /// The last log entry that the checkpoint reflects.
     pub(crate) fn applied(&self) -> Option<LogId> {
         self.entry.applied
     }
 
-    /// What the log does not say about the entries up to that one; none if an older daemon has written it.
+    /// The operations without effect up to the checkpoint's last entry, which the log alone does not show. `None` if an
+    /// older daemon wrote the checkpoint.
     pub(crate) fn void_ops(&self) -> Option<VoidOps> {
         self.catalogue.void_ops(self.entry.applied)
     }
 
-    /// Whether to [`rewrite`](Self::rewrite) it, with this many bytes of live data and of changes.
+    /// Whether the rows file has grown enough for a [`rewrite`](Self::rewrite), given the bytes of live data and of
+    /// pending changes.
     pub(crate) fn is_stale(&self, live_bytes: u64, changed_bytes: u64) -> bool {
         self.entry.extent.bytes + changed_bytes > 2 * live_bytes + SLACK
     }
@@ -140,7 +143,7 @@ impl Checkpoint {
     /// Writes all of `state` into a new rows file, which replaces the old one.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// When the rows file or the catalogue cannot be written.
     pub fn rewrite(&mut self, state: &State) -> Result<(), CheckpointError> {
         self.withdraw_doubtful_entry()?;
         let number = self.entry.file + 1;
@@ -158,7 +161,7 @@ impl Checkpoint {
         self.remove_others()
     }
 
-    /// Writes the entry to the catalogue, which makes its rows the valid ones.
+    /// Writes `entry` to the catalogue, which makes the rows that it names the valid ones.
     fn enter(&mut self, entry: CatalogueEntry) -> Result<(), CheckpointError> {
         self.is_in_doubt = true;
         self.catalogue.write(&entry)?;
@@ -166,7 +169,8 @@ impl Checkpoint {
         Ok(())
     }
 
-    /// The next write overwrites the rows of a doubtful entry, so a crash must not find that entry in the catalogue.
+    /// Restores the last good catalogue entry after a failed write. The next write overwrites the rows of the failed
+    /// entry, so a crash must not find that entry in the catalogue.
     fn withdraw_doubtful_entry(&mut self) -> Result<(), CheckpointError> {
         if self.is_in_doubt {
             self.enter(self.entry.clone())?;

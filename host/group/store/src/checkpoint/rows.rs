@@ -1,9 +1,9 @@
 //! The rows file: rows in the order in which they were written. A later row replaces an earlier one with
 //! the same key.
 //!
-//! The first eight bytes name the format. Frames follow: `length u32, crc32 u32` (big endian) and a body of
-//! rows in postcard, each a space, a key and its record (none if the key was deleted). The catalogue says
-//! how much of the file is valid; the next commit overwrites what follows.
+//! The first eight bytes of a rows file name the format. Frames follow: `length u32, crc32 u32` (big endian) and a body
+//! of rows in postcard, each a space, a key and its record (none if the key was deleted). The catalogue says how much
+//! of the file is valid; the next commit overwrites what follows.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -16,7 +16,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::error::CheckpointError;
 use crate::types::{Key, Record, Space};
 
-/// Names the format and its version.
+/// The first bytes of a rows file, which name its format and version.
 const MAGIC: &[u8; 8] = b"PTLROWS\x01";
 const HEADER: usize = 8;
 /// Rows are written in frames of about this many bytes.
@@ -28,7 +28,7 @@ const SYNC_BYTES: u64 = 8 << 20;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Extent {
     pub(super) bytes: u64,
-    /// The checksums of all frames, each hashed with those before it.
+    /// A hash chain over the checksums of all frames in the extent.
     chain: u64,
 }
 
@@ -37,7 +37,7 @@ impl Extent {
         self.bytes.max(MAGIC.len() as u64)
     }
 
-    /// This extent and one more frame.
+    /// This extent, extended by one more frame.
     fn and(self, frame: usize, crc: u32) -> Self {
         Self {
             bytes: self.start() + frame as u64,
@@ -52,7 +52,7 @@ pub(super) struct RowsFile {
 }
 
 impl RowsFile {
-    /// Creates an empty file. It replaces one that an interrupted rewrite left behind.
+    /// Creates an empty rows file, replacing any that an interrupted rewrite left behind.
     pub(super) fn create(path: &Path) -> io::Result<Self> {
         let file = File::options()
             .read(true)
@@ -62,12 +62,12 @@ impl RowsFile {
             .mode(0o600)
             .open(path)?;
         file.write_all_at(MAGIC, 0)?;
-        // The catalogue may name this file before it has any row.
+        // Sync now, because the catalogue may name this file before it has any row.
         file.sync_data()?;
         Ok(Self { path: path.to_path_buf(), file })
     }
 
-    /// Whether a file holds more than the format's name.
+    /// Whether a rows file has anything after its magic bytes.
     pub(super) fn has_rows(path: &Path) -> io::Result<bool> {
         Ok(std::fs::metadata(path)?.len() > MAGIC.len() as u64)
     }
@@ -138,7 +138,7 @@ impl RowsFile {
         Ok(())
     }
 
-    /// Writes rows behind `extent`, and returns the new extent once they are on disk.
+    /// Writes rows after `extent`, and returns the new extent once they are on disk.
     pub(super) fn append(
         &mut self,
         extent: Extent,

@@ -63,7 +63,7 @@ fn assert_holds(root: &Path, state: &State) {
 }
 
 #[test]
-fn what_is_committed_is_there_after_a_reopen() {
+fn committed_rows_survive_a_reopen() {
     let (_temp, root) = root();
     let mut living = filled(25_000);
     {
@@ -97,12 +97,12 @@ fn the_last_row_of_a_key_counts_within_a_batch_and_beyond_it() {
 }
 
 #[test]
-fn what_was_written_but_not_entered_does_not_count_and_is_written_over() {
+fn rows_missing_from_the_catalogue_are_ignored_and_overwritten() {
     let (_temp, root) = root();
     let mut living = filled(100);
     let (mut checkpoint, _) = Checkpoint::open(unlocked(&root)).unwrap();
     living.commit(&mut checkpoint);
-    // A crash after the rows were written and before the catalogue: more rows than the next commit has.
+    // Simulate a crash between writing the rows and the catalogue, with more rows than the next commit has.
     let after = living.state.clone();
     let other = filled(1_000);
     let all = other.state.iter().map(|(s, k, r)| (s, k, Some(r)));
@@ -160,7 +160,7 @@ fn the_file_stays_in_proportion_to_the_live_data() {
         let files = entries(&root, ROWS).unwrap();
         assert_eq!(files.len(), 1);
         let bytes = fs::metadata(&files[0]).unwrap().len();
-        // What one commit adds comes on top of the bound.
+        // Allow for the rows of one commit on top of the usual bound.
         let bound = 3 * living.state.live_bytes() + SLACK;
         assert!(bytes <= bound, "{bytes} bytes, bound {bound}");
     }
@@ -203,7 +203,7 @@ fn rows_of_another_commit_are_noticed_though_they_are_whole() {
     living.put(Space::User, "k", "1");
     living.commit(&mut checkpoint);
     let extent = checkpoint.entry.extent;
-    // The same length, other content, a right checksum.
+    // Write a frame with the same length, other content and a valid checksum.
     let mut other = filled(1);
     other.put(Space::User, "k", "2");
     let all = other.state.iter().map(|(s, k, r)| (s, k, Some(r)));
@@ -237,7 +237,7 @@ fn rows_are_not_overwritten_while_a_failed_write_may_have_entered_them() {
         let mut living = filled(10);
         let (mut checkpoint, _) = Checkpoint::open(&root).unwrap();
         living.commit(&mut checkpoint);
-        // sled goes on with its open file, and the fsync of its directory fails.
+        // Move the catalogue away: sled keeps using its open file, but the fsync of its directory fails.
         let [moved, first] = ["moved", "first"].map(|it| temp.path().join(it));
         fs::rename(root.join(CATALOGUE), &moved).unwrap();
         let mut fail = |value| {

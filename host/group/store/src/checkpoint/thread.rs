@@ -19,10 +19,10 @@ use crate::snapshot::Image;
 use crate::state::{Changes, State};
 use crate::store::Store;
 
-/// The most that a row takes in its file beside its key and its value.
+/// The most bytes that a row takes in the rows file in addition to its key and value.
 const ROW_FRAMING: u64 = 32;
 
-/// What the thread reports to Prometheus.
+/// The Prometheus metrics of the checkpoint thread.
 #[derive(Clone)]
 pub struct CheckpointMetrics {
     /// The time to write one checkpoint, in seconds.
@@ -44,9 +44,9 @@ impl<T> Reply<T> {
 }
 
 enum Job {
-    /// Write what changed; reply with an image that the checkpoint covers.
+    /// Writes the pending changes, and replies with an image of the state that the checkpoint covers.
     Commit(Reply<Image>),
-    /// Replace everything with this image, in memory and on disk.
+    /// Replaces the whole state with this image, in memory and on disk.
     Install(Image, Reply<()>),
     Stop(Reply<Image>),
 }
@@ -55,17 +55,17 @@ enum Job {
 #[derive(Clone)]
 pub struct Checkpointer {
     jobs: Sender<Job>,
-    /// Closed when the thread ends, for whatever reason.
+    /// A channel that is closed when the checkpoint thread ends, for whatever reason.
     alive: watch::Receiver<()>,
     thread: Arc<Mutex<Option<JoinHandle<()>>>>,
 }
 
 impl Checkpointer {
-    /// Starts the thread. It writes what has changed in `store` once per `interval`. `may_note_void_ops` says whether a
-    /// state has the feature level for that key of the catalogue.
+    /// Starts the checkpoint thread, which writes the changes of `store` once per `interval`. `may_note_void_ops` says
+    /// whether a state's feature level allows recording operations without effect in the catalogue.
     ///
     /// # Errors
-    /// When the system starts no thread.
+    /// When the system cannot start a thread.
     pub fn start(
         checkpoint: Checkpoint,
         store: Arc<Store>,
@@ -96,12 +96,12 @@ impl Checkpointer {
     /// Writes a last checkpoint and ends the thread.
     ///
     /// # Errors
-    /// When it cannot be written. The log still has what it lacks.
+    /// When the checkpoint cannot be written. The log still has the missing changes.
     pub async fn stop(&self) -> Result<(), CheckpointError> {
         let result = self.request(Job::Stop).await.map(drop);
         let thread = self.thread.lock().take();
         if let Some(thread) = thread {
-            // It has replied, so its last write is done.
+            // The join's result does not matter: the thread has replied, so its last write is done.
             let _ = thread.join();
         }
         result
@@ -143,7 +143,8 @@ impl CheckpointThread {
                     reply.send(result);
                     return;
                 }
-                // sled does not recover from a failed write, and the log has all changes.
+                // Skip the checkpoint while the disk is full: sled does not recover from a failed write, and the log
+                // has all changes.
                 Err(RecvTimeoutError::Timeout)
                     if reserve::shortfall(&self.checkpoint.root, MIN_FREE_BYTES as u64) > 0 => {}
                 Err(RecvTimeoutError::Timeout) => {
@@ -185,7 +186,7 @@ impl CheckpointThread {
             if rewrites {
                 return self.checkpoint.rewrite(&image.0);
             }
-            // While an image is held, every change copies the leaf that it touches.
+            // Drop the image early: while it is held, every change copies the leaf that it touches.
             drop(image);
             self.checkpoint.commit(&changes)
         });

@@ -67,7 +67,7 @@ impl Decode for StoredVote {
 pub(crate) struct StoredPayload(pub Payload);
 
 impl StoredPayload {
-    /// About how many bytes it holds in memory, for the log's cache.
+    /// About how many bytes the payload takes in memory, for the log's cache.
     pub(crate) fn size(&self) -> u64 {
         payload_bytes(&self.0)
     }

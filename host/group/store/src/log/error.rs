@@ -19,7 +19,7 @@ pub enum LogError {
         file: PathBuf,
         /// The data directory.
         data: PathBuf,
-        /// What the log found.
+        /// A description of the damage.
         reason: String,
     },
     /// The system refused access to a file or directory.

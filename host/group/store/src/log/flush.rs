@@ -22,7 +22,7 @@ use super::codec::{StoredLogId, StoredPayload, StoredVote};
 use super::inventory::{InventoryWriter, LogStatus};
 use crate::raft::TypeConfig;
 
-/// The types that `raft-log` works with.
+/// The type configuration for the `raft-log` crate.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct LogTypes;
 
@@ -44,9 +44,9 @@ impl raft_log::Types for LogTypes {
 
 /// A request that waits for an fsync.
 pub(super) enum FsyncWaiter {
-    /// openraft, for appended entries.
+    /// openraft waits for appended entries.
     Raft(IOFlushed<TypeConfig>),
-    /// A task of this crate, for votes, truncation and purges.
+    /// A task of this crate waits for a vote, a truncation or a purge.
     Task(oneshot::Sender<io::Result<()>>),
 }
 
@@ -63,7 +63,7 @@ impl FsyncWaiter {
 
 #[derive(Default)]
 struct Queue {
-    /// The requests since the last fsync began.
+    /// The requests that have arrived since the last fsync began.
     waiters: Vec<(FsyncWaiter, ClockHold)>,
     under_way: bool,
 }
@@ -75,11 +75,11 @@ struct Flusher {
     fsyncs: Fsyncs,
 }
 
-/// What becomes of the log's fsyncs.
+/// How the log's fsyncs are measured, and whether they are skipped.
 pub struct Fsyncs {
-    /// Gets the duration of each, in seconds.
+    /// The histogram of the duration of each fsync, in seconds.
     pub seconds: prometheus::Histogram,
-    /// Leaves them out: a defect that the fault suite must find. No daemon has it.
+    /// Whether fsyncs are skipped: a deliberate defect that the fault suite must find. It is never set in a daemon.
     pub are_skipped: bool,
 }
 
@@ -164,7 +164,8 @@ fn begin(flusher: &Arc<Flusher>, log: &Arc<Mutex<RaftLog<LogTypes>>>) {
 /// One fsync, on its way through `raft-log`'s thread.
 pub(crate) struct PendingFsync {
     flusher: Arc<Flusher>,
-    /// Weak: see the drop of `SharedLog`.
+    /// A weak reference, because the log's own thread must never be the one that drops the log (see the drop of
+    /// `SharedLog`).
     log: Weak<Mutex<RaftLog<LogTypes>>>,
     /// What the log holds on disk after this fsync.
     status: LogStatus,
@@ -189,8 +190,8 @@ impl raft_log::Callback for PendingFsync {
 
 impl Drop for PendingFsync {
     fn drop(&mut self) {
-        // Dropped without an answer: the log's thread has ended, so requests that came since must fail,
-        // too.
+        // If waiters are left, the fsync never completed because the log's thread has ended. Requests that arrived
+        // since must fail too.
         let mut lost = std::mem::take(&mut self.waiters);
         let more = {
             let mut queue = self.flusher.queue.lock();

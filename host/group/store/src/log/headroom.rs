@@ -1,4 +1,5 @@
-//! Allocates the blocks of the log ahead of its appends. A failed append ends the member, and a failed allocation does not.
+//! Allocates the log's disk blocks ahead of its appends. A failed append stops the member, while a failed allocation
+//! does not.
 
 use std::fs::File;
 use std::io;
@@ -11,17 +12,18 @@ use tokio::sync::Notify;
 use super::inventory;
 use crate::reserve;
 
-/// How far the newest file is allocated beyond its end. It is extended when half of that is used.
+/// How many bytes are allocated beyond the end of the newest log file. The allocation is extended when half of that is
+/// used.
 const AHEAD: u64 = 1 << 20;
-/// The most that the log writes for an entry beside its payload.
+/// The most bytes that the log writes for an entry in addition to its payload.
 const FRAMING: u64 = 160;
-/// From this distance to the end of a file on, each append makes sure that the next file can begin.
+/// Within this many bytes of a log file's size limit, each append makes sure that the disk has room for the next file.
 const NEAR_END: u64 = 8 << 10;
 
 pub(super) struct Headroom {
     dir: PathBuf,
     file_bytes: u64,
-    /// How many bytes may be appended without a look at the disk.
+    /// How many more bytes may be appended before the disk space is checked again.
     allowance: Mutex<u64>,
     pub(super) disk_is_full: Notify,
 }
@@ -31,7 +33,7 @@ impl Headroom {
         Self { dir, file_bytes, allowance: Mutex::new(0), disk_is_full: Notify::new() }
     }
 
-    /// Prepares the append of a record with a payload of this size.
+    /// Makes sure that disk space is allocated for a record with a payload of this size.
     pub(super) fn prepare(&self, payload: u64) {
         let (mut allowance, bytes) = (self.allowance.lock(), payload + FRAMING);
         // If the file system cannot allocate ahead, the append itself finds out whether there is room.
@@ -40,7 +42,8 @@ impl Headroom {
             .unwrap_or_else(|| self.allocate(bytes).unwrap_or(AHEAD / 2));
     }
 
-    /// Returns the allowance after a record of this size.
+    /// Allocates disk space for a record of this size and beyond. Returns how many more bytes may be appended after the
+    /// record.
     fn allocate(&self, bytes: u64) -> io::Result<u64> {
         let newest = inventory::list(&self.dir)?.pop().ok_or(io::ErrorKind::NotFound)?;
         let file = File::options().write(true).open(inventory::path_of(&self.dir, newest.start))?;

@@ -1,9 +1,9 @@
-//! What the log must contain: `log.json`, beside the log's directory.
+//! The log's inventory, `log.json` beside the log's directory, which says what the log must contain.
 //!
-//! The log repairs by itself what a crash leaves behind: a last record that is cut short, and a file that
-//! was created and never used. Files that somebody removed or emptied look just the same. The inventory
-//! tells them apart. It lists a file before anything in that file is acknowledged, which costs an fsync per
-//! file. The rest of it is updated about once a second, and describes what is already on disk.
+//! The log repairs by itself what a crash leaves behind: a last record that is cut short, and a file that was created
+//! and never used. Files that were removed or emptied look just the same, and the inventory tells these cases apart. It
+//! lists a file before anything in that file is acknowledged, which costs an fsync per file. Its other fields are
+//! updated about once a second, and describe what is already on disk.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,15 +20,15 @@ use super::flush::LogTypes;
 use crate::files::write_atomically;
 use crate::raft::{TypeConfig, Vote};
 
-/// The version of `log.json`. A new field needs no new one, if an older daemon may ignore and drop it.
+/// The format version of `log.json`. A new field needs no new version if an older daemon may ignore and drop the field.
 const FORMAT: u32 = 1;
 
 /// The content of `log.json`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Inventory {
     format: u32,
-    /// Where each file begins in the log; files are named after this. Files at the front may be missing if
-    /// they were purged since this was written.
+    /// The offset in the log at which each file begins, which is also its name. Files at the front may be missing if
+    /// they were purged since the inventory was written.
     pub files: Vec<u64>,
     /// The last entry that was known to be committed: no leader can remove it.
     pub committed: Option<u64>,
@@ -62,7 +62,7 @@ impl PlainVote {
 /// Reads an inventory; none if the file does not exist.
 ///
 /// # Errors
-/// The system's, or `InvalidData` for a file that is not an inventory.
+/// Any I/O error, or `InvalidData` for a file that is not an inventory.
 pub(super) fn read(path: &Path) -> io::Result<Option<Inventory>> {
     let text = match std::fs::read_to_string(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -120,8 +120,8 @@ pub(super) struct Loss {
 impl Inventory {
     /// The first missing or truncated file, judged by names and lengths alone.
     ///
-    /// Files that are missing at the front may have been purged. Whether the log still needs them shows
-    /// once it is open, see [`Inventory::missing_entries`].
+    /// Files that are missing at the front may have been purged. Whether the log still needs them is checked once it is
+    /// open, see [`Inventory::missing_entries`].
     pub(super) fn missing_files(&self, present: &[LogFile]) -> Option<Loss> {
         let is_present = |start: u64| present.iter().any(|file| file.start == start);
         let first = present.first().map_or(u64::MAX, |file| file.start);
@@ -142,7 +142,8 @@ impl Inventory {
         None
     }
 
-    /// Missing entries of a log that was opened and holds those from `first` to `last`, after `purged`.
+    /// Finds entries that are missing from an opened log, which holds the entries from `first` to `last` and was purged
+    /// up to `purged`.
     pub(super) fn missing_entries(
         &self,
         present: &[LogFile],
@@ -181,18 +182,18 @@ pub struct InventoryWriter {
     path: PathBuf,
     /// The length at which a file is closed and the next one begins.
     file_bytes: u64,
-    /// Where the newest file began at the last look.
+    /// The offset at which the newest log file began when it was last checked.
     newest: Mutex<u64>,
-    /// What is known to be on disk.
+    /// The inventory of what is known to be on disk. It may not be written to `log.json` yet.
     synced: Mutex<Inventory>,
-    /// The content of `log.json`; locked while it is written.
+    /// The current content of `log.json`; locked while the file is written.
     written: Mutex<Inventory>,
 }
 
-/// What the log holds at one moment.
+/// The files, the committed index and the vote of the log at one moment.
 #[derive(Default)]
 pub(super) struct LogStatus {
-    /// All files; none if no file was begun since the last look.
+    /// The offsets of all log files; `None` if no file was begun since the last check.
     files: Option<Vec<u64>>,
     committed: Option<u64>,
     vote: Option<PlainVote>,
@@ -210,7 +211,7 @@ impl LogStatus {
 }
 
 impl InventoryWriter {
-    /// Starts with a log that was just opened, and writes its inventory.
+    /// Creates the writer for a log that was just opened, and writes its inventory.
     pub(super) fn start(
         path: PathBuf,
         file_bytes: u64,
@@ -230,7 +231,7 @@ impl InventoryWriter {
 
     /// Reads what the log holds now.
     pub(super) fn status(&self, log: &mut RaftLog<LogTypes>) -> LogStatus {
-        // This appends nothing; the result tells where the log ends.
+        // An empty append writes nothing, but its result tells where the log ends.
         let end = log.append(std::iter::empty()).map_or(0, |last| last.end().0);
         let mut newest = self.newest.lock();
         let has_new_file = end.saturating_sub(*newest) >= self.file_bytes;
@@ -281,7 +282,7 @@ fn files(log: &RaftLog<LogTypes>) -> Vec<u64> {
 mod tests {
     use super::*;
 
-    /// Files of 100 bytes each.
+    /// Makes a list of log files of 100 bytes each, at these offsets.
     fn present(starts: &[u64]) -> Vec<LogFile> {
         let file = |start: &u64| LogFile { start: *start, bytes: 100 };
         starts.iter().map(file).collect()
@@ -313,8 +314,8 @@ mod tests {
     }
 
     #[test]
-    fn what_a_crash_or_a_purge_leaves_is_no_loss() {
-        // Purged, and not recorded yet.
+    fn purged_files_and_a_torn_tail_are_not_a_loss() {
+        // Files were purged, and the inventory does not record that yet.
         assert_eq!(missing(&present(&[200]), &[0, 100, 200]), None);
         // The last record is torn.
         let mut torn = present(&[0, 100]);

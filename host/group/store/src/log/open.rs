@@ -1,5 +1,5 @@
-//! Opening the log. What a crash leaves behind is repaired, lost or damaged data is an error, and an error
-//! of the machine changes nothing.
+//! Opens the log. What a crash leaves behind is repaired, lost or damaged data is an error, and a system error such as
+//! a full disk changes nothing.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,14 +15,14 @@ use super::inventory::{self, Inventory, InventoryWriter, LogFile, Loss};
 use super::{LogError, reclaim, tail};
 use crate::machine::{self, IoError};
 
-/// Entries in memory, so that replication and apply rarely read the disk.
+/// How many log entries are cached in memory, so that replication and apply rarely read the disk.
 const CACHE_ENTRIES: usize = 4_096;
-/// The same bound in bytes.
+/// The most bytes of log entries that are cached in memory.
 const CACHE_BYTES: usize = 16 << 20;
 
 /// Where the log is stored.
 pub struct Location {
-    /// The directory of its files.
+    /// The directory with the log's files.
     pub dir: PathBuf,
     /// The file that says what the log must contain.
     pub inventory: PathBuf,
@@ -86,7 +86,8 @@ fn open_files(dir: &Path, file_bytes: u64) -> io::Result<RaftLog<LogTypes>> {
     config.log_cache_max_items = Some(CACHE_ENTRIES);
     config.log_cache_capacity = Some(CACHE_BYTES);
     config.wal.chunk_max_size = Some(usize::try_from(file_bytes).unwrap_or(usize::MAX));
-    // The inventory recognises a new file by the log's length alone.
+    // Never start a new file because of its number of records: the inventory detects a new file by the log's length
+    // alone.
     config.wal.chunk_max_records = Some(usize::MAX);
     config.wal.read_buffer_size = Some(1 << 20);
     // Appends during one fsync share the next; waiting for more would only add latency.
@@ -94,8 +95,8 @@ fn open_files(dir: &Path, file_bytes: u64) -> io::Result<RaftLog<LogTypes>> {
     RaftLog::open(Arc::new(config))
 }
 
-/// The files, without unused ones at the end that were created just before a crash: opening the log removes
-/// them. It would also remove a used file that has lost its beginning, so such a file is reported as lost.
+/// Drops unused files, created just before a crash, from the end of the list, because opening the log removes them.
+/// Opening would also remove a used file that has lost its beginning, so such a file is reported as lost.
 fn in_use(
     dir: &Path,
     known: &Inventory,
@@ -141,7 +142,7 @@ fn missing_entries(
     ))
 }
 
-/// A vote that was lost with a torn tail is still binding.
+/// Restores the vote from the inventory if the log has lost it with a torn tail, because the vote is still binding.
 fn restore_vote(log: &mut RaftLog<LogTypes>, known: &Inventory) -> io::Result<()> {
     let Some(vote) = known.vote.map(|vote| StoredVote(vote.vote())) else {
         return Ok(());
@@ -161,7 +162,7 @@ impl Location {
         self.damaged(inventory::path_of(&self.dir, loss.file), loss.reason)
     }
 
-    /// Names the file that `raft-log` reports.
+    /// Converts an error of `raft-log` at opening into a `LogError` that names the damaged file.
     fn refused(&self, error: &io::Error) -> LogError {
         if !machine::is_damage(error) {
             let error = io::Error::new(error.kind(), error.to_string());

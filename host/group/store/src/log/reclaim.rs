@@ -1,7 +1,8 @@
-//! Frees a log whose disk is too full to open it.
+//! Frees space in a log whose disk is too full to open it.
 //!
-//! A purge begins with a record, for which there is no room. So the oldest file is renamed to a marker that names the
-//! purge, and the files are removed first. Opening the log then writes the record, also after a crash in between.
+//! A normal purge begins by writing a record, for which a full disk has no room. So the oldest file is renamed to a
+//! marker that names the purge, and the files are removed first. Opening the log then writes the record, even after a
+//! crash in between.
 
 use std::fs::{self, File};
 use std::io;
@@ -17,13 +18,15 @@ use super::inventory;
 use crate::files::sync_parent;
 use crate::raft::LogId;
 
-/// The marker's name begins with this, and ends with the last entry to purge. It is beside the log's directory.
+/// The name prefix of the marker file for a pending purge. The name ends with the last entry to purge, and the file is
+/// beside the log's directory.
 const MARKER: &str = "purge-";
 
-/// Removes the files in `dir` whose entries a durable checkpoint has up to `covered`. Returns how many bytes they had.
+/// Removes the log files in `dir` that have only entries up to `covered`, which a durable checkpoint has. Returns the
+/// number of bytes freed.
 ///
 /// # Errors
-/// The system's.
+/// Any I/O error.
 pub fn reclaim(dir: &Path, covered: LogId) -> io::Result<u64> {
     let name = hex::encode(postcard::to_stdvec(&covered).map_err(io::Error::other)?);
     let marker = dir.with_file_name(format!("{MARKER}{name}"));
@@ -51,7 +54,7 @@ fn last_before(file: &Path) -> Option<u64> {
     }
 }
 
-/// Completes what [`reclaim`] has begun in `dir`.
+/// Completes the purge that [`reclaim`] has begun in `dir`, by writing its record to the log.
 pub(super) fn finish(dir: &Path, log: &mut RaftLog<LogTypes>) -> io::Result<()> {
     for (marker, covered) in markers(dir)? {
         log.purge(StoredLogId(covered))?;

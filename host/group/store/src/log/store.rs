@@ -1,4 +1,4 @@
-//! The log as openraft sees it.
+//! Implements openraft's log storage traits.
 
 use std::fmt::Debug;
 use std::io;
@@ -18,7 +18,7 @@ use super::inventory::{self, InventoryWriter};
 use super::open::{self, Location};
 use crate::raft::{Entry, LogId, TypeConfig, Vote};
 
-/// The most that one replication message carries, unless a single entry is larger.
+/// The most bytes of entries in one replication message, unless a single entry is larger.
 const MAX_BATCH_BYTES: u64 = 4 << 20;
 
 /// The durable log. Clones share it.
@@ -62,7 +62,7 @@ impl LogStore {
         self.read(index, index.checked_add(1)?, u64::MAX).ok()?.pop()
     }
 
-    /// Whom this member has promised to follow.
+    /// This member's stored Raft vote.
     pub fn vote(&self) -> Option<Vote> {
         self.log.with(|log| log.log_state().vote().map(|vote| vote.0))
     }
@@ -77,7 +77,7 @@ impl LogStore {
         self.log.with(|log| log.log_state().purged().map(|id| id.0))
     }
 
-    /// The last entry.
+    /// The id of the last entry in the log.
     pub fn last(&self) -> Option<LogId> {
         self.log.with(|log| log.log_state().last().map(|id| id.0))
     }
@@ -87,7 +87,7 @@ impl LogStore {
         self.log.with(|log| log.on_disk_size())
     }
 
-    /// The last entry of the files that can go so that at most `kept` bytes stay, or as few as possible.
+    /// The index up to which to purge so that at most `kept` bytes of log files remain, or as few as possible.
     pub fn last_before(&self, kept: u64) -> Option<u64> {
         let stat = self.log.with(|log| log.stat());
         let (end, files) = (stat.open_chunk.global_end, &stat.closed_chunks);
@@ -174,7 +174,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        // This needs no fsync of its own: it goes to disk with the next append. It saves replay after a
+        // The committed index needs no fsync of its own: it goes to disk with the next append. It saves replay after a
         // restart, and safety does not depend on it.
         if let Some(committed) = committed {
             self.log.with(|log| {
@@ -182,8 +182,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 if Some(committed) <= last {
                     log.commit(StoredLogId(committed))?;
                 }
-                // No append may follow. A member that is killed now must still know what it has acknowledged, to
-                // notice a group that has lost it.
+                // Write the record out now, because no append may follow. A member that is killed at this point must
+                // still know what it has acknowledged, to notice a group that has lost it.
                 if Some(committed) == last {
                     log.flush(false, None)?;
                 }
@@ -210,7 +210,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             .into_iter()
             .map(|entry| (StoredLogId(entry.log_id), StoredPayload(entry.payload)))
             .inspect(|(_, payload)| self.headroom.prepare(payload.size()));
-        // Readable as soon as this returns; durable when the callback says so.
+        // The entries are readable as soon as this returns, and durable when the callback is called.
         self.log.with(|log| log.append(records))?;
         self.log.flush(FsyncWaiter::Raft(callback));
         Ok(())

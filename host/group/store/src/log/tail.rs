@@ -1,4 +1,4 @@
-//! The end of the newest file, as a crash may leave it.
+//! Repairs the end of the newest log file after a crash.
 
 use std::fs::File;
 use std::io;
@@ -33,7 +33,7 @@ pub(super) fn cut_unwritten(path: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
-/// Whether a file begins with a complete record. Every file does before anything in it is acknowledged.
+/// Whether a log file begins with a complete record. Every file does so before anything in it is acknowledged.
 pub(super) fn has_beginning(path: &Path) -> io::Result<bool> {
     match RaftLogRecord::<LogTypes>::decode(io::BufReader::new(File::open(path)?)) {
         Ok(_) => Ok(true),
@@ -42,7 +42,7 @@ pub(super) fn has_beginning(path: &Path) -> io::Result<bool> {
     }
 }
 
-/// Where the first unreadable record begins.
+/// The offset at which the first unreadable record begins.
 fn first_bad_record(bytes: &[u8]) -> Option<usize> {
     let mut rest = bytes;
     while !rest.is_empty() {
@@ -66,9 +66,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn zeros_count_from_a_border_to_the_end() {
+    fn a_record_is_unwritten_if_zeros_run_from_a_sector_boundary_to_its_end() {
         let record = |content: usize, zeros: usize| [vec![7; content], vec![0; zeros]].concat();
-        // It begins at 100: the boundaries are 412 and 924 bytes in.
+        // The record begins at offset 100, so sector boundaries are 412 and 924 bytes into it.
         assert!(is_unwritten(&record(412, 1), 100));
         assert!(is_unwritten(&record(400, 600), 100), "content may end in zeros");
         assert!(!is_unwritten(&record(400, 12), 100), "not across a border");

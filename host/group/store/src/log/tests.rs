@@ -82,7 +82,7 @@ async fn a_torn_tail_is_cut_off_at_the_last_whole_entry() {
         let left = entries(&mut log).await;
         assert!(!left.is_empty() && left.len() < ENTRIES as usize, "cut {cut}");
         assert_eq!(left, (0..left.len() as u64).map(entry).collect::<Vec<_>>(), "cut {cut}");
-        // The log continues from there.
+        // Appends continue after the last whole entry.
         let next = left.len() as u64;
         append(&mut log, next).await;
         assert_eq!(entries(&mut log).await.len() as u64, next + 1);
@@ -122,7 +122,7 @@ async fn a_flipped_bit_anywhere_is_refused_with_the_file_and_the_way_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn everybody_who_waits_for_the_disk_is_answered_and_a_drop_waits_for_the_rest() {
+async fn every_flush_is_answered_and_a_drop_waits_for_pending_ones() {
     let dir = tempfile::tempdir().unwrap();
     for _ in 0..20 {
         let log = open(dir.path()).unwrap();
@@ -140,7 +140,7 @@ async fn everybody_who_waits_for_the_disk_is_answered_and_a_drop_waits_for_the_r
         for waiter in waiters {
             waiter.await.unwrap();
         }
-        // Nobody waits for the answer to this one.
+        // Start a flush and do not wait for it, so that the drop has to.
         let _ = log.flush().now_or_never();
         drop(log);
     }
@@ -211,7 +211,7 @@ async fn each_file_that_is_missing_or_cut_is_named() {
         }
     });
     assert!(message.contains("it is missing"), "{message}");
-    // Nothing was changed: the log itself is complete.
+    // Only copies were damaged, so the original log is still complete.
     let mut log = open_known(dir.path(), 250).unwrap();
     assert_eq!(entries(&mut log).await.len() as u64, ENTRIES);
 }
@@ -223,7 +223,7 @@ async fn a_new_file_is_known_before_its_entries_are_acknowledged() {
     for index in 0..ENTRIES {
         append(&mut log, index).await;
         let newest = files(dir.path()).pop().unwrap();
-        // As after a kill: nothing writes the inventory at the end.
+        // Copy the log while it is open, as a kill would leave it, without a final write of the inventory.
         let message = refused(dir.path(), |copy| {
             std::fs::remove_file(copy.join(newest.file_name().unwrap())).unwrap();
         });
@@ -263,7 +263,7 @@ async fn a_file_that_was_begun_when_the_crash_came_is_no_loss() {
 }
 
 #[tokio::test]
-async fn a_vote_that_went_with_the_tail_is_kept() {
+async fn a_vote_lost_with_a_torn_tail_is_restored() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open_known(dir.path(), 1 << 20).unwrap();
     append(&mut log, 0).await;
@@ -301,7 +301,7 @@ async fn a_last_entry_whose_rest_is_zeros_from_a_sectors_border_on_is_cut_off() 
         let mut log = open(dir.path()).unwrap();
         assert_eq!(entries(&mut log).await.len() as u64, ENTRIES, "{border}");
         drop(log);
-        // Zeros that begin within a sector, or that something follows, are not cut off.
+        // Zeros that begin within a sector, or that are followed by data, count as damage and are not cut off.
         let mut flipped = whole.clone();
         flipped[border..border + 512.min(whole.len() - border - 8)].fill(0);
         std::fs::write(&file, &flipped).unwrap();

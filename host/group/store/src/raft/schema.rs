@@ -1,4 +1,4 @@
-//! The JSON of openraft's types, which the KV contract shows, for the description of the API.
+//! JSON schemas of the openraft types that the KV contract shows, for the API's description.
 
 #![allow(dead_code, reason = "only the schemas of these types are used")]
 
@@ -22,28 +22,28 @@ pub struct LogId {
     index: u64,
 }
 
-/// Whom a member has promised to follow.
+/// A Raft vote: the term, and the candidate or leader that a member has promised to follow.
 #[derive(JsonSchema)]
 pub struct Vote {
     leader_id: LeaderId,
     committed: bool,
 }
 
-/// Who votes, who learns, and where all of them are.
+/// A Raft membership: the voters, the learners and their addresses.
 #[derive(JsonSchema)]
 pub struct Membership {
-    /// The voters: two sets during a change.
+    /// The ids of the voters. There are two sets during a membership change.
     configs: Vec<Vec<MemberId>>,
     nodes: BTreeMap<MemberId, MemberNode>,
 }
 
 #[derive(JsonSchema)]
 struct MemberNode {
-    /// `host:port`
+    /// The member's address, as `host:port`.
     addr: String,
 }
 
-/// A membership and the entry that brought it.
+/// A membership, and the id of the log entry that introduced it.
 #[derive(JsonSchema)]
 pub struct StoredMembership {
     log_id: Option<LogId>,

@@ -15,7 +15,7 @@ use crate::simulated::setup::Release;
 use crate::simulated::state::State;
 use crate::slots::{SlotRange, SlotSet};
 
-/// The time of day at which a world begins.
+/// The Unix time, in milliseconds, at which a simulated world begins.
 const EPOCH_MS: u128 = 1_700_000_000_000;
 const BUS_PORT: u16 = PORT + 10_000;
 
@@ -76,7 +76,7 @@ impl State {
     }
 }
 
-/// A real node draws this id at random.
+/// The provisional id of a handshake, derived from the address. A real node draws this id at random.
 fn handshake_id(ip: IpAddr) -> HexId {
     HexId(BuildHasherDefault::<DefaultHasher>::new().hash_one(ip))
 }
@@ -218,7 +218,7 @@ impl Server {
         OK
     }
 
-    /// Valkey passes the command on to its replicas. Here it does not wait for them.
+    /// Implements `CLUSTER SETSLOT`. Valkey replicates the command; the simulation does not wait for the replicas.
     fn set_slot(&mut self, slot: u16, how: &str, rest: &[&str]) -> Answer {
         let (table, me) = (&self.table, self.table.me().id);
         let is_own = table.owner(slot).is_some_and(|owner| owner.id == me);

@@ -9,11 +9,12 @@ use super::KnownNode;
 use crate::simulated::server::Server;
 use crate::simulated::state::State;
 
-/// A replica waits this long, as much again at most by chance, and twice as long for each replica that is ahead of it.
+/// The base delay before a replica asks for votes. It waits this long, plus a random time of up to the same length,
+/// plus twice this for each replica that is ahead of it.
 const DELAY_MS: u64 = 500;
 /// The least time between two elections of one replica.
 const LEAST_RETRY: Duration = Duration::from_secs(4);
-/// `cluster-replica-validity-factor`.
+/// The default of `cluster-replica-validity-factor`.
 const VALIDITY_FACTOR: u32 = 10;
 
 #[derive(Debug, Clone, Copy)]
@@ -23,7 +24,7 @@ pub(super) struct Election {
 }
 
 impl Server {
-    /// Takes the slots of its master, under the epoch that it has.
+    /// Promotes this replica: it takes its master's slots, under its current epoch.
     pub(super) fn replace_master(&mut self) {
         let table = &mut self.table;
         let (me, slots) = (table.me().id, table.head_of(table.me()).slots.clone());
@@ -33,7 +34,7 @@ impl Server {
         self.is_due = true;
     }
 
-    /// A replica that has not been linked since its start does not stand.
+    /// Whether this replica may start an election. A replica that has not been linked since its start may not.
     fn may_stand(&self, now: Instant) -> bool {
         let master = self.table.head_of(self.table.me());
         let last_up_at = self.process.upstream.as_ref().and_then(|it| it.last_up_at);
@@ -43,7 +44,8 @@ impl Server {
             && last_up_at.is_some_and(|at| now - at < self.node_timeout() * (VALIDITY_FACTOR + 1))
     }
 
-    /// A master votes once in an epoch, and once in two node timeouts for the replicas of one master.
+    /// Decides whether this master grants a vote. A master votes once per epoch, and once in two node timeouts for the
+    /// replicas of one master.
     fn vote(&mut self, replaced: &KnownNode, epoch: u64, is_forced: bool, now: Instant) -> bool {
         let (timeout, table) = (self.node_timeout(), &mut self.table);
         table.current_epoch = table.current_epoch.max(epoch);
@@ -91,7 +93,8 @@ impl State {
         }
     }
 
-    /// `is_forced` asks the masters to vote although the master has not failed.
+    /// Asks the masters for votes, and promotes the replica if it gets a majority. With `is_forced`, they vote although
+    /// the replica's master has not failed.
     pub(super) fn ask_for_votes(&mut self, at: usize, is_forced: bool) {
         let table = &mut self.servers[at].table;
         table.current_epoch += 1;

@@ -11,7 +11,7 @@ use crate::simulated::server::Server;
 use crate::simulated::state::State;
 use crate::slots::{SlotRange, SlotSet};
 
-/// How long a migration takes, and how long it waits for a target that does not answer.
+/// How long an atomic migration takes (`TIME`), and how long it waits for a target that does not answer (`PATIENCE`).
 const TIME: Duration = Duration::from_millis(600);
 const PATIENCE: Duration = Duration::from_secs(60);
 

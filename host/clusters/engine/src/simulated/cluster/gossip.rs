@@ -1,7 +1,7 @@
 //! The cluster bus: pings, suspicions, and the claims on slots, of which the one with the higher epoch wins.
 //!
-//! A ping and its answer pass in one instant, as soon as both nodes are awake and connected. So no outdated message waits
-//! in a socket, and a node that wakes up serves its clients before it hears any news.
+//! A ping and its answer pass in one simulated instant, as soon as both nodes are running and connected. So no outdated
+//! message waits in a socket, and a node that wakes from a stall serves its clients before it hears any gossip.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -14,10 +14,10 @@ use crate::simulated::server::Server;
 use crate::simulated::state::{Origin, ServerId, State, TICKS_PER_SECOND};
 use crate::slots::SlotSet;
 
-/// How long gossip does not bring back a node that was forgotten.
+/// How long a forgotten node is ignored in gossip, so that it is not added back.
 const FORGOTTEN_FOR: Duration = Duration::from_secs(60);
 
-/// A ping or a pong.
+/// A ping or a pong on the cluster bus.
 struct Heartbeat {
     id: HexId,
     ip: IpAddr,
@@ -25,13 +25,13 @@ struct Heartbeat {
     abstains: bool,
     offset: u64,
     current_epoch: u64,
-    /// A replica sends the claim of its master.
+    /// The sender's claim on slots. A replica sends the claim of its master.
     claim: Claim,
-    /// The other nodes that it knows, each with its address and whether it is failing.
+    /// The other nodes that the sender knows, each with its address and whether it is failing.
     gossip: Vec<(HexId, IpAddr, bool)>,
 }
 
-/// The slots of a master.
+/// A master's claim on its slots, under its epoch.
 struct Claim {
     id: HexId,
     shard: HexId,
@@ -53,7 +53,7 @@ impl NodeTable {
         }
     }
 
-    /// A claim that outbids some slots of another one.
+    /// Finds a known claim with a higher epoch on some of the slots of `claim`.
     fn outbidding(&self, claim: &Claim) -> Option<Claim> {
         let mut newer = self.nodes.iter().filter(|it| it.epoch > claim.epoch && it.id != claim.id);
         newer
@@ -95,7 +95,7 @@ impl Server {
         }
     }
 
-    /// Takes in a heartbeat. That of an unknown node changes nothing.
+    /// Processes a heartbeat. A heartbeat from an unknown node is ignored.
     fn hear(&mut self, beat: &Heartbeat, now: Instant) {
         let Some(index) = self.table.index_of(beat.id).filter(|index| *index > 0) else {
             return;
@@ -156,7 +156,7 @@ impl Server {
         }
     }
 
-    /// A replica of a replica turns to the master of both.
+    /// If this node's master has become a replica, follows that replica's master instead.
     fn follow_head(&mut self) {
         let table = &self.table;
         let head = table.me().master.and_then(|id| table.get(table.get(id)?.master?));
@@ -165,7 +165,8 @@ impl Server {
         }
     }
 
-    /// Gives a master the slots for which nobody has a newer claim. A shard that loses its last slot follows the winner.
+    /// Applies a master's claim: the master gets each slot for which no node has a newer claim. A shard that loses its
+    /// last slot follows that master.
     fn weigh(&mut self, claim: &Claim) {
         let (is_valkey, table) = (self.setup.release.is_valkey(), &mut self.table);
         let mut won = claim.slots.clone();
@@ -194,7 +195,7 @@ impl Server {
         }
     }
 
-    /// Takes in an `UPDATE`: another node's correction of an outdated claim.
+    /// Processes an `UPDATE` message, in which another node corrects an outdated claim.
     fn correct(&mut self, claim: &Claim) {
         let Some(index) = self.table.index_of(claim.id).filter(|index| *index > 0) else {
             return;
@@ -208,7 +209,7 @@ impl Server {
 }
 
 impl State {
-    /// The node of a cluster that listens at an address, if the packets of `at` reach it.
+    /// The running cluster node that listens at `ip`, if the server `at` can reach it.
     fn node_at(&self, at: usize, ip: IpAddr) -> Option<usize> {
         let other = self.reached(Origin::Machine(ServerId(at)), ip)?;
         (self.servers[other].is_running && self.servers[other].setup.is_clustered).then_some(other)
@@ -260,7 +261,7 @@ impl State {
         }
     }
 
-    /// Tells all other nodes about a change of this one.
+    /// Broadcasts a change of the node `at` to all other nodes.
     pub(in crate::simulated) fn send_news(&mut self, at: usize) {
         let table = &mut self.servers[at].table;
         if table.has_news && table.news_sent_at.replace(self.now) != Some(self.now) {
@@ -294,7 +295,7 @@ impl State {
         self.exchange(at, other);
     }
 
-    /// A ping, its answer, and the corrections of both.
+    /// Exchanges a ping and a pong between two nodes, and corrects outdated claims in both directions.
     pub(super) fn exchange(&mut self, one: usize, other: usize) {
         let followed = [one, other].map(|at| (at, self.servers[at].table.me().master));
         for (from, to) in [(one, other), (other, one)] {
@@ -315,7 +316,7 @@ impl State {
         }
     }
 
-    /// Suspects a node that does not answer, and tells all that it has failed once most masters suspect it.
+    /// Marks a peer that does not answer as suspected, and broadcasts `FAIL` once most masters suspect it.
     fn judge(&mut self, at: usize, index: usize, timeout: Duration) {
         let (now, table) = (self.now, &mut self.servers[at].table);
         let (majority, own) = (table.majority(), usize::from(table.me().master.is_none()));

@@ -91,7 +91,7 @@ impl Server {
                             "ERR Unknown option or number of arguments for CONFIG SET - '{name}'"
                         )
                     })? = (*value).to_owned();
-                    // The other nodes learn of it at once.
+                    // A change of `cluster-replica-no-failover` is broadcast to the other nodes at once.
                     self.table.has_news |= *name == "cluster-replica-no-failover";
                 }
                 OK
@@ -128,7 +128,7 @@ impl Server {
         }
     }
 
-    /// The channel of each subscription, without those to patterns.
+    /// The channel of each subscription, except for pattern subscriptions.
     pub(super) fn subscriptions(&self) -> impl Iterator<Item = &str> {
         let open = self.connections.values().filter(|it| !it.is_closed);
         open.flat_map(|it| &it.session.channels).map(String::as_str)
@@ -136,7 +136,7 @@ impl Server {
 }
 
 impl State {
-    /// Every master is taken to listen at the usual port.
+    /// Implements `REPLICAOF`. The port is ignored: every master is assumed to listen on the default port.
     pub(super) fn replica_of(&mut self, at: usize, request: &Request<'_>) -> Answer {
         let server = &mut self.servers[at];
         let followed = server.process.upstream.as_ref().map(|it| &*it.host);

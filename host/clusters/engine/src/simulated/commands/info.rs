@@ -1,4 +1,5 @@
-//! `INFO`, with the fields that the engines read. Those of the replication are recorded.
+//! The simulated `INFO` command, with the fields that the engines read. The replication fields were recorded from real
+//! servers.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -18,7 +19,7 @@ macro_rules! lines {
 }
 
 impl State {
-    /// `section` is empty for the default sections.
+    /// Builds the reply to `INFO`. An empty `section` selects the default sections.
     pub(super) fn info(&self, at: usize, section: &str) -> String {
         let (server, mut text) = (&self.servers[at], String::with_capacity(1_024));
         let Process { counters, keys, .. } = &server.process;

@@ -1,4 +1,4 @@
-//! The commands that read, write and move keys. `DUMP` returns a value as it is.
+//! The commands that read, write and move keys. The simulated `DUMP` returns the plain value, without serialising it.
 
 use std::net::SocketAddr;
 use std::time::Duration;

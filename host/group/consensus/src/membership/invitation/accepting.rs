@@ -1,4 +1,4 @@
-//! The group's side: it makes invitations, and accepts each once.
+//! The group's side of invitations: it creates them, and accepts each once.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -16,16 +16,17 @@ use crate::member::Member;
 use crate::peers::Join;
 
 const PREFIX: &str = "tls/invitations/";
-/// How many digits of a secret's hash are its document's key.
+/// How many digits of the hash of an invitation's secret form its key in the store.
 const KEY_DIGITS: usize = 16;
-/// How long an invitation waits for the first authority of a new group, and how often it looks for it.
+/// How long a new invitation waits for the first authority of a new group (`FOUNDED_WITHIN`), and how often it polls
+/// (`FOUNDED_POLL`).
 const FOUNDED_WITHIN: Duration = Duration::from_secs(5);
 const FOUNDED_POLL: Duration = Duration::from_millis(50);
 
 /// An invitation, as the store has it.
 #[derive(Debug, Serialize, Deserialize)]
 struct StoredInvitation {
-    /// The hash of its secret.
+    /// The hash of the invitation's secret.
     hash: String,
     learner: bool,
     expires_ms: u64,
@@ -34,10 +35,10 @@ struct StoredInvitation {
 
 impl Document for StoredInvitation {}
 
-/// Who has used an invitation.
+/// The daemon that has used an invitation, and when.
 #[derive(Debug, Serialize, Deserialize)]
 struct Redemption {
-    /// The hash of the secret that only this daemon has.
+    /// The hash of a secret that only the joining daemon has.
     joiner: String,
     id: MemberId,
     address: String,
@@ -68,13 +69,13 @@ impl Invitations<'_> {
             addresses: voters
                 .filter_map(|id| Some(membership.get_node(&id)?.addr.clone()))
                 .collect(),
-            // During a rotation, members still present this one.
+            // Name the signing authority: during a rotation, members still present its certificates.
             authority: authorities.document.signing,
             secret,
         })
     }
 
-    /// The group's authorities. The leader of a new group founds them within moments.
+    /// The group's certificate authorities. Waits briefly in a new group, whose leader is about to create the first.
     async fn first_authorities(self) -> Result<Stored<Authorities>, TrustError> {
         let (certificates, began) = (self.member.certificates(), Instant::now());
         loop {
@@ -88,7 +89,7 @@ impl Invitations<'_> {
         }
     }
 
-    /// Accepts a daemon that was invited. It may ask again as long as the invitation lasts.
+    /// Accepts a daemon that was invited. The same daemon may repeat its request until the invitation expires.
     ///
     /// # Errors
     /// [`TrustError::NotInvited`], [`TrustError::Expired`] and [`TrustError::Used`];
@@ -128,7 +129,7 @@ impl Invitations<'_> {
                 at_ms: used.at_ms,
             });
         }
-        // An id that a loser of a race was given stays unused.
+        // If two daemons race for one invitation, the id that the loser is given stays unused.
         let admitted = self.member.membership().admit(Join {
             // An invitation is for one member, so the same joiner does not get a second id.
             id: invited.used.as_ref().map(|used| used.id).or(application.id),
@@ -150,7 +151,7 @@ impl Invitations<'_> {
         Ok(admission)
     }
 
-    /// What the new member `id` needs to know.
+    /// Builds the admission of the new member `id`: the group's id, cluster key and certificate authorities.
     pub(super) async fn admission(
         self,
         id: MemberId,
@@ -175,13 +176,13 @@ fn key(secret: &Secret) -> String {
     format!("{PREFIX}{}", &secret.hash()[..KEY_DIGITS])
 }
 
-/// The members that invitations were used for. They may not be in the membership yet.
+/// The ids of the members that have used an invitation. They may not be in the membership yet.
 pub(crate) async fn invited_members(member: &Member) -> Result<Vec<MemberId>, DocumentError> {
     let used = invitations(member).await?.into_iter();
     Ok(used.filter_map(|(_, it)| Some(it.used?.id)).collect())
 }
 
-/// The keys of the invitations that end by this time.
+/// The keys of the invitations that expire by this time.
 pub(crate) async fn ending_by(member: &Member, at_ms: u64) -> Result<Vec<String>, DocumentError> {
     let invitations = invitations(member).await?.into_iter();
     let ending = invitations.filter(|(_, it)| it.expires_ms <= at_ms);
@@ -202,7 +203,7 @@ mod tests {
     use super::*;
     use crate::testing::start_ready;
 
-    /// An invitation that lasts for so many seconds, as soon as the group has an authority.
+    /// Creates an invitation that lasts for `seconds`, waiting until the group has an authority.
     async fn invite(member: &Member, seconds: u64) -> Invitation {
         loop {
             match member.invitations().invite(false, Duration::from_secs(seconds)).await {
@@ -216,7 +217,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn only_who_has_used_an_invitation_may_use_it_again() {
+    async fn only_the_daemon_that_used_an_invitation_may_use_it_again() {
         let data = tempfile::tempdir().unwrap();
         let member = start_ready(data.path()).await;
         let invitation = invite(&member, 60).await;

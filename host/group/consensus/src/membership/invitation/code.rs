@@ -1,4 +1,4 @@
-//! The texts that an operator carries from one daemon to another.
+//! Invitations and standby codes: the texts that an operator copies from one daemon to another.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,31 +14,31 @@ use zeroize::Zeroizing;
 
 use super::Secret;
 
-/// The length of the checksum: a text that was not copied whole is noticed.
+/// The length of a code's checksum, which detects a text that was copied incompletely.
 const CHECK_BYTES: usize = 4;
 
-/// What `portolan member invite` prints, and `portolan serve --join` takes. Whoever has it can join the
-/// group, once.
+/// An invitation, as printed by `portolan member invite` and passed to `portolan serve --join`. It lets its holder join
+/// the group once.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Invitation {
     /// The addresses of the group's voters.
     pub(super) addresses: Vec<String>,
-    /// The group's certificate authority.
+    /// The fingerprint of the group's certificate authority.
     pub(super) authority: Fingerprint,
     pub(super) secret: Secret,
 }
 
-/// What a standby shows, and `/add-learner` takes.
+/// The code that a standby shows, and that `/add-learner` takes to add that standby.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StandbyCode {
-    /// The standby's own certificate.
+    /// The fingerprint of the standby's self-signed certificate.
     pub(super) certificate: Fingerprint,
     pub(super) secret: Secret,
-    /// The standby's data directory.
+    /// The identity of the standby's data directory.
     pub(super) incarnation: Incarnation,
 }
 
-/// A text that is no invitation or code, or only a part of one.
+/// The error for a text that is not a complete invitation or standby code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("this is no {what}, or not all of it: expected {prefix}… as it was printed")]
 pub struct BadCode {
@@ -46,11 +46,11 @@ pub struct BadCode {
     prefix: &'static str,
 }
 
-/// Gives a type its text: a prefix, then its content and a checksum in Base64 for URLs.
+/// Implements `Display` and `FromStr` for a code: a prefix, then the content and a checksum in URL-safe Base64.
 macro_rules! text {
     ($type:ty, $what:literal, $prefix:literal) => {
         impl $type {
-            /// How its text begins.
+            /// The prefix of this code's text form.
             pub const PREFIX: &'static str = $prefix;
         }
 

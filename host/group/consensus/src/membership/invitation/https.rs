@@ -1,4 +1,4 @@
-//! One request over HTTPS, to a daemon that is known by a fingerprint.
+//! Sends one HTTPS request to a daemon that is identified by a certificate fingerprint.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,32 +16,32 @@ use serde::de::DeserializeOwned;
 use crate::certificates::clocks;
 use crate::transport::dial;
 
-/// Longer than a member waits for a leader, so that its answer arrives.
+/// The timeout of a request. It is longer than a member waits for a leader, so that the member's answer arrives.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// More than any answer has.
+/// The size limit for an answer, well above that of any valid answer.
 const LONGEST_ANSWER: usize = 1 << 20;
 
-/// Why a request has no answer.
+/// Why an HTTPS request to another daemon failed.
 #[derive(Debug, thiserror::Error, ToMessage)]
 pub(super) enum PostError {
-    /// It may have arrived or not.
+    /// The daemon did not answer. The request may or may not have arrived.
     #[error("{0}")]
     Unreachable(String),
     /// Another certificate than the expected one was presented. Nothing was sent.
     #[error("it presents another certificate: {0}")]
     Untrusted(String),
-    /// Its certificate is not valid at this machine's time. Nothing was sent.
+    /// The daemon's certificate is not valid by this machine's clock. Nothing was sent.
     #[error("{0}")]
     Clocks(Message),
-    /// The daemon's own error.
+    /// The daemon answered with an error.
     #[error("{message}")]
     Refused { status: u16, message: String },
 }
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// Sends a request to the daemon at `addr` if it presents the certificate `expected`, or one that was issued
-/// with it.
+/// Sends a request to the daemon at `addr`, if it presents the certificate `expected` or one issued by that
+/// certificate.
 pub(super) async fn post<T: Serialize, R: DeserializeOwned>(
     addr: &str,
     expected: Fingerprint,

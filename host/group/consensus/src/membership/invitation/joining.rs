@@ -1,4 +1,4 @@
-//! The side of the daemon that was invited.
+//! The invited daemon's side of joining a group.
 
 use std::time::Duration;
 
@@ -16,13 +16,13 @@ use crate::options::Options;
 
 /// The pause before the group is asked again.
 const RETRY: Duration = Duration::from_secs(1);
-/// A wait is logged once in this many rounds.
+/// While the group does not answer, a warning is logged once in this many rounds.
 const REMIND_EVERY: u32 = 10;
-/// After so many rounds in which somebody presents another authority, the invitation is another group's.
-/// During a rotation, members take a moment to present the new one.
+/// After this many rounds in which a member presents another certificate authority, the invitation is taken to be for
+/// another group. One round would not do: during a rotation, members take a moment to present the new authority.
 const UNTRUSTED_ROUNDS: u32 = 5;
 
-/// What a joining daemon remembers, so that the group knows it again after a crash or a lost answer.
+/// The state that a joining daemon saves, so that the group recognises it after a crash or a lost answer.
 #[derive(Serialize, Deserialize)]
 struct JoinAttempt {
     incarnation: Incarnation,
@@ -30,7 +30,7 @@ struct JoinAttempt {
 }
 
 impl JoinAttempt {
-    /// Goes on with the attempt in this directory, or begins one.
+    /// Loads the join attempt saved in this directory, or begins a new one.
     fn resume(dir: &DataDir) -> Result<Self, StartError> {
         let path = dir.joining();
         let known = read(&path)?.and_then(|text| serde_json::from_slice(&text).ok());
@@ -45,7 +45,7 @@ impl JoinAttempt {
     }
 }
 
-/// Asks the group that has sent the invitation to accept this member, until it answers.
+/// Asks the group that issued the invitation to accept this member, and retries until the group answers.
 pub(crate) async fn join(
     dir: DataDir,
     options: &Options,
@@ -112,7 +112,8 @@ fn is_final(status: u16) -> bool {
     (400..500).contains(&status) && ![408, 429].contains(&status)
 }
 
-/// Writes what the member needs. `member.json` comes last: with it, the directory is that of a member.
+/// Saves the admission in the data directory. `member.json` is written last, because it makes the directory that of a
+/// member.
 fn enter(
     dir: DataDir,
     options: &Options,
@@ -120,7 +121,7 @@ fn enter(
     invitation: &Invitation,
     admission: Admission,
 ) -> Result<Group, StartError> {
-    // The invitation stays this directory's, so the next start can use it.
+    // If the clock is wrong, this directory keeps its claim on the invitation, so the next start can use it.
     let clocks = admission.check_clock();
     clocks.map_err(|reason| StartError::Certificates { reason })?;
     let key = ClusterKey::from_text(&admission.key)
@@ -131,7 +132,7 @@ fn enter(
     let group = Group::new(dir, options, file, Some(key));
     group.trust(&admission.authorities)?;
     group.persist()?;
-    // Without the file, nothing is lost: the member has its place.
+    // A leftover file does no harm, because the member has already joined.
     let _ = std::fs::remove_file(group.dir.joining());
     tracing::info!(
         id = admission.id, cluster = %admission.cluster,

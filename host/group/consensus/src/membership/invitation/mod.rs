@@ -1,14 +1,14 @@
-//! The way into a group over a network that others listen to.
+//! Joining a group securely over an untrusted network.
 //!
-//! An operator prints an *invitation* on a member, and starts the new daemon with it. The invitation names
-//! the group's certificate authority, so the new daemon knows whom it talks to before it shows the secret in
-//! it ([`joining`]). The group accepts each secret once ([`accepting`]).
+//! An operator prints an *invitation* on a member, and starts the new daemon with it. The invitation names the group's
+//! certificate authority, so the new daemon authenticates the group before it sends the invitation's secret
+//! ([`joining`]). The group accepts each secret once ([`accepting`]).
 //!
-//! The KV contract adds members the other way round: a *standby* is started first, and the group calls it.
-//! There, the standby prints a code that names its own certificate, with a secret that proves that the call
-//! comes from the operator's group ([`standby`]).
+//! The KV contract adds members the other way round: a *standby* is started first, and the group calls it. The standby
+//! prints a code with the fingerprint of its own certificate, and with a secret by which the operator's group
+//! authenticates its call ([`standby`]).
 //!
-//! Either way the new member gets an [`Admission`] over HTTPS.
+//! Both an invited daemon and a standby get an [`Admission`] over HTTPS.
 
 mod accepting;
 mod code;
@@ -33,30 +33,31 @@ use secret::Secret;
 pub use standby::Welcoming;
 pub(crate) use standby::offer;
 
-/// Where a group accepts invitations.
+/// The HTTP path at which a group accepts invited daemons.
 pub const JOIN_PATH: &str = "/api/v1/members/join";
-/// Where a standby accepts its group.
+/// The HTTP path at which a standby accepts the call of its group.
 pub const WELCOME_PATH: &str = "/api/v1/members/welcome";
 
-/// Invites daemons to the group, and lets them in. [`Member::invitations`] returns it.
+/// Invites daemons to the group, and admits them. [`Member::invitations`] returns it.
 #[derive(Clone, Copy)]
 pub struct Invitations<'a> {
     pub(crate) member: &'a Member,
     pub(crate) core: &'a Core,
 }
 
-/// The request of a daemon that was invited. The daemon and the group may be of different releases, so unknown
-/// fields are ignored, here and in the answer.
+/// The request of an invited daemon to join the group. The daemon and the group may run different releases, so unknown
+/// fields are ignored in the request and in its answer.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Application {
     /// The invitation's secret.
     secret: Secret,
-    /// Known to this daemon alone: after a lost answer it may ask again, and nobody else.
+    /// A secret that only the joining daemon knows. It lets that daemon, and no other, repeat the request after a lost
+    /// answer.
     joiner: Secret,
-    /// The id that it wants; none for the next free one.
+    /// The member id that the daemon asks for; null for the next free id.
     #[serde(default)]
     id: Option<MemberId>,
-    /// `host:port` where it is reached.
+    /// The `host:port` at which the other members reach the daemon.
     address: String,
     incarnation: Incarnation,
 }

@@ -1,4 +1,4 @@
-//! Secrets that let somebody in once.
+//! Secrets that admit a daemon to a group once.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 use zeroize::Zeroizing;
 
-/// 256 random bits. `Debug` does not show them.
+/// A secret of 256 random bits. It is not shown in debug output.
 #[derive(Clone, PartialEq, Eq, JsonSchema)]
 #[schemars(with = "String")]
 pub(crate) struct Secret(Zeroizing<[u8; 32]>);
@@ -19,7 +19,7 @@ impl Secret {
         Self(Zeroizing::new(rand::random()))
     }
 
-    /// What the store has instead of the secret, in hexadecimal digits.
+    /// The SHA-256 hash of the secret in hexadecimal, which is stored in place of the secret.
     pub(crate) fn hash(&self) -> String {
         hex::encode(Sha256::digest(self.0.as_slice()))
     }
@@ -36,7 +36,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Hexadecimal digits in JSON, bytes otherwise.
+/// Serialises a secret as hexadecimal digits in JSON, and as bytes in binary formats.
 impl Serialize for Secret {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {
@@ -53,7 +53,7 @@ impl<'de> Deserialize<'de> for Secret {
         let mut bytes = Zeroizing::new([0; 32]);
         if deserializer.is_human_readable() {
             let digits = Zeroizing::<String>::deserialize(deserializer)?;
-            // The error does not repeat what was given.
+            // Replace the decoder's error, so that no part of the secret is quoted.
             hex::decode_to_slice(&*digits, bytes.as_mut_slice())
                 .map_err(|_| D::Error::custom("a secret has 64 hexadecimal digits"))?;
         } else {

@@ -19,7 +19,7 @@ use crate::error::{Error, StartError};
 use crate::membership::change::MembershipChange;
 use crate::membership::is_member_at;
 
-/// A group's call to a standby.
+/// The request with which a group admits a standby.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Welcoming {
     /// The secret in the standby's code.
@@ -27,11 +27,12 @@ pub struct Welcoming {
     admission: Admission,
 }
 
-/// If no group has added this member yet, writes the code with which one can, and logs where it is.
+/// If no group has added this member yet, writes its standby code to a file, and logs the file's path.
 pub(crate) fn offer(group: &Group) -> Result<(), StartError> {
     let path = group.dir.tls()?.standby_path();
     if group.cluster().is_some() {
-        // It serves until the member has a certificate of its group. Most members never had one.
+        // The standby code is needed until the member has a certificate of its group. Removal may fail, because most
+        // members never had the file.
         if group.tls.members().is_some() {
             let _ = std::fs::remove_file(path);
         }
@@ -59,7 +60,7 @@ pub(crate) fn offer(group: &Group) -> Result<(), StartError> {
     Ok(())
 }
 
-/// The code that this standby has written.
+/// Reads the standby code from this member's data directory.
 fn code(group: &Group) -> Result<Option<StandbyCode>, StartError> {
     let text = read(&group.dir.tls()?.standby_path())?;
     Ok(text.and_then(|text| std::str::from_utf8(&text).ok()?.parse().ok()))
@@ -92,7 +93,7 @@ impl Invitations<'_> {
         self.member.membership().add_learner(id, addr).await
     }
 
-    /// Lets a group add this standby.
+    /// Handles a group's call to this standby, and joins that group.
     ///
     /// # Errors
     /// [`TrustError::NotStandingBy`] when the group has not got this standby's code, or the daemon belongs to
@@ -103,7 +104,7 @@ impl Invitations<'_> {
         let Welcoming { secret, admission } = call;
         let code = code(group).map_err(failed)?;
         let is_ours = code.is_some_and(|code| code.secret.is(&secret.hash()));
-        // The group repeats its call if the answer was lost.
+        // Accept a second call from the same group, which repeats its call if the answer was lost.
         let is_free = group.cluster().is_none_or(|cluster| cluster == admission.cluster);
         let key = ClusterKey::from_text(&admission.key);
         let Some(key) = key.filter(|_| is_ours && is_free && admission.id == group.id) else {
@@ -112,7 +113,7 @@ impl Invitations<'_> {
             return Err(error);
         };
         if group.tls.members().is_some() {
-            // From now on the store alone says whom to trust.
+            // The member already has a certificate of its group, so only the store decides which authorities it trusts.
             return Ok(());
         }
         admission.check_clock().map_err(TrustError::Clocks)?;
