@@ -1,4 +1,4 @@
-//! Applies a push, and answers with the current state.
+//! Applies a push from a CocoaSyncer deployment, and answers with the current state.
 
 use std::collections::BTreeMap;
 
@@ -23,13 +23,14 @@ use crate::snapshot::DeploymentSnapshot;
 use crate::vocabulary::{ALI_HOST, ALI_PLUGIN};
 use crate::wire::{ClusterInfo, Hidden};
 
-/// Everything that this member knows, in the format of the contract. A member answers with or without a
-/// quorum: the question is also whether this member is alive.
+/// The sites, services and providers that this member knows, in CocoaSyncer's format. A member answers even without a
+/// quorum, because callers also use this request to check that the member is alive.
 pub async fn cluster_info(steering: &Steering) -> Result<ClusterInfo, SteeringError> {
     let snapshot = DeploymentSnapshot::load(steering, Consistency::Stale).await?;
     let member = steering.member();
     let leadership = *member.leadership().borrow();
-    // The node that adds this one stores its work mode, and pushes only to followers.
+    // A CocoaSyncer node that adds this member stores the reported work mode, and pushes only to followers. So a member
+    // that is still waiting to be added must not report itself as leader.
     let is_waiting = DeploymentRole::of(steering, &snapshot) == DeploymentRole::Waiting;
     let is_leader = leadership.is_self && !is_waiting;
     let facts = MemberFacts {
@@ -47,9 +48,9 @@ pub async fn cluster_info(steering: &Steering) -> Result<ClusterInfo, SteeringEr
 /// The result of a push.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PushOutcome {
-    /// Whether it changed anything. Nodes push again and again.
+    /// Whether the push changed anything. Nodes repeat the same push regularly.
     pub changed: bool,
-    /// What could not be applied, each with the field of the request.
+    /// The parts of the push that could not be applied. Each message names the field in the request.
     pub left_out: Vec<Message>,
 }
 
@@ -103,7 +104,7 @@ async fn apply_changes(
     }
     for name in &desired.removed_services {
         if snapshot.service(name).is_some() {
-            // The earlier daemon never deletes a record.
+            // Keep the DNS records, because CocoaSyncer never deletes a record.
             steering.catalogue.services.delete(name.as_str(), None, true).await?;
         }
     }
@@ -143,7 +144,8 @@ async fn change_binding(
     Ok(true)
 }
 
-/// Stores what sites, services and bindings have no fields for. Returns whether the push changed anything.
+/// Stores the pushed data for which Portolan's sites, services and bindings have no fields. Returns whether the push
+/// changed anything.
 async fn store_contract_data(
     steering: &Steering,
     snapshot: &DeploymentSnapshot,
@@ -204,7 +206,7 @@ fn seal_secrets(steering: &Steering, desired: &mut DesiredDeployment) -> Result<
     Ok(())
 }
 
-/// The body of a new binding for a platform.
+/// The request body that creates the provider binding for a CocoaSyncer platform.
 fn new_binding(name: &BindingName, change: &BindingChange) -> Value {
     json!({
         "name": name,

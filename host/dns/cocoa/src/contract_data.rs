@@ -1,4 +1,5 @@
-//! What the contract has and our documents lack. It is stored next to them, as it was received.
+//! The data of CocoaSyncer's API for which Portolan's documents have no fields. It is stored beside them, as it was
+//! received.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,20 +13,21 @@ use serde::{Deserialize, Serialize};
 use crate::vocabulary::{Isps, NetworkType};
 use crate::wire::{ManagedService, Timestamp};
 
-/// Its key among the documents of steering.
+/// The key of the contract data's document in the space `steering`.
 pub(crate) const KEY: &str = "contract";
 
-/// The document with secrets.
+/// This crate's documents that hold sealed secrets, for a rotation of the cluster key.
 pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<ContractData>()];
 
-/// The only document of this kind.
+/// The pushed CocoaSyncer data that does not fit into sites, services or bindings. The store has one such document.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ContractData {
     /// The nodes, by the site's code in lower case.
     pub(crate) nodes: BTreeMap<String, NodeData>,
     /// The services that a push created, and that a push may remove.
     pub(crate) services: BTreeSet<ServiceName>,
-    /// Services that run at no node. Ours always run somewhere, so these exist only here.
+    /// Pushed services that no node runs. A Portolan service needs at least one site, so these services exist only in
+    /// this list.
     pub(crate) idle: Vec<ManagedService>,
     /// What could not be applied from the last push, and why.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -35,16 +37,17 @@ pub(crate) struct ContractData {
     pub(crate) updated_ms: u64,
 }
 
-/// What is stored of a node.
+/// The pushed data of a CocoaSyncer node that does not fit into its site.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeData {
     pub(crate) address: String,
     pub(crate) work_mode: String,
     pub(crate) network_type: NetworkType,
-    /// The lines of a node that still manages itself; see [`super::convert`].
+    /// The node's lines while Portolan stores them without steering them, because its site has neither a member nor an
+    /// address; see [`super::convert`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) isps: Option<Isps>,
-    /// When the node last reported, according to pushes. Shown if no member here checks it.
+    /// When the node last reported, according to pushes. Answers show this time if no member checks the site.
     pub(crate) watch_dog: Timestamp,
     /// The node's own secret, sealed with the cluster key, in base64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -70,7 +73,7 @@ impl Sealed for ContractData {
     }
 }
 
-/// Binds a sealed secret to its node.
+/// The encryption context that binds a sealed secret to its node.
 pub(crate) fn context(node: &str) -> String {
     format!("steering/contract/node/{node}/secret")
 }
@@ -81,7 +84,7 @@ impl ContractData {
     }
 }
 
-/// The key of a site. Two sites never differ only in case.
+/// The map key of a site: its code in lower case. No two site codes differ only in case.
 pub(crate) fn key(code: &SiteCode) -> String {
     code.as_str().to_ascii_lowercase()
 }

@@ -1,17 +1,17 @@
-//! Converts a deployment to providers, sites and services: for a push, and for an operator's [`import`]. Pure.
+//! Converts a CocoaSyncer deployment to providers, sites and services: for a push, and for an operator's [`import`].
+//! Pure.
 //!
 //! A push is applied to the current state, by four rules:
-//! * **Everything valid is applied.** The earlier daemon does not check a push, so one invalid node must not
-//!   keep out all others. The answer and the events name what was left out.
-//! * **What a push does not mention stays.** A null list says nothing. A field that already agrees with the
-//!   push is left alone, with everything that the contract has no field for (priorities, other lines,
-//!   checks).
-//! * **A push removes only what a push created**, and only if the push contains the list and it is no longer
-//!   in there.
-//! * **A new node without a known member or address keeps its lines to itself.** The contract contains no
-//!   addresses, and the lines of sites without addresses would go to a site that has one. So a push from a
-//!   deployment whose nodes still manage themselves would take the lines away from healthy nodes. Until the
-//!   site has a member or an address, its lines are stored and shown, but not steered.
+//! * **Everything valid is applied.** CocoaSyncer does not validate a push, so one invalid node must not block all
+//!   others. The answer and the events name what was left out.
+//! * **Whatever a push does not mention is kept.** A null list changes nothing. A field that already agrees with the
+//!   push is left alone, including the settings that CocoaSyncer has no field for (priorities, other lines, checks).
+//! * **A push removes only resources that a push created**, and only if it contains their list and they are missing
+//!   from it.
+//! * **The lines of a new node are not steered until its site has a member or an address.** A push contains no
+//!   addresses, and the lines of a site without addresses would go to a site that has one. So a push from a deployment
+//!   whose nodes still manage their own records would take the lines away from healthy nodes. Until then, the lines are
+//!   only stored and shown.
 
 pub(crate) mod desired;
 pub(crate) mod import;

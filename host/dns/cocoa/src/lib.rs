@@ -1,4 +1,5 @@
-//! The contract `/v1` of DNS nodes, which an earlier daemon also implements, in both directions.
+//! Compatibility with CocoaSyncer, an earlier DNS failover daemon. Reads and writes its API `/v1`, called "the
+//! contract" here.
 //!
 //! | contract | here |
 //! |---|---|
@@ -10,12 +11,12 @@
 //!
 //! * [`wire`]: the format of the contract, field by field.
 //! * `vocabulary`: platforms, lines and network types.
-//! * `contract_data`: what the contract has and a site lacks, stored next to the site as it was received.
-//! * `snapshot` → `convert` → `act`: reads the current state, computes the result of a push (pure), and
-//!   applies it. `convert` also computes what `portolan dns import` creates.
-//! * `role`: whether this member takes pushes.
-//! * `show`: our documents in the format of the contract (pure). `overview`: a summary for people. Both show
-//!   the state of sites as this member sees it (`liveness`).
+//! * `contract_data`: pushed data for which a site has no field, stored beside the site as it was received.
+//! * `snapshot` → `convert` → `act`: reads the current state, computes the result of a push (pure), and applies it.
+//!   `convert` also computes what `portolan dns import` creates.
+//! * `role`: whether this member accepts pushes.
+//! * `show`: Portolan's documents in the format of the contract (pure). `overview`: a summary for people. Both show the
+//!   state of sites as this member sees it (`liveness`).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! The state of sites as this member sees it, in the contract's two states: alive or lost.
+//! The state of sites as this member sees it, reduced to CocoaSyncer's two states: alive or lost.
 
 use std::collections::BTreeMap;
 

@@ -11,36 +11,35 @@ use crate::contract_data::key;
 use crate::liveness::liveness;
 use crate::snapshot::DeploymentSnapshot;
 
-/// A public summary.
+/// The summary of sites and services for the public status page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PublicOverview {
-    /// The name of this member: that of its site.
+    /// The name of this member's site, or `member <id>` if it has no site.
     pub name: String,
     /// All sites, in the order of their codes.
     pub sites: Vec<SiteOverview>,
-    /// All services.
     pub services: Vec<ServiceOverview>,
 }
 
-/// A site.
+/// A site as the public status page shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SiteOverview {
-    /// Its name; its place in the list if it has none.
+    /// The site's name, or `site <position in the list>` if it has none.
     pub name: String,
     pub state: SiteState,
-    /// Whether it may serve its lines.
+    /// Whether the site may serve its lines.
     pub is_live: bool,
-    /// Its own lines.
+    /// The lines that are configured for the site.
     pub lines: Vec<String>,
 }
 
-/// A service.
+/// A service as the public status page shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceOverview {
     pub name: String,
-    /// The absolute name of its records.
+    /// The fully qualified name of the service's records.
     pub domain: String,
-    /// Which sites serve its lines.
+    /// Which sites serve each line of the service.
     pub served: Vec<ServedLine>,
 }
 
@@ -49,9 +48,8 @@ pub struct ServiceOverview {
 pub struct ServedLine {
     /// The line's code.
     pub line: String,
-    /// The address family.
     pub family: Family,
-    /// The names of the sites that serve it.
+    /// The names of the sites that serve the line.
     pub sites: Vec<String>,
 }
 
@@ -113,7 +111,7 @@ async fn service_overview(
     })
 }
 
-/// The names of the sites, by their keys. Codes are not public.
+/// The public name of each site, by the site's key. A site without a name gets a number, because codes are not public.
 fn names(snapshot: &DeploymentSnapshot) -> BTreeMap<String, String> {
     let sites = snapshot.all_sites().zip(1..);
     sites

@@ -1,18 +1,19 @@
-//! This member's role in a deployment. It differs from that in the group, where a member alone always leads.
+//! This member's role in a CocoaSyncer deployment. It differs from the Raft role: a single member always leads its Raft
+//! group.
 
 use portolan_consensus::Consistency;
 use portolan_steering::{Steering, SteeringError};
 
 use crate::snapshot::DeploymentSnapshot;
 
-/// What this member is to the nodes of a deployment.
+/// This member's role towards the nodes of a CocoaSyncer deployment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeploymentRole {
-    /// No deployment has pushed its nodes yet. It takes pushes.
+    /// No deployment has pushed its nodes yet. The member accepts pushes.
     Waiting,
-    /// It has joined a deployment, and takes its pushes.
+    /// The member has joined a CocoaSyncer deployment, and accepts its pushes.
     Follower,
-    /// It leads a group whose other members take the pushes.
+    /// The member leads a Raft group with other members. They accept pushes, and the leader does not.
     Leader,
 }
 
@@ -21,7 +22,8 @@ impl DeploymentRole {
         let (member, data) = (steering.member(), snapshot.data());
         let mut sites = snapshot.all_sites();
         let own = sites.find(|site| site.member == Some(member.id()));
-        // An election must not cut a node off from its deployment.
+        // A member that is itself a node of the deployment stays a follower, so that winning a Raft election does not
+        // stop its pushes.
         let is_node = own.is_some_and(|site| data.node(&site.code).is_some());
         let leads_others = member.leadership().borrow().is_self && snapshot.members.len() > 1;
         if leads_others && !is_node {
@@ -34,7 +36,7 @@ impl DeploymentRole {
     }
 }
 
-/// This member's role, by what it knows itself.
+/// This member's role in a CocoaSyncer deployment, read from its local state.
 pub async fn role(steering: &Steering) -> Result<DeploymentRole, SteeringError> {
     let snapshot = DeploymentSnapshot::load(steering, Consistency::Stale).await?;
     Ok(DeploymentRole::of(steering, &snapshot))

@@ -1,4 +1,4 @@
-//! Our documents in the format of the contract. Pure.
+//! Renders Portolan's documents in the format of CocoaSyncer's API. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,15 +12,15 @@ use crate::snapshot::DeploymentSnapshot;
 use crate::vocabulary::{Isps, NetworkType, is_known};
 use crate::wire::{CloudPlatform, ClusterInfo, Hidden, ManagedService, NodeInfo, Timestamp};
 
-/// The contract's words for the role of a node.
+/// CocoaSyncer's names for the roles of a node.
 const LEADER: &str = "leader";
 const FOLLOWER: &str = "follower";
-/// The contract's status codes: a node that is alive, and one that does not answer.
+/// CocoaSyncer's status codes for a node that is alive, and for a node that does not answer.
 const ALIVE: i64 = 200;
 const LOST: i64 = 504;
 const MINUTE_MS: u64 = 60_000;
 
-/// The data for an answer.
+/// The data from which this member builds its answer to a CocoaSyncer node.
 pub(crate) struct MemberFacts<'a> {
     pub(crate) me: MemberId,
     pub(crate) leader: Option<MemberId>,
@@ -51,15 +51,15 @@ pub(crate) fn show(facts: &MemberFacts<'_>) -> ClusterInfo {
             |site| address(site, data.node(&site.code), snapshot),
         ),
         work_mode: if facts.is_leader { LEADER } else { FOLLOWER }.to_owned(),
-        // A client that sees this has sent the secret itself.
+        // The secret is masked: a client that gets this answer has sent the secret itself.
         cocoa_secret: Hidden::masked(),
-        // A daemon cannot know that.
+        // A daemon cannot tell whether it is behind a reverse proxy.
         reverse_proxy: false,
         other_cocoa_syncer: Some(snapshot.all_sites().map(|it| node(it, facts)).collect()),
         cocoa_managed_service: Some(services.chain(data.idle.iter().cloned()).collect()),
         cloud_platform_info: Some(platforms(snapshot)),
         timeout: minutes_to_lost(),
-        // The member's own store, to which no other program connects.
+        // The database is the member's own store. No other program connects to it, so there is no DSN.
         data_base_type: "portolan".to_owned(),
         dsn: Hidden::default(),
         created_at: time(data.created_ms),
@@ -68,7 +68,7 @@ pub(crate) fn show(facts: &MemberFacts<'_>) -> ClusterInfo {
     }
 }
 
-/// The name of a site for people.
+/// The display name of a site: its name, or its code if it has none.
 pub(crate) fn title(site: &Site) -> &str {
     match site.name.as_str() {
         "" => site.code.as_str(),
@@ -76,7 +76,7 @@ pub(crate) fn title(site: &Site) -> &str {
     }
 }
 
-/// The lines of a site, as far as the contract knows them.
+/// The lines of a site, without those that CocoaSyncer does not know.
 pub(crate) fn isps(site: &Site) -> Isps {
     let lines = site.lines.iter().map(|own| &own.line);
     let lines: Vec<_> = lines.filter(|line| is_known(line)).cloned().collect();
@@ -118,7 +118,7 @@ fn node(site: &Site, facts: &MemberFacts<'_>) -> NodeInfo {
     }
 }
 
-/// The role of a node. One that is no member of this group keeps the role from the push.
+/// The role of a CocoaSyncer node. A node that is not a member of this Raft group keeps the role from the push.
 fn work_mode<'a>(site: &Site, data: Option<&'a NodeData>, leader: Option<MemberId>) -> &'a str {
     match (site.member, data) {
         (Some(member), _) if Some(member) == leader => LEADER,
@@ -146,7 +146,7 @@ fn service(service: &Service, snapshot: &DeploymentSnapshot) -> ManagedService {
     }
 }
 
-/// The name of the record relative to its zone, as in the contract.
+/// The name of a service's record relative to its zone, as CocoaSyncer writes it.
 fn relative(service: &Service) -> String {
     let Ok(domain) = service.domain() else {
         return service.record.clone();
@@ -173,7 +173,7 @@ fn platforms(snapshot: &DeploymentSnapshot) -> Vec<CloudPlatform> {
         .collect()
 }
 
-/// After how many minutes a silent site counts as lost. The contract has whole minutes.
+/// After how many minutes a silent site counts as lost, rounded up because CocoaSyncer uses whole minutes.
 fn minutes_to_lost() -> i64 {
     let pace = Pace::default();
     let lost_ms = u64::from(pace.down_after) * (pace.interval_ms + pace.timeout_ms);

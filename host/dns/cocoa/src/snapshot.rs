@@ -11,7 +11,7 @@ use portolan_steering::{Binding, Steering, SteeringError};
 use crate::contract_data::{self, ContractData, key};
 use crate::vocabulary::{ALI, ALI_PLUGIN};
 
-/// The stored documents.
+/// The stored documents that a CocoaSyncer push can change.
 pub(crate) struct DeploymentSnapshot {
     /// The sites, by their codes in lower case.
     pub(crate) sites: BTreeMap<String, Stored<Site>>,
@@ -47,7 +47,7 @@ impl DeploymentSnapshot {
         serving.map(|(name, _)| name)
     }
 
-    /// The contract's name for a binding.
+    /// The platform name under which CocoaSyncer sees a provider binding.
     pub(crate) fn platform(&self, name: &BindingName) -> String {
         let plugin = self.bindings.get(name).map(|it| it.document.plugin.as_str());
         if plugin == Some(ALI_PLUGIN) || name.as_str().eq_ignore_ascii_case(ALI) {
@@ -56,7 +56,8 @@ impl DeploymentSnapshot {
         name.to_string()
     }
 
-    /// The binding for a platform of the contract: the one with that name, or else the only one.
+    /// The provider binding for a CocoaSyncer platform: the binding with that name, or else the only binding that is
+    /// shown as that platform.
     pub(crate) fn binding_of(&self, platform: &str) -> Option<&BindingName> {
         let mut names = self.bindings.keys();
         let named = names.find(|name| name.as_str().eq_ignore_ascii_case(platform));
@@ -75,7 +76,7 @@ impl DeploymentSnapshot {
         consistency: Consistency,
     ) -> Result<Self, SteeringError> {
         let sites = steering.store.load_sites(consistency).await?;
-        // After one linearizable read, the local state is at least as new.
+        // The remaining reads can be local: after one linearizable read, the local state is at least as new.
         let consistency = Consistency::Stale;
         let services = steering.store.load_services(consistency).await?;
         let member = steering.member();

@@ -1,4 +1,4 @@
-//! Pushes in the format of the earlier daemon, their result, and the answers afterwards.
+//! Tests that send pushes in CocoaSyncer's format, and check their result and the later answers.
 
 mod pushed;
 mod refused;
@@ -63,7 +63,7 @@ fn read(basic: Value) -> ClusterInfo {
     serde_json::from_value(basic).unwrap()
 }
 
-/// A member with its own store, steering on top of it, and a twin of a provider.
+/// A member with its own store, DNS steering on top of it, and an in-memory DNS provider.
 struct Rig {
     steering: Arc<Steering>,
     member: Member,
@@ -109,7 +109,7 @@ impl Rig {
         Self { steering, member, _data: data }
     }
 
-    /// The same with a binding `main` that serves the zone.
+    /// Starts a rig with a provider binding `main` that serves the zone.
     async fn bound() -> Self {
         let rig = Self::start().await;
         let body = json!({"plugin": "twin", "zones": ["example.com"]});

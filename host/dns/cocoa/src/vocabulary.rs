@@ -1,4 +1,4 @@
-//! The contract's words for platforms, lines and network types.
+//! CocoaSyncer's names for platforms, lines and network types.
 
 use std::collections::BTreeSet;
 
@@ -6,19 +6,19 @@ use portolan_dns::{Family, LineCode};
 use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 
-/// The only platform that the contract knows.
+/// The only DNS platform that CocoaSyncer supports: Alibaba Cloud.
 pub(crate) const ALI: &str = "Ali";
-/// The plugin for that platform.
+/// The plugin for Alibaba Cloud DNS.
 pub(crate) const ALI_PLUGIN: &str = "alidns";
-/// Where that plugin sends its requests.
+/// The API host to which the plugin `alidns` sends its requests.
 pub(crate) const ALI_HOST: &str = "alidns.aliyuncs.com";
-/// The TTL that the platform gives to records by default, and the shortest that its free edition accepts. The
-/// contract has no TTL of its own.
+/// The default TTL at Alibaba Cloud DNS, and the shortest that its free edition accepts. CocoaSyncer's API has no field
+/// for a TTL.
 pub(crate) const ALI_TTL: u32 = 600;
 
-/// The lines that the contract knows. Portolan uses the same codes.
+/// The lines that CocoaSyncer knows. Portolan uses the same codes.
 const LINES: [&str; 6] = ["default", "CT", "CU", "CMCC", "CNEdu", "OverSea"];
-/// The contract's word for "this node serves no line".
+/// CocoaSyncer's word for "this node serves no line".
 pub(crate) const NONE: &str = "None";
 
 /// The lines that a node serves.
@@ -26,14 +26,13 @@ pub(crate) const NONE: &str = "None";
 pub(crate) struct Isps {
     /// The lines, in the order of the request.
     pub(crate) lines: Vec<LineCode>,
-    /// Whether the node serves no line, and never takes one over. If this is false and there are no lines,
-    /// they were never set.
+    /// Whether the node is marked as serving no line and never taking one over. If this is false and the node has no
+    /// lines, its lines were never set.
     pub(crate) none: bool,
 }
 
 impl Isps {
-    /// Reads a node's `ISPs`. Also returns what is wrong with them: the index and a sentence. Invalid entries
-    /// are left out.
+    /// Parses a node's `ISPs`. Invalid entries are left out, and returned with their index and an error message.
     pub(crate) fn parse(codes: &[String]) -> (Self, Vec<(usize, Message)>) {
         let (mut isps, mut wrong) = (Self::default(), vec![]);
         for (index, code) in codes.iter().enumerate().filter(|(_, code)| *code != NONE) {
@@ -56,7 +55,7 @@ impl Isps {
         (isps, wrong)
     }
 
-    /// The lines in the format of the contract.
+    /// The line codes as CocoaSyncer writes them.
     pub(crate) fn codes(&self) -> Vec<String> {
         if self.none {
             return vec![NONE.to_owned()];
@@ -65,7 +64,7 @@ impl Isps {
     }
 }
 
-/// Whether the contract knows a line.
+/// Whether CocoaSyncer knows a line.
 pub(crate) fn is_known(line: &LineCode) -> bool {
     LINES.contains(&line.as_str())
 }
@@ -87,7 +86,7 @@ fn unknown_line(code: &str) -> Message {
 /// The address families at which a node is reached.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum NetworkType {
-    /// Never set.
+    /// The node's network type was never set.
     #[default]
     #[serde(rename = "")]
     Unset,
@@ -162,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn other_words_are_left_out_with_those_that_there_are() {
+    fn invalid_lines_are_left_out_and_the_error_lists_valid_ones() {
         let (lines, wrong) = isps(&["CT", "ct"]);
         let (index, sentence) = &wrong[0];
         assert_eq!((lines, *index), (vec!["CT".to_owned()], 1));

@@ -1,7 +1,7 @@
-//! The fields and types of the contract, neither more nor fewer.
+//! The fields and types of CocoaSyncer's API `/v1`, with nothing added or left out.
 //!
-//! A field that a sender leaves out has Go's zero value. A list can also be null, because Go writes a list
-//! that was never set like that. Null says nothing; an empty list says "none".
+//! A field that a sender leaves out has Go's zero value. A list can also be null, which is how Go writes a list that
+//! was never set. A null list means "no information"; an empty list means "none".
 
 use std::fmt;
 
@@ -13,26 +13,26 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// Stands for a secret in answers. In a request it means "keep the stored secret".
 const MASK: &str = "***";
 
-/// The body of both calls. A bare node with its `cocoaSecret` is accepted too.
+/// The request body of both CocoaSyncer calls. A bare node object with its `cocoaSecret` is accepted too.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct NodeCall {
     /// The secret of the node that is called.
     pub cocoa_secret: Hidden,
-    /// What the caller pushes.
+    /// The nodes, services and DNS accounts that the caller pushes.
     pub cocoa_basic: ClusterInfo,
 }
 
-/// The answer of both calls.
+/// The response body of both CocoaSyncer calls.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeAnswer {
-    /// The result: the HTTP status is always 200.
+    /// The result code of the call. The HTTP status is always 200.
     pub status_code: u16,
     /// The result in words.
     #[serde(default)]
     pub status_string: String,
-    /// What the node knows.
+    /// The answering node, and the nodes, services and DNS accounts that it knows.
     #[serde(default)]
     pub cocoa_basic: ClusterInfo,
 }
@@ -42,12 +42,12 @@ impl NodeAnswer {
     pub const DONE: u16 = 200;
     /// The node has not joined a deployment, and waits for a push.
     pub const WAITING: u16 = 201;
-    /// The call does not have the node's secret.
+    /// The request does not contain the node's secret.
     pub const WRONG_SECRET: u16 = 401;
-    /// A leader takes no pushes.
+    /// The node is a leader, and leaders do not accept pushes.
     pub const LEADER: u16 = 405;
 
-    /// An answer with a code, and the words that the earlier daemon has for it.
+    /// An answer with a result code, and the status text that CocoaSyncer sends for that code.
     pub fn new(status_code: u16) -> Self {
         let words = match status_code {
             Self::DONE => "MafuMafu~",
@@ -62,23 +62,23 @@ impl NodeAnswer {
     }
 }
 
-/// `cocoaBasic`: a node, and everything that it knows.
+/// `cocoaBasic`: a CocoaSyncer node, with the nodes, services and DNS accounts that it knows.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ClusterInfo {
-    /// The port on which it listens.
+    /// The port on which the node listens.
     pub api_port: i64,
-    /// Its name for people.
+    /// The node's display name.
     pub node_name: String,
-    /// Its name for programs.
+    /// The node's unique code.
     pub node_code: String,
-    /// The URL at which other nodes reach it.
+    /// The URL at which other nodes reach this node.
     pub node_address: String,
-    /// `leader` or `follower`.
+    /// The node's role: `leader` or `follower`.
     pub work_mode: String,
-    /// The secret that other nodes must send to it.
+    /// The secret that other nodes must send to this node.
     pub cocoa_secret: Hidden,
-    /// Whether it is behind a reverse proxy.
+    /// Whether the node is behind a reverse proxy.
     pub reverse_proxy: bool,
     /// All nodes, including this one.
     pub other_cocoa_syncer: Option<Vec<NodeInfo>>,
@@ -103,8 +103,8 @@ pub struct ClusterInfo {
 }
 
 impl ClusterInfo {
-    /// Returns `secret`, which the request itself has sent, as this node's own secret. A command line that
-    /// adds a node keeps the secret that it reads here, and uses it for later pushes.
+    /// Puts `secret`, which came with the request, into the answer unmasked as this node's own secret. When
+    /// CocoaSyncer's command line adds a node, it stores the secret from the answer and uses it for later pushes.
     pub fn echo_secret(&mut self, secret: &Hidden) {
         let secret = Hidden { is_echoed: true, ..secret.clone() };
         let own = &self.node_code;
@@ -116,40 +116,40 @@ impl ClusterInfo {
     }
 }
 
-/// A node: a place that serves lines.
+/// A CocoaSyncer node: a place that serves DNS lines. It corresponds to a site.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct NodeInfo {
-    /// Its name for people.
+    /// The node's display name.
     pub node_name: String,
-    /// Its name for programs.
+    /// The node's unique code.
     pub node_code: String,
-    /// The URL at which other nodes reach it.
+    /// The URL at which other nodes reach this node.
     pub node_address: String,
-    /// `leader` or `follower`.
+    /// The node's role: `leader` or `follower`.
     pub work_mode: String,
-    /// The secret that other nodes must send to it.
+    /// The secret that other nodes must send to this node.
     pub cocoa_secret: Hidden,
-    /// Its lines: `default`, `CT`, `CU`, `CMCC`, `CNEdu`, `OverSea`, or `None` alone.
+    /// The node's lines: `default`, `CT`, `CU`, `CMCC`, `CNEdu`, `OverSea`, or `None` alone.
     #[serde(rename = "ISPs")]
     pub isps: Option<Vec<String>>,
-    /// `IPV4`, `IPV6` or `Both`; empty if it was never set.
+    /// The node's address families: `IPV4`, `IPV6` or `Both`; empty if never set.
     pub network_type: String,
-    /// 200: it is alive; 504: it does not answer; 0: it was never checked.
+    /// The node's health: 200 if it is alive, 504 if it does not answer, 0 if it was never checked.
     pub status_code: i64,
-    /// When it last reported.
+    /// When the node last reported.
     pub watch_dog: Timestamp,
-    /// The services that run there.
+    /// The services that run at the node.
     pub cocoa_managed_service: Option<Vec<ManagedService>>,
 }
 
-/// A service: a name whose records follow nodes.
+/// A CocoaSyncer service: a DNS name whose records point to healthy nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ManagedService {
-    /// Its name.
+    /// The name of the service.
     pub service_name: String,
-    /// The zone.
+    /// The DNS zone of the service.
     pub domain: String,
     /// The name of the records within the zone.
     pub record: String,
@@ -161,16 +161,16 @@ pub struct ManagedService {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct CloudPlatform {
-    /// `Ali`.
+    /// The DNS platform. The only value that CocoaSyncer defines is `Ali`, for Alibaba Cloud.
     pub platform_provider: String,
-    /// The name of the key.
+    /// The ID of the access key.
     pub access_key: Hidden,
-    /// The key.
+    /// The secret of the access key.
     pub access_secret: Hidden,
 }
 
-/// A text that is read from requests and not shown in answers: in JSON it is `***`, or empty if there is
-/// none. The only exception is a secret that the request itself has sent ([`ClusterInfo::echo_secret`]).
+/// A secret that is read from requests and masked in answers: in JSON it is `***`, or empty if there is none. The only
+/// exception is a secret that the request itself has sent ([`ClusterInfo::echo_secret`]).
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
 #[serde(from = "SecretString")]
 #[schemars(with = "String", !from)]
@@ -187,27 +187,27 @@ impl From<SecretString> for Hidden {
 }
 
 impl Hidden {
-    /// A secret that exists, without its text: answers say no more.
+    /// The placeholder `***`, which shows that a secret exists without revealing it.
     pub fn masked() -> Self {
         Self::from(SecretString::from(MASK))
     }
 
-    /// A secret that exists, or none.
+    /// The placeholder `***` if `masked` is true, and otherwise an empty secret.
     pub fn masked_if(masked: bool) -> Self {
         if masked { Self::masked() } else { Self::default() }
     }
 
-    /// The text, which no answer shows.
+    /// The secret in plain text.
     pub fn expose(&self) -> &str {
         self.text.expose_secret()
     }
 
-    /// Whether it is masked, which means "keep the stored secret".
+    /// Whether the value is the placeholder `***`, which means "keep the stored secret".
     pub fn is_masked(&self) -> bool {
         self.expose() == MASK
     }
 
-    /// The text, if there is one and it is not masked.
+    /// The secret in plain text, unless it is empty or the placeholder `***`.
     pub fn given(&self) -> Option<&str> {
         Some(self.expose()).filter(|text| !text.is_empty() && *text != MASK)
     }
@@ -237,7 +237,7 @@ impl Timestamp {
     }
 }
 
-/// Seconds from the year 1 to 1970.
+/// Go's zero time (the start of the year 1), in seconds since 1970.
 const GO_ZERO: i64 = -62_135_596_800;
 
 impl Default for Timestamp {

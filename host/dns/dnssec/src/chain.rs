@@ -1,4 +1,5 @@
-//! Whether the DS records of a zone lead to the keys that a server has for it, whoever signs it.
+//! Checks whether the DS records of a zone match the keys that a server publishes for it. The zone need not be signed
+//! by Portolan.
 
 use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
@@ -16,21 +17,21 @@ pub struct Anchors<'a> {
 }
 
 impl<'a> Anchors<'a> {
-    /// Those in a response. None if there are none, so that the zone counts as unsigned.
+    /// The usable DS records in a response. `None` if there are none, so that the zone counts as unsigned.
     pub fn of(zone: &'a ZoneName, response: &Message) -> Option<Self> {
         let mut records = datas(zone, response, RecordType::DS);
         records.retain(|ds| DIGESTS.iter().any(|(kind, _)| ds.get(3) == Some(kind)));
         (!records.is_empty()).then_some(Self { zone, records })
     }
 
-    /// The tags of their keys, for a message.
+    /// The key tags of the DS records, separated by commas, for a message.
     pub fn tags(&self) -> String {
         let tags = self.records.iter().map(|ds| u16::from_be_bytes([ds[0], ds[1]]).to_string());
         Vec::from_iter(tags).join(", ")
     }
 
-    /// Whether a response with the zone's keys has one that a DS stands for, and a signature by that key whose time
-    /// includes `now`, in seconds since 1970. The signature itself is not computed.
+    /// Whether a DNSKEY response has a key that matches one of the DS records, and a signature by that key whose
+    /// validity period includes `now` (seconds since 1970). The signature is not verified cryptographically.
     pub fn lead_to(&self, response: &Message, now: u32) -> bool {
         let [keys, signatures] =
             [RecordType::DNSKEY, RecordType::RRSIG].map(|it| datas(self.zone, response, it));
@@ -48,14 +49,16 @@ impl<'a> Anchors<'a> {
     }
 }
 
-/// RFC 4034 §3.1: the expiration, the inception and the key's tag begin at the ninth octet.
+/// Whether the validity period of an RRSIG includes `now`. Its expiration and inception begin at the ninth octet (RFC
+/// 4034 §3.1).
 fn is_current(signature: &[u8], now: u32) -> bool {
     let time = |at: usize| Some(u32::from_be_bytes(*signature.get(at..)?.first_chunk()?));
     let is_after = |later: u32, earlier: u32| later.wrapping_sub(earlier) < 1 << 31;
     time(8).zip(time(12)).is_some_and(|(end, start)| is_after(end, now) && is_after(now, start))
 }
 
-/// Whether a response has signatures for the zone's apex, and the dates of none include `now`, in seconds since 1970.
+/// Whether a response has signatures for the zone's apex, but all are expired or not yet valid at `now` (seconds since
+/// 1970).
 pub fn is_misdated(zone: &ZoneName, response: &Message, now: u32) -> bool {
     let signatures = datas(zone, response, RecordType::RRSIG);
     !signatures.is_empty() && !signatures.iter().any(|it| is_current(it, now))

@@ -1,13 +1,13 @@
-//! Why an order about the signing of a zone is not carried out.
+//! The errors of DNSSEC operations on a zone.
 
 use portolan_consensus::documents::{DocumentError, LostRace};
 use portolan_dns::ZoneName;
 use portolan_types::{ErrorKind, Message, ToMessage};
 
-/// Why an order about the signing of a zone is not carried out. Nothing has changed then.
+/// Why a DNSSEC operation on a zone failed. A failed operation changes nothing.
 #[derive(Debug, thiserror::Error, ToMessage)]
 pub enum DnssecError {
-    /// The zone is not one of the provider `local`.
+    /// The zone is not served by the embedded DNS server (the provider `local`).
     #[error(
         "the embedded DNS server does not answer for {0}; give the zone to a provider with the plugin `local`, and \
          add a record"
@@ -25,10 +25,10 @@ pub enum DnssecError {
         at: String,
         message: Message,
     },
-    /// The state of the zone or the group does not allow it.
+    /// The state of the zone or of the Raft group does not allow the operation.
     #[error("{0}")]
     Conflict(Message),
-    /// It may work later.
+    /// The operation is not possible now, and may succeed later.
     #[error("{0}")]
     Unavailable(Message),
     /// The store does not answer, or its document cannot be read.

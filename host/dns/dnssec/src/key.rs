@@ -1,4 +1,4 @@
-//! One key of a zone. It signs both the zone's keys and its data (RFC 6781 §3.1).
+//! A DNSSEC key of a zone. One key signs both the DNSKEY set and the zone's data (RFC 6781 §3.1).
 
 use std::fmt::Display;
 
@@ -20,14 +20,14 @@ pub(crate) const ALGORITHM: u8 = 13;
 /// The flags of a zone's key that is a secure entry point, and the protocol (RFC 4034 §2.1).
 const FLAGS: u16 = 257;
 const PROTOCOL: u8 = 3;
-/// The digests of DS records, by their numbers. New records get the first.
+/// The digest algorithms of DS records, by their type numbers. New DS records use the first.
 pub(crate) const DIGESTS: [(u8, &digest::Algorithm); 3] =
     [(2, &SHA256), (4, &SHA384), (1, &SHA1_FOR_LEGACY_USE_ONLY)];
 
-/// A key as it is stored.
+/// A DNSSEC key pair as it is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZoneKey {
-    /// As a DNSKEY record shows it, in base64.
+    /// The public key in base64, as a DNSKEY record shows it.
     public: String,
     /// The private key in PKCS #8, sealed with the cluster key, in base64.
     sealed: String,
@@ -36,7 +36,7 @@ pub struct ZoneKey {
 }
 
 impl ZoneKey {
-    /// Draws a new key for a zone.
+    /// Generates a random key for a zone.
     ///
     /// # Errors
     /// When the operating system gives no random numbers.
@@ -77,7 +77,7 @@ impl ZoneKey {
         secrets.visit(name, &context(zone, &self.public), &mut self.sealed);
     }
 
-    /// The data of its DNSKEY record.
+    /// The data of the key's DNSKEY record.
     pub(crate) fn dnskey(&self) -> Vec<u8> {
         let public = BASE64.decode(&self.public).unwrap_or_default();
         [&FLAGS.to_be_bytes()[..], &[PROTOCOL, ALGORITHM], &public].concat()
@@ -87,7 +87,7 @@ impl ZoneKey {
         format!("{FLAGS} {PROTOCOL} {ALGORITHM} {}", self.public)
     }
 
-    /// The number by which signatures and DS records name it (RFC 4034, appendix B).
+    /// The key tag, by which signatures and DS records refer to the key (RFC 4034, appendix B).
     pub fn tag(&self) -> u16 {
         let octets = self.dnskey().into_iter().zip([8, 0].into_iter().cycle());
         let sum: u32 = octets.map(|(octet, shift)| u32::from(octet) << shift).sum();
@@ -99,7 +99,7 @@ impl ZoneKey {
         self.ds_with(zone, DIGESTS[0])
     }
 
-    /// That record as text.
+    /// The key's DS record as text.
     pub(crate) fn ds_text(&self, zone: &ZoneName) -> String {
         ds_text(&self.ds(zone))
     }
@@ -118,7 +118,7 @@ impl ZoneKey {
     }
 }
 
-/// Binds a sealed key to its zone and its public half.
+/// The encryption context that binds a sealed private key to its zone and its public key.
 fn context(zone: impl Display, public: &str) -> String {
     format!("steering/dnssec/{zone}/{public}")
 }
@@ -156,7 +156,7 @@ mod tests {
 
     /// The key and its DS are the example of RFC 6605 §6.1.
     #[test]
-    fn a_key_has_the_tag_and_the_ds_that_others_compute() {
+    fn key_tag_and_ds_match_the_rfc_example() {
         let key = ZoneKey {
             public: "GojIhhXUN/u4v54ZQqGSnyhWJwaubCvTmeexv7bR6edbkrSqQpF64cYbcB7wNcP+e+MAnLr+Wi9xMWyQLc8NAA==".into(),
             sealed: String::new(),

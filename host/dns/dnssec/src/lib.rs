@@ -1,13 +1,15 @@
-//! DNSSEC for zones whose answers are made for each client: keys, signatures, and the steps that keep a zone valid
-//! while its key comes, is replaced, or goes.
+//! DNSSEC for zones whose answers depend on the client: keys, signatures, and the steps that keep a zone valid while a
+//! key is introduced, replaced or removed.
 //!
-//! Nothing here does I/O. `portolan-nameserver` signs its answers with it, and its leader takes the steps.
+//! This crate does no I/O. `portolan-nameserver` uses it to sign answers, and to advance the signing phases on the
+//! leader.
 //!
 //! * `key` → `zone_keys`: one key, and the document with all keys of a zone.
-//! * `phase`, `steps`: where a zone stands, and what an operator's order or the leader's observation makes of it.
-//! * `parent`: the port to the parent zone's servers, [`Parents`]. `chain`: whether their DS records fit any zone.
+//! * `phase`, `steps`: a zone's signing phase, and how an operator's command or the leader's observation changes it.
+//! * `parent`: the port to the parent zone's servers, [`Parents`]. `chain`: whether their DS records match a zone's
+//!   keys.
 //! * `signer`: RRSIG records. `nsec`: the records of compact denial (RFC 9824).
-//! * `view`: what operators see, and the troubles.
+//! * `view`: the status that operators see, and the troubles.
 
 #![forbid(unsafe_code)]
 

@@ -1,5 +1,5 @@
-//! Compact denial of existence (RFC 9824): one NSEC record at the requested name, which covers no other name. So it
-//! needs no knowledge of the zone's order, and does not reveal it.
+//! Compact denial of existence (RFC 9824): one NSEC record at the requested name, which covers no other name. The
+//! server need not know the neighbouring names in the zone, and does not reveal them.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +14,10 @@ pub const NXNAME: RecordType = RecordType::Unknown(128);
 const LONGEST_NAME: usize = 255;
 const LONGEST_LABEL: usize = 63;
 
-/// What an NSEC record speaks for.
+/// The range of names that an NSEC record covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Denied {
-    /// One name.
+    /// The NSEC record covers only the requested name.
     Name,
     /// A delegation. The names below it belong to another zone, so the next name is beyond them (RFC 9824 §3.4).
     Delegation,
@@ -42,8 +42,8 @@ pub fn nsec(name: &Name, origin: &Name, denied: Denied, types: &[RecordType]) ->
     opaque(RecordType::NSEC, data)
 }
 
-/// The labels of the next name that can exist (RFC 4471 §3.1.2); after the last one, the zone's own, which has
-/// `of_origin` labels.
+/// The labels of the next possible name in canonical order (RFC 4471 §3.1.2). After the last possible name comes the
+/// zone's apex, which has `of_origin` labels.
 fn successor(name: &Name, of_origin: usize, denied: Denied) -> Vec<Vec<u8>> {
     let mut labels: Vec<Vec<u8>> = name.iter().map(<[u8]>::to_ascii_lowercase).collect();
     let length = |labels: &[Vec<u8>]| labels.iter().map(|it| it.len() + 1).sum::<usize>() + 1;
@@ -60,7 +60,7 @@ fn successor(name: &Name, of_origin: usize, denied: Denied) -> Vec<Vec<u8>> {
         }
         while label.pop_if(|last| *last == u8::MAX).is_some() {}
         if let Some(last) = label.last_mut() {
-            // Capital letters sort as small ones, so they are skipped.
+            // Skip the upper-case letters, because canonical order sorts them as lower-case ones.
             *last = if *last == b'@' { b'[' } else { *last + 1 };
             break;
         }
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_next_name_and_the_types_take_the_form_of_the_wire() {
+    fn nsec_encodes_the_next_name_and_the_type_bitmap() {
         let [name, origin] = ["A.b.", "b."].map(|it| Name::from_ascii(it).unwrap());
         let data = |denied, types: &[_]| nsec(&name, &origin, denied, types).to_bytes().unwrap();
         assert_eq!(
@@ -94,7 +94,7 @@ mod tests {
     proptest! {
         /// The names have 251 to 255 octets, and their first labels are full or nearly so.
         #[test]
-        fn even_the_longest_names_have_a_later_one_that_fits(
+        fn even_the_longest_names_have_a_valid_successor(
             octet in select(vec![0, b'@', b'Z', b'z', 0xfe, 0xff]),
             first in 62..=63_usize,
             second in 56..=59_usize,

@@ -12,25 +12,26 @@ use serde::{Deserialize, Serialize};
 
 use crate::key::{ds_text, name_on_wire, zone_on_wire};
 
-/// What a server may send, because it is stored: how many DS records, and how many octets in each.
+/// Limits on a parent server's DS records, because they are stored: the number of records, and the octets in each.
 const MOST_RECORDS: usize = 32;
 const LONGEST_RECORD: usize = 128;
-/// Resolvers cache nothing for longer than a week (RFC 8767 §4). Seconds.
+/// The cap on a TTL, in seconds: resolvers cache nothing for longer than a week (RFC 8767 §4).
 const LONGEST_TTL: u32 = 7 * 86_400;
 
 /// Asks the servers of parent zones.
 #[async_trait]
 pub trait Parents: Send + Sync {
-    /// Checks how an operator has written a server.
+    /// Validates the name or address of a parent's server that an operator has entered.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// If the server's name or address is malformed.
     fn check(&self, server: &str) -> Result<(), Message>;
 
-    /// The DS records of a zone at these servers or, without any, at those of its parent in the public DNS.
+    /// Queries `servers` for the DS records of a zone. If `servers` is empty, queries the parent's servers in the
+    /// public DNS.
     ///
     /// # Errors
-    /// Why they cannot be found out, for the operator.
+    /// If the DS records cannot be queried. The message is for the operator.
     async fn ds(&self, zone: &ZoneName, servers: &[String]) -> Result<ParentDs, Message>;
 }
 
@@ -39,7 +40,7 @@ pub trait Parents: Send + Sync {
 pub struct ParentDs {
     /// The records of each server, as text. Servers that agree share one set.
     pub(crate) sets: BTreeSet<BTreeSet<String>>,
-    /// The longest TTL. Seconds.
+    /// The longest TTL of the DS records, in seconds.
     pub(crate) ttl: u32,
 }
 
@@ -47,7 +48,7 @@ impl ParentDs {
     /// Adds one server's response to a query for the zone's DS.
     ///
     /// # Errors
-    /// When the response does not tell what the parent has.
+    /// If the response is an error, is not from a server of the parent zone, or exceeds the limits.
     pub fn add(&mut self, zone: &ZoneName, response: &DnsMessage) -> Result<(), Message> {
         let code = response.metadata.response_code;
         if !matches!(code, ResponseCode::NoError | ResponseCode::NXDomain) {
@@ -56,7 +57,8 @@ impl ParentDs {
         let is_of_zone = |record: &Record, rtype| {
             record.record_type() == rtype && name_on_wire(record.name.iter()) == zone_on_wire(zone)
         };
-        // The zone's own servers deny its DS with authority, too, and would make every DS seem removed.
+        // Reject a response from the zone's own servers. They also deny the DS authoritatively, which would make every
+        // DS seem removed.
         let mut authorities = response.authorities.iter();
         let is_child = authorities.any(|record| is_of_zone(record, RecordType::SOA));
         if is_child || !response.metadata.authoritative {

@@ -1,7 +1,7 @@
-//! Where the signing of a zone stands.
+//! The phases of signing a zone.
 //!
-//! Resolvers cache the parent's DS, the zone's keys and its signatures apart, so each of them may be as old as its TTL
-//! when it meets the others. No phase begins before every such mixture validates (RFC 7583 §3.3.1).
+//! Resolvers cache the parent's DS, the zone's keys and its signatures separately, so a resolver may combine versions
+//! that are each up to one TTL old. A phase begins only when every such combination validates (RFC 7583 §3.3.1).
 //!
 //! | phase | CDS | it ends when |
 //! |---|---|---|
@@ -17,40 +17,40 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Where the signing of a zone stands.
+/// The DNSSEC phase of a zone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum SigningPhase {
     /// Answers are signed, and resolvers may still have unsigned ones.
     Signing,
-    /// The parent can get the DS.
+    /// The zone is ready, and waits for its DS record to be added to the parent zone.
     AwaitingDs,
-    /// The parent has the DS.
+    /// The parent zone has the DS record, so resolvers validate the zone.
     Secure,
     /// A new key is published, and resolvers may not know it yet.
     IntroducingKey,
-    /// The parent can get the new key's DS in place of the old one.
+    /// The zone waits for the parent zone to replace the old key's DS record with the new key's.
     AwaitingNewDs,
-    /// The parent has it, and resolvers may still need the old key.
+    /// The parent zone has the new key's DS record, and resolvers may still need the old key.
     RetiringKey,
-    /// Signing is to end, and the parent has to remove the DS first.
+    /// Signing is being disabled, and the parent zone has to remove the DS record first.
     AwaitingDsRemoval,
-    /// The parent has removed it, and resolvers may still have it.
+    /// The parent zone has removed the DS record, and resolvers may still have it cached.
     Unsigning,
 }
 
 impl SigningPhase {
-    /// Whether it lasts until something has expired from the caches of resolvers.
+    /// Whether the phase lasts until older records have expired from the caches of resolvers.
     pub(crate) fn waits_for_caches(self) -> bool {
         matches!(self, Self::Signing | Self::IntroducingKey | Self::RetiringKey | Self::Unsigning)
     }
 
-    /// Whether it can only end while the parent has the wanted DS.
+    /// Whether the phase can end only while the parent has the expected DS records.
     pub(crate) fn waits_for_parent(self) -> bool {
         !matches!(self, Self::Signing | Self::Secure | Self::IntroducingKey)
     }
 
-    /// Whether signing is to end.
+    /// Whether signing is being disabled.
     pub(crate) fn is_ending(self) -> bool {
         matches!(self, Self::AwaitingDsRemoval | Self::Unsigning)
     }

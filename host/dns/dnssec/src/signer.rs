@@ -16,30 +16,31 @@ use crate::key::{ALGORITHM, name_on_wire, zone_on_wire};
 use crate::zone_keys::{ZoneKeys, opaque};
 
 const HOUR: u32 = 3_600;
-/// For so long a record set gets the same signature. Seconds.
+/// How long a record set keeps the same signature, in seconds.
 const PERIOD: u32 = 6 * HOUR;
 /// How long a signature is valid after its period begins. It also bounds for how long somebody can replay an answer
 /// from before a failover. Seconds.
 pub(crate) const VALIDITY: u32 = 72 * HOUR;
-/// How long it is valid before that, for validators and members whose clocks are off. Seconds.
+/// How long a signature is valid before its signing period begins, in seconds. This allows for validators and members
+/// whose clocks are off.
 const BACKDATED: u32 = 24 * HOUR;
 const CLASS_IN: [u8; 2] = [0, 1];
-/// How many signatures are kept: some 6 MiB. Then the cache begins anew.
+/// How many signatures are cached (about 6 MiB). A full cache is cleared.
 const KEPT: usize = 50_000;
 
-/// The start of the period that a time is in. Whoever keeps signed responses drops them when it changes. Both are
-/// seconds since 1970, and wrap around as the times in signatures do.
+/// The start of the signing period that contains `now`. A cache of signed responses must be cleared when this changes.
+/// Both times are seconds since 1970, and wrap around like the times in signatures.
 pub fn signing_period(now: u32) -> u32 {
     now - now % PERIOD
 }
 
-/// The signatures that a member has made, by a digest of the key and of what is signed. So a change of a zone costs
-/// only the signatures of what has changed.
+/// The signatures that a member has made, by a digest of the key and the signed data. After a change to a zone, only
+/// the changed record sets are signed again.
 #[derive(Debug, Default)]
 pub struct SignatureCache(Mutex<HashMap<[u8; 32], [u8; 64]>>);
 
 impl SignatureCache {
-    /// How many it holds.
+    /// The number of cached signatures.
     pub fn count(&self) -> usize {
         self.0.lock().len()
     }
@@ -63,11 +64,11 @@ impl SignatureCache {
     }
 }
 
-/// The opened keys of a zone.
+/// Signs record sets with the decrypted keys of a zone.
 pub struct Signer {
-    /// The zone's name on the wire.
+    /// The zone's name in wire format.
     zone: Vec<u8>,
-    /// With their tags, the active one first.
+    /// The key pairs with their key tags, the active key first.
     keys: Vec<(u16, EcdsaKeyPair)>,
 }
 
@@ -78,7 +79,7 @@ impl fmt::Debug for Signer {
 }
 
 impl Signer {
-    /// None if the cluster key does not open all of the keys.
+    /// Decrypts the keys of a zone. `None` if the cluster key does not decrypt all of them.
     pub fn open(keys: &ZoneKeys, zone: &ZoneName, cluster: &ClusterKey) -> Option<Self> {
         let keys = keys.all().map(|key| Some((key.tag(), key.open(cluster, zone)?)));
         Some(Self { zone: zone_on_wire(zone), keys: keys.collect::<Option<_>>()? })
@@ -91,7 +92,8 @@ impl Signer {
         let (rtype, ttl) = (first.record_type(), first.ttl.to_be_bytes());
         let code = u16::from(rtype).to_be_bytes();
         let records = canonical(set, &[&code[..], &CLASS_IN, &ttl].concat())?;
-        // These must validate whichever key the parent's DS names (RFC 7344 §4.1).
+        // Every key signs the DNSKEY, CDS and CDNSKEY sets, because they must validate whichever key the parent's DS
+        // names (RFC 7344 §4.1).
         let keys = match rtype {
             RecordType::DNSKEY | RecordType::CDS | RecordType::CDNSKEY => &self.keys[..],
             _ => self.keys.get(..1)?,

@@ -1,4 +1,4 @@
-//! What an operator's order, or the leader's observation, makes of a zone's keys. Pure.
+//! How an operator's command, or the leader's observation, changes a zone's keys and signing phase. Pure.
 
 use std::collections::BTreeSet;
 use std::mem::replace;
@@ -16,15 +16,15 @@ use crate::zone_keys::ZoneKeys;
 /// What the leader has found out since it read a zone's keys.
 #[derive(Debug, Clone)]
 pub struct ZoneObservation {
-    /// The time after all the rest was found out. Milliseconds since 1970.
+    /// The time, taken after the other observations were made. Milliseconds since 1970.
     pub now_ms: u64,
-    /// What the parent has, or why it cannot be asked.
+    /// The parent's DS records, or why the parent cannot be queried.
     pub parent: Result<ParentDs, Message>,
-    /// The members that have not confirmed that they have read these keys.
+    /// The members that have not confirmed that they have read the current version of the zone's keys.
     pub silent: Vec<u64>,
     /// What keeps the other members from serving the zone signed.
     pub faults: Vec<Message>,
-    /// The longest TTL in the zone, in seconds. It only counts if [`ZoneKeys::needs_ttl`].
+    /// The longest TTL in the zone, in seconds. It is used only if [`ZoneKeys::needs_ttl`].
     pub longest_ttl: u32,
 }
 
@@ -47,7 +47,7 @@ impl ZoneKeys {
         }
     }
 
-    /// Takes back the order to end signing. A rollover that it has interrupted goes on.
+    /// Cancels a pending `disable`, so that the zone stays signed. A key rollover that was interrupted continues.
     pub fn resume(&mut self) {
         if self.phase.is_ending() {
             self.want(match (&self.incoming, &self.outgoing) {
@@ -75,17 +75,18 @@ impl ZoneKeys {
         Ok(())
     }
 
-    /// Begins to end signing. All keys stay until then, because the parent may have the DS of any of them.
+    /// Starts to disable signing. All keys stay until signing ends, because the parent may have the DS of any of them.
     pub fn disable(&mut self) {
         if !self.phase.is_ending() {
             self.want(AwaitingDsRemoval);
         }
     }
 
-    /// Takes an operator's word that a parent that cannot be asked has what the phase waits for.
+    /// Records an operator's confirmation that the parent has the DS records that the phase waits for. This is for a
+    /// parent that cannot be queried.
     ///
     /// # Errors
-    /// [`DnssecError::Conflict`] if the phase does not wait for the parent, or the parent can speak for itself.
+    /// [`DnssecError::Conflict`] if the phase does not wait for the parent, or the parent can be queried.
     pub fn confirm(&mut self, zone: &ZoneName) -> Result<(), DnssecError> {
         let objection = match (self.phase.waits_for_parent(), &self.parent_error) {
             (false, _) => message!("dnssec-not-wait-parent", "does not wait for its parent"),
@@ -102,7 +103,7 @@ impl ZoneKeys {
         Err(DnssecError::Conflict(message!("{zone} {objection}: {next}")))
     }
 
-    /// Whether the next step may begin a wait, for which it needs the zone's longest TTL.
+    /// Whether the next step may start a wait for caches to expire, and so needs the zone's longest TTL.
     pub fn needs_ttl(&self) -> bool {
         self.phase.waits_for_caches() && self.until_ms.is_none()
     }
@@ -137,7 +138,8 @@ impl ZoneKeys {
         Some(self)
     }
 
-    /// Returns whether all of the parent's servers have what is wanted; none if nobody knows.
+    /// Records the parent's response. Returns whether all of its servers have the expected DS records, or `None` if
+    /// that is unknown.
     fn note_parent(&mut self, zone: &ZoneName, parent: Result<ParentDs, Message>) -> Option<bool> {
         let parent = match parent {
             Ok(parent) => parent,
@@ -158,7 +160,8 @@ impl ZoneKeys {
         Some(agrees)
     }
 
-    /// A member that is cut off still answers as the phase before did, so nothing expires until it is back.
+    /// Starts the wait for resolver caches to expire, unless a member is silent. A member that is cut off still answers
+    /// as in the previous phase, so those answers cannot expire until it is back.
     fn begin_wait(&mut self, now_ms: u64, longest_ttl: u32, silent: Vec<u64>) {
         let ttl = match self.phase {
             // No resolver keeps a signed record beyond the end of its signature.
@@ -167,9 +170,9 @@ impl ZoneKeys {
             Unsigning => self.ds_ttl,
             _ => longest_ttl,
         };
-        // Only the parent's DS has to expire before signing ends.
+        // Silent members do not delay the end of signing, because only the parent's DS has to expire.
         self.awaited = if self.phase == Unsigning { Vec::new() } else { silent };
-        // A tenth and a second more cover answers on their way, and a next leader whose clock differs.
+        // Add 10 % and one second, for answers in flight and for a later leader whose clock differs.
         let wait_ms = u64::from(ttl) * 1_100 + 1_000;
         self.until_ms = self.awaited.is_empty().then_some(now_ms + wait_ms);
     }
@@ -178,7 +181,7 @@ impl ZoneKeys {
         (self.phase, self.until_ms, self.awaited) = (phase, None, Vec::new());
     }
 
-    /// Enters a phase that wants something else of the parent than an operator may have confirmed.
+    /// Enters a phase that expects different DS records at the parent, and so clears an operator's confirmation.
     fn want(&mut self, phase: SigningPhase) {
         self.is_confirmed = false;
         self.enter(phase);

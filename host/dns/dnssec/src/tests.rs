@@ -1,4 +1,4 @@
-//! The steps, judged by what a resolver could have in its cache.
+//! Tests that the signing steps keep a zone valid, whatever a resolver has cached.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -17,7 +17,7 @@ use crate::SigningPhase::*;
 use crate::zone_keys::opaque;
 use crate::{ParentDs, ZoneKey, ZoneKeys, ZoneObservation};
 
-/// The TTLs of the zone and of the parent's DS. Seconds, which are the steps of the simulation.
+/// The TTLs of the zone and of the parent's DS, in seconds. One second is one step of the simulation.
 const ZONE_TTL: u32 = 8;
 const DS_TTL: u32 = 20;
 
@@ -49,8 +49,8 @@ fn served(keys: Option<&ZoneKeys>) -> Vec<String> {
     all.map(|key| key.ds_text(&zone())).collect()
 }
 
-/// An operator gives orders at random. A registrar follows the CDS late, and its second server later still. One member
-/// is cut off now and then, and goes on with what it has.
+/// An operator gives random commands. A registrar applies the CDS late, and its second server later still. One member
+/// is cut off now and then, and keeps serving its old keys.
 #[test]
 fn whatever_a_resolver_has_cached_validates() {
     let mut passed = BTreeSet::new();
@@ -103,7 +103,7 @@ fn whatever_a_resolver_has_cached_validates() {
 }
 
 #[test]
-fn a_parent_that_cannot_be_asked_holds_everything_up_until_an_operator_vouches_for_it() {
+fn unreachable_parent_blocks_the_phase_until_an_operator_confirms() {
     let step = |keys: ZoneKeys, second| {
         let parent = Err("no answer".into());
         keys.step(&zone(), ZoneObservation { parent, ..seen(second, &[]) })
@@ -130,7 +130,7 @@ fn a_parent_that_cannot_be_asked_holds_everything_up_until_an_operator_vouches_f
 }
 
 #[test]
-fn a_ds_of_no_key_at_any_server_is_trouble_unless_ours_is_beside_it() {
+fn parent_server_with_only_foreign_ds_records_is_a_trouble() {
     let keys = ZoneKeys::new(key());
     let (ours, other) = (keys.active.ds_text(&zone()), key().ds_text(&zone()));
     let kinds = |servers: &[BTreeSet<String>]| {
@@ -142,7 +142,7 @@ fn a_ds_of_no_key_at_any_server_is_trouble_unless_ours_is_beside_it() {
 }
 
 #[test]
-fn only_the_parent_itself_tells_what_it_has() {
+fn ds_records_are_accepted_only_from_the_parents_own_servers() {
     let name = |text| Name::from_ascii(text).unwrap();
     let read = |authoritative, answers: Vec<Record>, soa_of| {
         let mut response = Message::response(1, OpCode::Query);
@@ -162,7 +162,8 @@ fn only_the_parent_itself_tells_what_it_has() {
     assert!(read(true, (0..33).map(|tag| ds("shop.test.", tag)).collect(), "test.").is_err());
 }
 
-/// Feature level 2 brings the document. Every later release must read it without a loss.
+/// The document with a zone's keys was introduced at feature level 2. Every later release must read it without losing a
+/// field.
 #[test]
 fn every_field_is_read_and_written_again() {
     let text = include_str!("tests/level_2.json");

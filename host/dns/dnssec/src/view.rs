@@ -11,12 +11,12 @@ use crate::key::ZoneKey;
 use crate::phase::SigningPhase::{self, *};
 use crate::zone_keys::ZoneKeys;
 
-/// The signing of a zone. It has no private key.
+/// The DNSSEC status of a zone. It contains no private key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SigningView {
     /// The zone.
     pub zone: ZoneName,
-    /// Where it stands.
+    /// The zone's DNSSEC phase.
     pub phase: SigningPhase,
     /// What happens next, or what the operator has to do.
     pub next: Message,
@@ -26,19 +26,21 @@ pub struct SigningView {
     /// The DS record that the parent should have now. None while it should have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ds: Option<String>,
-    /// The DNSKEY record of that DS, which some registrars take instead.
+    /// The DNSKEY record of the key that the parent's DS should refer to. Some registrars take it instead of the DS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dnskey: Option<String>,
     /// The published keys.
     pub keys: Vec<ZoneKeyView>,
-    /// The servers that are asked for the DS, if not the parent's in the public DNS.
+    /// The servers that are queried for the DS record. If empty, the parent zone's servers in the public DNS are
+    /// queried.
     pub parent_servers: Vec<String>,
-    /// The DS records that any of the parent's servers had when they could last be asked.
+    /// The DS records that any of the parent's servers returned at the last successful query.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent_ds: Option<BTreeSet<String>>,
-    /// Whether the phase waits for a parent that cannot be asked, so that an operator may vouch for it.
+    /// Whether the phase waits for a parent zone that cannot be queried, so that an operator may confirm the DS record
+    /// by hand.
     pub can_be_confirmed: bool,
-    /// The members that have to respond before the phase's wait begins.
+    /// The members that have to respond before the wait for resolver caches can begin.
     pub silent_members: Vec<u64>,
     /// The messages of the zone's troubles.
     pub troubles: Vec<Message>,
@@ -47,9 +49,9 @@ pub struct SigningView {
 /// A published key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ZoneKeyView {
-    /// The number that its DS record begins with.
+    /// The key tag: the number that the key's DS record begins with.
     pub tag: u16,
-    /// What it is used for.
+    /// What the key is used for.
     pub role: KeyRole,
     /// Milliseconds since 1970.
     pub created_ms: u64,
@@ -59,16 +61,16 @@ pub struct ZoneKeyView {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum KeyRole {
-    /// It signs the zone's data.
+    /// The key signs the zone's data.
     Active,
-    /// It will follow the active key.
+    /// The key will replace the active key.
     Incoming,
-    /// The active key has followed it.
+    /// The key has been replaced by the active key.
     Outgoing,
 }
 
 impl ZoneKeys {
-    /// What operators see.
+    /// The zone's DNSSEC status as operators see it.
     pub fn view(&self, zone: &ZoneName) -> SigningView {
         let roles = [
             (Some(&self.active), KeyRole::Active),
@@ -142,13 +144,13 @@ impl ZoneKeys {
         }
     }
 
-    /// Why the parent cannot be asked, if that holds the phase up.
+    /// Why the parent cannot be queried, if that blocks the current phase.
     fn blocked_by(&self) -> Option<&Message> {
         let is_needed = self.phase.waits_for_parent() && !self.is_confirmed;
         self.parent_error.as_ref().filter(|_| is_needed)
     }
 
-    /// What keeps resolvers from validating the zone, or the leader from going on.
+    /// The problems that keep resolvers from validating the zone, or the leader from advancing the phase.
     pub fn troubles(&self, zone: &ZoneName) -> Vec<Trouble> {
         let is_ours = |ds: &String| self.all().any(|key| key.matches(zone, ds));
         let mut sets = self.parent.iter().flat_map(|parent| &parent.sets);

@@ -19,39 +19,42 @@ pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<ZoneKeys>()];
 const DELETE_DS: [u8; 5] = [0; 5];
 const DELETE_DNSKEY: [u8; 5] = [0, 0, 3, 0, 0];
 
-/// The keys of a zone, and all that the next leader needs to go on with them. A zone is signed while it has this.
+/// The keys of a zone, with all the state that a new leader needs to continue the signing phase. A zone is signed as
+/// long as this document exists.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZoneKeys {
     pub(crate) phase: SigningPhase,
-    /// Signs the zone's data.
+    /// The key that signs the zone's data.
     pub(crate) active: ZoneKey,
-    /// The key that will follow it.
+    /// The key that will replace the active key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) incoming: Option<ZoneKey>,
-    /// The key that it has followed.
+    /// The key that the active key has replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) outgoing: Option<ZoneKey>,
-    /// When what the phase waits for has expired from all caches. None until all members serve the phase.
+    /// When the old records that the phase waits for will have expired from all caches. `None` until all members serve
+    /// the phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) until_ms: Option<u64>,
     /// The servers to ask for the DS instead of the parent's in the public DNS.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parent_servers: Vec<String>,
-    /// What the parent had when it could last be asked.
+    /// The parent's DS records at the last successful query.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) parent: Option<ParentDs>,
-    /// Why it could not be asked the last time.
+    /// Why the last query of the parent failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) parent_error: Option<Message>,
-    /// The longest TTL that a DS of the zone has had. A parent without a DS no longer tells it. Seconds.
+    /// The longest TTL that a DS of the zone has had, in seconds. It is stored because it cannot be queried once the
+    /// parent has removed the DS.
     pub(crate) ds_ttl: u32,
-    /// Whether an operator vouches for a parent that cannot be asked.
+    /// Whether an operator has confirmed the DS records of a parent that cannot be queried.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_confirmed: bool,
-    /// The members whose silence keeps the phase's wait from beginning.
+    /// The members that have to respond before the wait for resolver caches can begin.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) awaited: Vec<u64>,
-    /// What keeps members from serving the zone signed.
+    /// The problems that keep members from serving the zone signed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) faults: Vec<Message>,
 }
@@ -71,25 +74,24 @@ impl Sealed for ZoneKeys {
 }
 
 impl ZoneKeys {
-    /// What the keys of these documents begin with.
+    /// The prefix of the store keys of these documents.
     pub const KEYS: &'static str = "local-keys/";
 
-    /// The key of a zone's document.
+    /// The store key of the document with a zone's DNSSEC keys.
     pub fn key(zone: &ZoneName) -> String {
         format!("{}{}", Self::KEYS, to_key_part(zone.as_str()))
     }
 
-    /// The zone that such a key names.
+    /// The zone that a store key below `local-keys/` belongs to.
     pub fn zone_of(key: &str) -> Option<ZoneName> {
         ZoneName::parse(&from_key_part(key.strip_prefix(Self::KEYS)?)).ok()
     }
 
-    /// Where the zone stands.
     pub fn phase(&self) -> SigningPhase {
         self.phase
     }
 
-    /// Whether signing is to end.
+    /// Whether signing is being disabled.
     pub fn is_ending(&self) -> bool {
         self.phase.is_ending()
     }
@@ -116,7 +118,7 @@ impl ZoneKeys {
         is_wanted.then_some(&self.active)
     }
 
-    /// The zone's DNSKEY, CDS or CDNSKEY records, which may be none. None for any other type.
+    /// The zone's DNSKEY, CDS or CDNSKEY records, possibly an empty list. `None` for any other record type.
     pub fn records(&self, zone: &ZoneName, rtype: RecordType) -> Option<Vec<RData>> {
         let datas = match (rtype, self.phase.is_ending()) {
             (RecordType::DNSKEY, _) => self.all().map(ZoneKey::dnskey).collect(),
@@ -130,7 +132,7 @@ impl ZoneKeys {
     }
 }
 
-/// The data of a record that is sent as it is.
+/// Wraps bytes as record data that is sent without further encoding.
 pub(crate) fn opaque(code: RecordType, data: Vec<u8>) -> RData {
     let rdata = NULL::with(data);
     RData::Unknown { code, rdata }

@@ -1,13 +1,13 @@
 //! Detects which public addresses a site has. A member does this for its own sites only, each through its [`Uplink`].
 //! A site without a member can have its router push them ([`DyndnsUpdate`]).
 //!
-//! An operator lists methods ([`Detection`]) in the order in which they are tried. The first that finds an
-//! address wins. Every method looks for an address of one family and uses only that family. Only global
-//! addresses count, unless a method says `allow_private`. Of the sources outside, two must agree. So one that
-//! lies, or that returns something other than an address, changes nothing.
+//! An operator lists methods ([`Detection`]) in the order in which they are tried. The first that finds an address
+//! wins. Every method looks for an address of one family and connects only over that family. Only global addresses
+//! count, unless a method sets `allow_private`. Two external sources must agree, so a single source that lies or
+//! returns something other than an address changes nothing.
 //!
-//! [`settle`] then decides what happens to the known address. Only a new address that is found repeatedly
-//! replaces it.
+//! After a detection, [`settle`] decides whether the known address changes. A new address replaces it only after being
+//! found repeatedly.
 
 mod admissible;
 mod agree;
@@ -46,7 +46,7 @@ pub use self::method::{
 };
 pub use self::uplink::{UPLINK_UP_AFTER, Uplink, UplinkTally};
 
-/// The options that the operator of a member sets in its configuration.
+/// The options for address detection in a member's configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct DetectOptions {
@@ -72,7 +72,7 @@ impl Default for DetectOptions {
     }
 }
 
-/// Detects the addresses of the sites at which it runs. Cheap to clone.
+/// Detects the public addresses of this member's sites. Cheap to clone.
 #[derive(Clone)]
 pub struct Detector(Arc<Inner>);
 
@@ -81,11 +81,11 @@ struct Inner {
     timeout: Duration,
     outbound: Outbound,
     lookups: Lookups,
-    /// The private networks that may be asked.
+    /// The private networks in which sources and resolvers may be contacted.
     networks: PrivateNetworks,
 }
 
-/// How one method asks its sources or reflectors.
+/// The settings with which one detection method queries its web sources or DNS reflectors.
 struct Asking<'a> {
     detector: &'a Inner,
     family: Family,
@@ -102,7 +102,7 @@ impl Asking<'_> {
         }
     }
 
-    /// The addresses of a host that may be dialled. The error is a sentence.
+    /// Resolves a host to the addresses that detection is allowed to connect to.
     async fn resolve(&self, host: &str) -> Result<Vec<IpAddr>, Message> {
         let Inner { lookups, timeout, .. } = self.detector;
         let found = lookups.addresses(host, *timeout).await?;
@@ -111,7 +111,7 @@ impl Asking<'_> {
 }
 
 impl Detector {
-    /// Fails if an option is wrong. The error names it.
+    /// Creates a detector. Fails with the name of the option if one is invalid.
     pub fn new(options: DetectOptions) -> Result<Self, SetupError> {
         for (name, command) in &options.commands {
             if command.first().is_none_or(String::is_empty) {

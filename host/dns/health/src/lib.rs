@@ -1,8 +1,8 @@
 //! Health: whether sites and services are up, and which addresses a site has.
 //!
-//! * `check`: health checks, their probes, and the group's verdict on what its members find.
-//! * `detect`: which public addresses a site has, as detected by the member there.
-//! * `visit`: what a visitor gets from a web server, and how two servers differ in that.
+//! * `check`: health checks, their probes, and the group's verdict on the results of its members.
+//! * `detect`: which public addresses a site has, as detected by the site's member.
+//! * `visit`: the certificate and page that a visitor gets from a web server, and how two servers differ in them.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,5 @@
-//! What a visitor gets from a web server: its `certificate` and its front `page`. `compare` holds a spare against the active server.
+//! What a visitor gets from a web server: its `certificate` and its front `page`. `compare` compares a spare server
+//! with the active one.
 
 mod certificate;
 mod compare;
@@ -14,7 +15,7 @@ pub use self::page::Page;
 /// How many characters of a server's text are kept.
 const MAX_TEXT: usize = 100;
 
-/// How a visitor speaks to a web server.
+/// The URL scheme with which a web server is visited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Scheme {
@@ -23,7 +24,7 @@ pub enum Scheme {
 }
 
 impl Scheme {
-    /// Its default port.
+    /// The scheme's default port.
     pub fn port(self) -> u16 {
         match self {
             Self::Http => 80,
@@ -35,13 +36,13 @@ impl Scheme {
 /// The result of one request for a front page.
 #[derive(Debug, Clone)]
 pub struct Visit {
-    /// None without a TLS handshake.
+    /// The server's certificate; `None` if there was no TLS handshake.
     pub certificate: Option<Certificate>,
-    /// The answer, or why there is none.
+    /// The page that the server returned, or why there is none.
     pub page: Result<Page, Message>,
 }
 
-/// A server's text as one short line.
+/// Shortens text from a server to one short line.
 fn excerpt(text: &str) -> String {
     let words =
         text.split(|it: char| it.is_whitespace() || it.is_control()).filter(|it| !it.is_empty());

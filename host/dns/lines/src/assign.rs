@@ -1,19 +1,20 @@
 //! Decides which site serves which line. Pure.
 //!
-//! For each line and family of a service there is one owner at a time. With `spread`, all healthy sites that
-//! serve the line own it. Candidates are compared in this order:
+//! Each line and address family of a service has one owning site at a time. With `spread`, all healthy sites that serve
+//! the line own it. Candidates are compared in this order:
 //!
-//! 1. A healthy site comes before one that waits for a fail-back, then comes one that is up again, but not yet for long
-//!    enough, then a draining site, then the last resort. A site with fewer than `min_healthy` addresses comes last, and
-//!    one without any is no candidate. Health is that on the line.
-//! 2. A site that lists the line comes before one that lists a line above it, and that before one that takes it over.
-//! 3. The lower priority number wins, then the code.
+//! 1. By health on that line. A healthy site comes first, then a site that waits for a fail-back, then one that is up
+//!    again but not yet stable, then a draining site, then the last resort. A site with fewer than `min_healthy`
+//!    healthy addresses comes last, and a site without any is no candidate.
+//! 2. A site that lists the line comes first, then a site that lists a parent line, then a site that is only a
+//!    fallback.
+//! 3. The lower priority number wins, then the site code.
 //!
-//! With `fastest`, another healthy site gets the line if the line's observers reach it faster. With a `policy`, those
-//! healthy sites get it that the policy has proposed.
+//! With `fastest`, another healthy site gets the line if the line's observers reach that site faster. With a `policy`,
+//! the line goes to the healthy sites that the policy has proposed.
 //!
-//! Before all that come the site of the masters that the service follows, and then the site that takes over from an
-//! evacuated one. An evacuated site counts as draining.
+//! Two choices take precedence over this order: first the site of the database masters that the service follows, then
+//! the site named to take over from an evacuated site. An evacuated site counts as draining.
 //!
 //! Three rules keep lines where they are:
 //!
@@ -21,8 +22,8 @@
 //! * An owner whose health is unknown keeps its lines: missing information moves nothing.
 //! * If no site can serve a line, it stays as it is: a record that points to a dead site is better than none.
 //!
-//! A line whose own site has no address yet waits for it: nobody has reported that site down, and the record
-//! in the zone may be its own. A new line also waits for the first verdict on a site that would be chosen.
+//! A new line waits if the site that lists it has no address yet: nobody has reported that site down, and the existing
+//! record in the zone may point to it. A new line also waits for the first verdict on a site that would be chosen.
 
 mod choice;
 mod offer;
@@ -39,7 +40,7 @@ use crate::policy::Advice;
 use crate::service::Service;
 use crate::site::{Intent, Site};
 
-/// Decides the owners of a service's lines from now on, without a word from its policy.
+/// Decides the new owners of a service's lines, without advice from its policy plugin.
 pub fn assign(
     service: &Service,
     sites: &[Site],
@@ -50,7 +51,7 @@ pub fn assign(
     assign_with(service, sites, view, before, &Advice::Pending, now_ms)
 }
 
-/// Decides the owners of a service's lines from now on, with the last word of its policy.
+/// Decides the new owners of a service's lines, using the latest advice of its policy plugin.
 pub fn assign_with(
     service: &Service,
     sites: &[Site],
@@ -118,8 +119,9 @@ pub fn offers(
     lines.filter_map(offer).collect()
 }
 
-/// The families that a service has records in: those that its sites have, or else all that it asks for. Host names count
-/// only without other sites, or a spare CDN would get all clients of a family that the others lack.
+/// The address families in which a service has records: those that its sites have, or else all that the service asks
+/// for. Sites that are host names count only if no other site has addresses. Otherwise a spare CDN would get all
+/// clients of a family that the other sites lack.
 pub(crate) fn service_families(
     service: &Service,
     sites: &[Site],
@@ -136,8 +138,8 @@ pub(crate) fn service_families(
         .unwrap_or_else(|| asked.clone().collect())
 }
 
-/// The lines that a service has records on. `default` is among them even if no site lists it, because all
-/// other clients depend on it.
+/// The lines that a service has records on. `default` is among them even if no site lists it, because it serves the
+/// clients that match no other line.
 pub fn service_lines(service: &Service, sites: &[Site]) -> Vec<LineCode> {
     if let Some(lines) = &service.lines {
         return lines.iter().cloned().collect();
@@ -152,7 +154,7 @@ pub fn service_lines(service: &Service, sites: &[Site]) -> Vec<LineCode> {
     lines
 }
 
-/// The sites that can have a line if all of them are healthy, the best first.
+/// The sites that could serve a line if all of them were healthy, the best first.
 pub fn in_order<'s>(
     service: &Service,
     sites: &'s [Site],

@@ -1,8 +1,8 @@
 //! Decides which lines get a CNAME to the host name of their site, in place of its addresses. Pure.
 //!
-//! A CNAME lets the host's own name servers choose addresses for each client, so a line gets one wherever it can. But a
-//! CNAME stands for all types at its name. Where it would hide something, or the provider cannot hold it, the line keeps
-//! the addresses that [`crate::compose`] has given it, and a warning says why.
+//! A CNAME lets the host's own name servers choose addresses for each client, so a line gets one wherever possible. But
+//! a CNAME applies to all record types at its name. Where it would hide other records, or the provider does not support
+//! it, the line keeps the addresses that [`crate::compose`] has given it, and a warning says why.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,11 +19,13 @@ use crate::fit::ZoneContext;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CnameTarget {
     pub name: DomainName,
-    /// Whether it resolves. If not, a CNAME would lead clients nowhere, while its last addresses may still serve.
+    /// Whether the host name resolves. If not, a CNAME would lead clients nowhere, while the host's last known
+    /// addresses may still work.
     pub resolves: bool,
 }
 
-/// Puts CNAMEs into what [`crate::fit`] has made for these services. Returns warnings.
+/// Replaces address records with CNAMEs where possible, in the result of [`crate::fit`] for these services. Returns
+/// warnings, such as why a line keeps its addresses.
 pub fn use_cnames(
     composed: &mut Composed,
     services: &[Served],
@@ -45,7 +47,7 @@ pub fn use_cnames(
         caps,
     };
     for served in services {
-        // Checked when it was stored.
+        // The service's domain was validated when the service was stored.
         if let Ok(name) = served.service.domain() {
             choice.add(served, &name);
         }
@@ -54,7 +56,8 @@ pub fn use_cnames(
     choice.warnings
 }
 
-/// Where the addresses of a line are kept because nothing is known, so is the CNAME that stands for them.
+/// Where a line's address records are left untouched for lack of information, also keeps the existing CNAME that
+/// replaces them.
 fn keep_cnames(composed: &mut Composed, zone: &ZoneContext<'_>) {
     let is_replaced = |cname: &RecordKey| {
         let mut desired = composed.desired.iter();
@@ -103,7 +106,8 @@ impl CnameChoice<'_> {
         }
     }
 
-    /// `sites` are the owners of the line in all families.
+    /// Replaces one line's address records with a CNAME if its site is a host name and nothing prevents it. `sites` are
+    /// the owners of the line in all families.
     fn add_line(
         &mut self,
         served: &Served,
@@ -146,7 +150,8 @@ impl CnameChoice<'_> {
 
     /// Why no line of a name can have a CNAME.
     fn obstacle_at_name(&self, served: &Served, name: &DomainName) -> Option<Message> {
-        // A signer keeps these beside a CNAME (RFC 4035 §2.5).
+        // These types do not prevent a CNAME: it replaces the addresses, and DNSSEC records may stand beside it (RFC
+        // 4035 §2.5).
         let is_harmless = |rtype: &RecordType| {
             let harmless = ["A", "AAAA", "CNAME", "RRSIG", "NSEC"];
             harmless.iter().any(|it| rtype.is(it))

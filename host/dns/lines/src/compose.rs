@@ -17,19 +17,20 @@ use crate::owners::{Owner, Owners};
 use crate::service::{Service, Target, WithoutLines};
 use crate::site::SiteAddresses;
 
-/// A service and the facts that its records follow from.
+/// A service, with the line owners or cluster nodes from which its records are computed.
 pub struct Served {
     pub service: Service,
-    /// The owners of its lines.
+    /// The sites that own the service's lines.
     pub owners: Owners,
-    /// The nodes of the cluster that it follows, or why they are not known.
+    /// The addresses of the cluster nodes that the service points to, or why they are not known. `None` if it points to
+    /// sites.
     pub nodes: Option<Result<Vec<IpAddr>, Message>>,
 }
 
 /// The desired record sets of a zone.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Composed {
-    /// Sorted by key.
+    /// The desired record sets, sorted by key.
     pub desired: Vec<Desired>,
     /// Record sets that stay as they are, and why.
     pub kept: BTreeMap<RecordKey, Message>,
@@ -37,7 +38,7 @@ pub struct Composed {
     pub refused: Vec<Refusal>,
 }
 
-/// The largest weight where weights have to be scaled to whole numbers.
+/// The weight of the largest share, when fractional weights are scaled to whole numbers.
 const LARGEST_SHARE: f64 = 100.0;
 
 /// Joins the operator's records with those of the zone's services.
@@ -72,7 +73,7 @@ struct Composition<'a> {
 
 impl Composition<'_> {
     fn add(&mut self, served: &Served) {
-        // Checked when it was stored.
+        // The service's domain was validated when the service was stored.
         let Ok(name) = served.service.domain() else {
             return;
         };
@@ -131,7 +132,7 @@ impl Composition<'_> {
         self.out.refused.push(Refusal { key, reason });
     }
 
-    /// The addresses of a line's owners as values. The error says why they are not known.
+    /// The addresses of a line's owners as record values. Fails with the reason if none is known.
     fn values(
         &self,
         service: &Service,
@@ -158,8 +159,9 @@ impl Composition<'_> {
         Ok(values)
     }
 
-    /// Whether the record omits a site with a small weight from a policy. A provider without weights answers with all
-    /// sites alike, which would give it far more than the policy has meant.
+    /// Whether a site is left out of the record because a policy gave it less than half of the largest weight, and the
+    /// provider has no weights. Such a provider treats all sites alike, which would send the site far more traffic than
+    /// the policy intended.
     fn is_too_light(&self, owner: &Owner, code: &SiteCode) -> bool {
         let weights = owner.policy_weights().filter(|_| !self.caps.features.weights);
         weights.is_some_and(|all| {
@@ -173,8 +175,8 @@ impl Composition<'_> {
         known.map_or_else(Vec::new, |known| owner.holds(known))
     }
 
-    /// The weight of each address, by site. A site's weight is divided among its addresses, so its share does
-    /// not depend on how many it has. Empty if no site has a weight: then all sites are answered.
+    /// The weight of each address, by site. A site's weight is divided among its addresses, so its share does not
+    /// depend on how many it has. Empty if no site has a weight: then answers contain all sites.
     fn shares(&self, service: &Service, owner: &Owner, family: Family) -> BTreeMap<SiteCode, u32> {
         let weight = |code: &SiteCode| match owner.policy_weights() {
             Some(weights) => weights.get(code).copied(),
@@ -219,7 +221,8 @@ impl Composition<'_> {
                     Err(why) => {
                         self.out.kept.insert(key, message!("line-kept", "kept: {why}"));
                     }
-                    // It is normal that all nodes of a cluster have addresses of one family only.
+                    // Keep the record set without refusing it: it is normal for all nodes of a cluster to have
+                    // addresses of one family only.
                     Ok(_) if addresses.is_empty() => {
                         let why = message!(
                             "line-kept-cluster",
@@ -354,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn a_weight_is_a_sites_and_without_any_all_are_answered() {
+    fn site_weight_is_split_among_its_addresses_and_is_optional() {
         let spread = || served(json!({"spread": true}), json!({"CT": ["sh", "bj"]}));
         let none = compose(vec![], &[spread()], &addresses(), &BTreeMap::new(), &caps(true, true));
         assert_eq!(shown(&none), ["www.example.com A line CT 60s 203.0.113.1 203.0.113.3"]);
@@ -371,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn a_policys_weights_replace_the_sites_and_a_light_site_needs_a_provider_with_weights() {
+    fn policy_weights_override_site_weights_or_drop_light_sites_if_unsupported() {
         let steered = |bj: u32, has_weights| {
             let mut served = served(json!({"spread": true}), json!({"CT": ["sh", "bj"]}));
             let families = served.owners.lines_mut().values_mut().next().unwrap();
@@ -388,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn without_an_address_what_stands_is_kept() {
+    fn existing_record_set_is_kept_when_no_address_is_known() {
         let served = served(json!({}), json!({"CT": ["hk"]}));
         let composed = composed(served, vec![], &caps(true, true));
         assert_eq!(composed.desired, []);
@@ -410,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn one_record_set_has_one_source() {
+    fn service_is_refused_a_record_set_that_a_fixed_record_has() {
         let own = desired("www A CT", &["192.0.2.1"]);
         let served = served(json!({}), json!({"CT": ["bj"]}));
         let composed = composed(served, vec![own.clone()], &caps(true, true));

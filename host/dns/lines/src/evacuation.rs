@@ -1,4 +1,4 @@
-//! A site that is out of service, and what its lines remember for its return.
+//! The evacuated site, and the former line owners that are restored when it returns.
 
 use std::collections::BTreeSet;
 
@@ -9,21 +9,22 @@ use serde::{Deserialize, Serialize};
 use crate::policy::Steered;
 use crate::site::{Intent, Site};
 
-/// The site that was evacuated last. This is no part of the site's document, which belongs to operators.
+/// The site that was evacuated last. This is stored apart from the site's document, which only operators change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EvacuatedSite {
     pub site: SiteCode,
-    /// The site that gets its lines, where it can serve them.
+    /// The site named to take over the evacuated site's lines, where it can serve them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<SiteCode>,
-    /// Whether it is back in service. The document stays, because the revision of survivor mode's plans must not fall.
+    /// Whether the evacuated site is back in service. The document is kept afterwards, because the revision of survivor
+    /// mode's plans must not decrease.
     pub has_returned: bool,
 }
 
 impl Document for EvacuatedSite {}
 
 impl EvacuatedSite {
-    /// The intent that counts for a site: the evacuated one is draining, unless it is forced down.
+    /// A site's effective intent: the evacuated site counts as draining, unless it is forced down.
     pub fn intent(&self, site: &Site) -> Intent {
         match self.site == site.code && site.intent != Intent::ForcedDown {
             true => Intent::Draining,
@@ -31,7 +32,8 @@ impl EvacuatedSite {
         }
     }
 
-    /// Takes the site out of the order of a line. If it came first, the site that takes over does now.
+    /// Removes the evacuated site from a line's site order. If it came first, the site named to take over comes first
+    /// instead.
     pub fn reorder(&self, order: &mut Vec<&Site>) {
         if order.first().is_some_and(|first| first.code == self.site) {
             order.sort_by_key(|site| Some(&site.code) != self.to.as_ref());
@@ -40,7 +42,8 @@ impl EvacuatedSite {
     }
 }
 
-/// The owner that a line had before one of its sites was evacuated. All but `site` is as in [`crate::Owner`].
+/// The owner that a line had before one of its sites was evacuated. All fields but `site` mean the same as in
+/// [`crate::Owner`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FormerOwner {
     /// The evacuated site.

@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 const TIME_FORMAT: &str = "%H:%M";
-/// Longer than any window with the longest name of a time zone. Bytes.
+/// The length limit of a `fail_back` value, in bytes. It exceeds any window with the longest time zone name.
 const MAX_LENGTH: usize = 64;
 
 /// When a line returns to a site that has recovered: `automatic`, `manual`, or a window of each day with its time
@@ -20,29 +20,29 @@ const MAX_LENGTH: usize = 64;
 #[serde(try_from = "String", into = "String")]
 #[schemars(with = "String")]
 pub enum FailBack {
-    /// As soon as the site has been up for long enough.
+    /// The line returns as soon as the site has been up for long enough.
     #[default]
     Automatic,
-    /// When an operator says so.
+    /// The line returns only when an operator triggers the fail-back.
     Manual,
-    /// Within a window of each day, or when an operator says so.
+    /// The line returns within a daily time window, or when an operator triggers the fail-back.
     Window {
         /// The first minute of the window.
         from: NaiveTime,
-        /// The first minute after it. If it is before `from`, the window spans midnight.
+        /// The first minute after the window. If it is before `from`, the window spans midnight.
         to: NaiveTime,
-        /// The time zone of both.
+        /// The time zone of `from` and `to`.
         time_zone: Tz,
     },
 }
 
 impl FailBack {
-    /// Whether it is [`Self::Automatic`].
+    /// Whether lines fail back without an operator or a time window.
     pub fn is_automatic(&self) -> bool {
         *self == Self::Automatic
     }
 
-    /// Whether lines return by themselves at this time. Milliseconds since 1970.
+    /// Whether lines fail back automatically at `now_ms` (milliseconds since 1970).
     pub fn is_open(&self, now_ms: u64) -> bool {
         let Self::Window { from, to, time_zone } = *self else {
             return self.is_automatic();
@@ -171,7 +171,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_accepted_is_written_so_that_it_reads_the_same(
+        fn parsed_fail_back_round_trips_through_display(
             text in "[0-2]?[0-9]:[0-6][0-9] ?- ?[0-2]?[0-9]:[0-6][0-9] {0,2}(UTC|Asia/Shanghai|\\PC{0,9})|\\PC{0,30}",
         ) {
             if let Ok(fail_back) = text.parse::<FailBack>() {

@@ -5,18 +5,19 @@ use portolan_types::message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// No check takes this long. Milliseconds.
+/// The largest `margin_ms`. No health check takes longer than this.
 const MAX_MARGIN_MS: u32 = 60_000;
-/// A day. Milliseconds.
+/// The largest `hold_ms`: one day.
 const MAX_HOLD_MS: u64 = 86_400_000;
 
 /// How the lines of a service follow the latency that their observers measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Fastest {
-    /// A site gets a line only if it is faster than the line's site by more than this. Milliseconds.
+    /// A line moves to another site only if that site is faster than the current one by more than this many
+    /// milliseconds.
     pub margin_ms: u32,
-    /// After a move, latency does not move the line again for this long. A failure does. Milliseconds.
+    /// For this many milliseconds after a move, latency does not move the line again. A failure still does.
     pub hold_ms: u64,
 }
 
@@ -27,11 +28,11 @@ impl Default for Fastest {
 }
 
 impl Fastest {
-    /// The index of the site that should have a line which is at `current`. `latencies_ms` are those of the healthy
-    /// sites, in the line's order.
+    /// The index of the site that should serve a line, which the site at index `current` serves now. `latencies_ms` are
+    /// the latencies of the healthy sites, in the line's order.
     ///
-    /// The first site gets the line back once it is as fast as the current one, so the margin lies between leaving and
-    /// returning. A latency that is not known moves nothing.
+    /// The first site in the order gets the line back once it is as fast as the current site, so the margin acts as
+    /// hysteresis. An unknown latency never moves the line.
     pub(crate) fn choose(&self, latencies_ms: &[Option<u32>], current: usize) -> usize {
         let Some(current_ms) = latencies_ms.get(current).copied().flatten() else {
             return current;

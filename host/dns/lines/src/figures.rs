@@ -9,9 +9,10 @@ use portolan_types::{Document, Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize, Serializer};
 
-/// Enough for bits per second, and whole numbers up to it are exact.
+/// The largest capacity, demand or load. It is large enough for bits per second, and an `f64` holds all whole numbers
+/// up to it exactly.
 const MAX_AMOUNT: f64 = 1e15;
-/// From a second to 30 days. Milliseconds.
+/// The allowed range of `valid_ms`: from one second to 30 days.
 const VALIDITIES: RangeInclusive<u64> = 1_000..=2_592_000_000;
 
 /// A capacity, a demand or a load, in a unit that the operator chooses.
@@ -20,7 +21,7 @@ const VALIDITIES: RangeInclusive<u64> = 1_000..=2_592_000_000;
 #[schemars(extend("minimum" = 0, "maximum" = MAX_AMOUNT))]
 pub struct Amount(f64);
 
-// It is never NaN.
+// `Eq` is sound because an amount is never NaN.
 impl Eq for Amount {}
 
 impl TryFrom<f64> for Amount {
@@ -59,38 +60,39 @@ impl fmt::Display for Amount {
     }
 }
 
-/// One reported figure.
+/// One reported demand or load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Figure {
-    /// How much.
+    /// The amount, in a unit that the operator chooses.
     pub value: Amount,
-    /// When it ceases to count, unless it is reported again. Milliseconds since 1970.
+    /// When the figure expires, unless it is reported again. Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<u64>,
 }
 
-/// The reported figures of a service.
+/// The demand and load figures that were reported for a service's policy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Figures {
-    /// By line: how much its clients ask for.
+    /// The demand of each line's clients.
     #[serde(default)]
     pub demand: BTreeMap<LineCode, Figure>,
-    /// By site: how much of its capacity other work takes than the lines of this service.
+    /// For each site, how much of its capacity is used by work other than this service's lines.
     #[serde(default)]
     pub load: BTreeMap<SiteCode, Figure>,
 }
 
 impl Document for Figures {}
 
-/// New figures for a service. Those that it does not name stay as they are, and `null` removes one.
+/// New demand and load figures for a service. Figures that the report leaves out stay as they are, and `null` removes a
+/// figure.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct FigureReport {
-    /// By line: how much its clients ask for.
+    /// The demand of each line's clients.
     pub demand: BTreeMap<LineCode, Option<Amount>>,
-    /// By site: how much of its capacity other work takes than the lines of this service.
+    /// For each site, how much of its capacity is used by work other than this service's lines.
     pub load: BTreeMap<SiteCode, Option<Amount>>,
-    /// For how long these figures count. If left out, until they are replaced. Milliseconds.
+    /// For how many milliseconds these figures stay valid. If left out, they stay valid until they are replaced.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub valid_ms: Option<u64>,
 }
@@ -101,7 +103,7 @@ impl Figures {
         self.demand.is_empty() && self.load.is_empty()
     }
 
-    /// Those that count at a time.
+    /// The figures that have not expired at `now_ms`.
     #[must_use]
     pub fn at(&self, now_ms: u64) -> Self {
         let counts = |figure: &Figure| figure.until_ms.is_none_or(|until_ms| now_ms < until_ms);
@@ -111,7 +113,8 @@ impl Figures {
         current
     }
 
-    /// The figures after a report, for a service with these lines and sites. Those of others are dropped.
+    /// The figures after applying a report, for a service with these lines and sites. Stored figures of other lines and
+    /// sites are dropped.
     pub fn with(
         &self,
         report: &FigureReport,
@@ -143,7 +146,7 @@ impl Figures {
     }
 }
 
-/// The error is a key that is not `known`.
+/// Merges reported amounts into `figures`. Fails with the first reported key that is not in `known`.
 fn merge<'r, K: Ord + Clone>(
     figures: &mut BTreeMap<K, Figure>,
     reported: &'r BTreeMap<K, Option<Amount>>,
@@ -185,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_figure_is_named() {
+    fn invalid_figure_is_refused_with_its_field() {
         for (given, words) in [
             (json!({"demand": {"CMCC": 1}}), "demand.CMCC"),
             (json!({"load": {"bj": 1}}), "load.bj"),

@@ -1,10 +1,11 @@
 //! Fits the desired record sets of services to what a zone holds and to how its provider answers. Pure.
 //!
-//! * What a name has stays until the line has an owner, so a new service leaves no gap.
-//! * A view is a zone of its own and does not fall back, so it gets a copy of the nearest line around it.
-//! * Such a copy, and a line `default` that no site lists, only fill a gap: they give way to unmanaged records.
-//! * A service with `update_only` creates nothing and enables nothing.
-//! * If clients are left without an answer, the record set is refused with the reason.
+//! * A name's existing records stay until their line has an owner, so a new service leaves no gap.
+//! * A view is a separate zone that does not fall back to other lines, so it gets a copy of the records of its nearest
+//!   parent line.
+//! * Such a copy, and the line `default` if no site lists it, only fill a gap: unmanaged records take precedence.
+//! * A service with `update_only` creates no record and enables none.
+//! * If clients would be left without an answer, the record set is refused with the reason.
 
 use std::collections::BTreeMap;
 
@@ -19,27 +20,28 @@ use crate::compose::{Composed, Served, record_key};
 use crate::service::Service;
 use crate::site::Site;
 
-/// A zone as it was read, and the sites.
+/// The current state of a zone at its provider, and the sites that list the line `default`.
 pub struct ZoneContext<'a> {
     /// The record sets at the provider.
     pub observed: &'a Observation,
-    /// Those that are owned.
+    /// The record sets that Portolan owns.
     pub owned: &'a Ownership,
-    /// The lines that are views.
+    /// The lines that the provider serves as views: separate copies of the zone, which do not fall back to other lines.
     pub views: &'a [LineCode],
     /// The sites that list the line `default`.
     pub default_sites: &'a [&'a Site],
 }
 
 impl ZoneContext<'_> {
-    /// Whether an existing record set is owned.
+    /// Whether Portolan owns an existing record set.
     pub(crate) fn owns(&self, set: &RecordSet) -> bool {
         let owned = self.owned.get(&set.key);
         owned.is_some_and(|owned| owned.recognises(&set.data))
     }
 }
 
-/// Fits what [`crate::compose`] has made for these services. Returns warnings about what was left alone.
+/// Adapts the result of [`crate::compose`] for these services to the zone's current state. Returns warnings about
+/// record sets that were left alone.
 pub fn fit(composed: &mut Composed, services: &[Served], zone: &ZoneContext<'_>) -> Vec<Refusal> {
     if services.is_empty() {
         return Vec::new();
@@ -52,7 +54,7 @@ pub fn fit(composed: &mut Composed, services: &[Served], zone: &ZoneContext<'_>)
         zone,
     };
     for served in services {
-        // Checked when it was stored.
+        // The service's domain was validated when the service was stored.
         if let Ok(name) = served.service.domain() {
             fitting.add(served, &name);
         }
@@ -85,7 +87,7 @@ impl Fitting<'_> {
         let lines = served.owners.lines.keys().chain(self.zone.views);
         let lines: Vec<&LineCode> = lines.chain(service.lines.iter().flatten()).collect();
         let keys = |family| lines.iter().map(move |line| record_key(name, family, line));
-        // The families in which sites or nodes are there to serve, even if the provider lacks their lines.
+        // The families that have a site or node to serve them, even if the provider lacks their lines.
         let is_owned = |family| served.owners.lines.values().any(|it| it.contains_key(&family));
         let in_use = families()
             .filter(|it| is_owned(*it) || keys(*it).any(|key| self.desired.contains_key(&key)));
@@ -99,7 +101,8 @@ impl Fitting<'_> {
             let key = default(family);
             self.is_desired(&key) || self.standing(&key).any(|set| set.data.serves())
         };
-        // Where records are only updated, one who has made no AAAA record lets clients use IPv4.
+        // With `update_only`, a missing AAAA record is no error if IPv4 is answered: the operator has chosen to let
+        // clients use IPv4.
         let is_optional =
             |family| service.update_only && family == Family::Ipv6 && is_answered(Family::Ipv4);
         let unanswered = in_use.iter().find(|it| !is_answered(**it) && !is_optional(**it));
@@ -120,7 +123,7 @@ impl Fitting<'_> {
         }
     }
 
-    /// Keeps the owned record sets on the lines that wait for their first owner: those of the fixed records or the
+    /// Keeps the owned record sets on lines that do not have an owner yet. They come from the fixed records or the
     /// service that had the name before.
     fn keep_until_decided(&mut self, served: &Served, name: &DomainName) {
         let (service, owners) = (&served.service, &served.owners.lines);
@@ -177,13 +180,13 @@ impl Fitting<'_> {
         }
     }
 
-    /// Whether this record set is desired, or a CNAME in its place.
+    /// Whether the record set with this key is desired, or a CNAME that replaces it.
     fn is_desired(&self, key: &RecordKey) -> bool {
         let cname = cname_key(&key.name, &key.line);
         self.desired.contains_key(key) || self.desired.contains_key(&cname)
     }
 
-    /// The existing sets that answer in place of `key`.
+    /// The existing record sets that answer for `key`: the set itself, or a CNAME on its line.
     fn standing(&self, key: &RecordKey) -> impl Iterator<Item = &RecordSet> {
         let keys = [key.clone(), cname_key(&key.name, &key.line)].into_iter();
         keys.filter_map(|key| self.zone.observed.sets.get(&key))
@@ -240,7 +243,8 @@ impl Fitting<'_> {
         self.refuse(key.clone(), reason);
     }
 
-    /// If none of these is the cause, no site can serve the line, which [`crate::why_unserved`] reports.
+    /// Refuses the record set of the line `default`, if the service's settings or a paused record leave it without an
+    /// answer. Otherwise no site can serve the line, which [`crate::why_unserved`] reports.
     fn lacks_default(&mut self, service: &Service, key: RecordKey) {
         let lines = service.lines.as_ref();
         let (cause, remedy) = if lines.is_some_and(|it| !it.contains(&key.line)) {

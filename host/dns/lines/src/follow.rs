@@ -1,4 +1,4 @@
-//! Services that are served where the masters of a cluster are, or the active instance of a site resource.
+//! Services whose lines go to the site that hosts a cluster's masters, or the active instance of a site resource.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -50,7 +50,8 @@ pub(crate) fn check_name(at: &str, name: &str) -> Result<(), InvalidField> {
     Err(InvalidField::new(at, sentence))
 }
 
-/// Which lines of a service are served away from the masters of what it follows. None if there are none.
+/// A message that says which lines of a service are not served at the site of the masters that it follows. `None` if
+/// all lines are served there.
 pub fn why_away(cluster: &str, masters: Option<&MasterSites>, owners: &Owners) -> Option<Message> {
     let Some(masters) = masters.filter(|it| !it.sites.is_empty()) else {
         return Some(match cluster.contains('/') {
@@ -71,14 +72,14 @@ pub fn why_away(cluster: &str, masters: Option<&MasterSites>, owners: &Owners) -
     (!lines.is_empty()).then(|| message!("line-masters-out-service-not-serve", "the masters of {cluster} are at {sites}, which is out of service or does not serve {lines}, so the usual order decides"))
 }
 
-/// Where the masters of a followed cluster are. Sites are in lower case.
+/// The sites that host the masters of a followed cluster. Site codes are in lower case.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MasterSites {
     /// The sites with the most masters.
     pub sites: BTreeSet<String>,
-    /// Since when. Milliseconds since 1970.
+    /// Since when these sites have had the most masters. Milliseconds since 1970.
     pub since_ms: u64,
-    /// The other sites that have had the most masters.
+    /// The other sites that had the most masters at some earlier time.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub former: BTreeSet<String>,
 }
@@ -86,7 +87,7 @@ pub struct MasterSites {
 impl Document for MasterSites {}
 
 impl MasterSites {
-    /// The document once the masters are at `sites`. None if `before` says that already.
+    /// The updated document for masters that are now at `sites`. `None` if `before` already has these sites.
     pub fn moved(before: Option<&Self>, sites: &BTreeSet<String>, now_ms: u64) -> Option<Self> {
         let sites = BTreeSet::from_iter(sites.iter().map(|it| it.to_ascii_lowercase()));
         before.is_none_or(|it| it.sites != sites).then(|| Self {
@@ -96,17 +97,17 @@ impl MasterSites {
         })
     }
 
-    /// Whether a site is among them.
+    /// Whether a site is among those with the most masters.
     pub fn has(&self, code: &SiteCode) -> bool {
         self.sites.iter().any(|it| it.eq_ignore_ascii_case(code.as_str()))
     }
 
-    /// Whether all sites of a line's owner are among them.
+    /// Whether all sites of a line's owner are among those with the most masters.
     pub fn serve(&self, owner: &Owner) -> bool {
         owner.sites.iter().all(|code| self.has(code))
     }
 
-    /// The sites, for a sentence.
+    /// The site codes, separated by commas, for a message.
     pub fn names(&self) -> String {
         Vec::from_iter(self.sites.iter().map(String::as_str)).join(", ")
     }

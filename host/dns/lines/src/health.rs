@@ -12,28 +12,29 @@ use crate::site::{Intent, Site};
 /// The health of a site for a service in one family, or of one address. From best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Health {
-    /// It can serve.
+    /// The site or address can serve clients.
     Up,
-    /// It is up again and waits until it gets its lines back.
+    /// The site or address is up again, and waits to be stable before it gets its lines back.
     Returning {
-        /// When it gets them back. Milliseconds since 1970.
+        /// When the wait ends and the lines may return. Milliseconds since 1970.
         at_ms: u64,
     },
-    /// A verdict is expected soon: its check is new, or its silence has not outlasted the service's patience yet.
+    /// A verdict is expected soon: the check is new, or the target has been silent for less time than the service
+    /// waits.
     Pending,
-    /// Nothing is known.
+    /// The health is not known, and no verdict is expected soon.
     Unknown,
-    /// It cannot serve.
+    /// The site or address cannot serve clients.
     Down,
 }
 
 impl Health {
-    /// The health of something that needs both: the worse of the two.
+    /// Combines two healths that are both required: the worse of the two.
     pub fn and(self, other: Self) -> Self {
         self.max(other)
     }
 
-    /// Whether its checks pass now.
+    /// Whether the health checks pass now.
     pub fn is_alive(self) -> bool {
         matches!(self, Self::Up | Self::Returning { .. })
     }
@@ -45,11 +46,12 @@ pub trait HealthView {
     fn health(&self, service: &Service, site: &Site, family: Family) -> Health;
     /// Whether a site has an address of the family.
     fn has_address(&self, site: &Site, family: Family) -> bool;
-    /// The health of each address behind [`Self::health`]. That of an only address may be left unknown.
+    /// The health of each address that [`Self::health`] is based on. It may be left unknown if the site has only one
+    /// address.
     fn addresses(&self, _: &Service, _: &Site, _: Family) -> Vec<(IpAddr, Health)> {
         Vec::new()
     }
-    /// Like [`Self::health`], for the clients on one line. It differs where the line has observers of its own.
+    /// Like [`Self::health`], but for the clients on one line. The two differ if the line has its own observers.
     fn health_on(&self, _: &LineCode, service: &Service, site: &Site, family: Family) -> Health {
         self.health(service, site, family)
     }
@@ -63,7 +65,7 @@ pub trait HealthView {
     ) -> Vec<(IpAddr, Health)> {
         self.addresses(service, site, family)
     }
-    /// How long the checks of a site take for the observers of a line, smoothed. None if they do not measure it.
+    /// The smoothed latency from a line's observers to a site. `None` if they do not measure it.
     fn latency_ms(&self, _: &LineCode, _: &Service, _: &Site) -> Option<u32> {
         None
     }
@@ -75,11 +77,11 @@ pub trait HealthView {
     fn evacuated(&self) -> Option<&EvacuatedSite> {
         None
     }
-    /// Whether it is this one.
+    /// Whether the site with this code is evacuated now.
     fn is_evacuated(&self, code: &SiteCode) -> bool {
         self.evacuated().is_some_and(|it| it.site == *code)
     }
-    /// The intent that counts for a site: the operator's, unless the site is evacuated.
+    /// A site's effective intent: the operator's, unless the site is evacuated.
     fn intent(&self, site: &Site) -> Intent {
         self.evacuated().map_or(site.intent, |it| it.intent(site))
     }

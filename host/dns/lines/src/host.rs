@@ -12,19 +12,19 @@ use serde::{Deserialize, Serialize};
 use crate::service::Service;
 use crate::site::Site;
 
-/// The label that stands for the `*` of a wildcard in checks.
+/// The label that replaces the `*` of a wildcard name in health checks.
 const ANY_LABEL: &str = "portolan";
 
 /// The host name that a site has in place of addresses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SiteHost {
-    /// The name. The leader resolves it again whenever its TTL ends.
+    /// The host name. The leader resolves it again whenever its TTL expires.
     pub name: DomainName,
-    /// Whether its lines always get its addresses, even where they could get a CNAME.
+    /// Whether the site's lines always get the host's addresses, even where they could get a CNAME.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub flatten: bool,
-    /// Whether it may have addresses that are not global. `checks.private_networks` applies, too.
+    /// Whether the host name may resolve to addresses that are not global. `checks.private_networks` applies too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_private: bool,
 }
@@ -88,7 +88,7 @@ pub(crate) fn asking_for(check: &Check, name: &DomainName) -> Check {
     check
 }
 
-/// Whether a check could name a host, and asks for the address instead.
+/// Whether an HTTP or TLS check sets no host name, so that it sends the probed address as `Host` and server name.
 pub fn names_no_host(check: &Check) -> bool {
     match &check.kind {
         CheckKind::Http(http) => {
@@ -100,8 +100,8 @@ pub fn names_no_host(check: &Check) -> bool {
 }
 
 impl Service {
-    /// The service as it is stored in place of `before`. Its check asks for the name that its clients ask for, unless it
-    /// names another, or is one that has asked for the address so far.
+    /// Prepares the service to be stored in place of `before`: sets its check's host to the service's domain name. A
+    /// check is left alone if it names another host, or if the stored check named none.
     #[must_use]
     pub fn with_named_check(mut self, before: Option<&Self>) -> Self {
         let (Ok(name), Some(check)) = (self.domain(), &mut self.check) else {
@@ -115,7 +115,7 @@ impl Service {
             CheckKind::Tls { tls, .. } => &mut tls.server_name,
             _ => return self,
         };
-        // It follows a service that gets another name.
+        // If the service's domain changes, drop a check host that was the old domain, so that it is set to the new one.
         let former = before.and_then(|it| it.domain().ok());
         named.take_if(|it| former.is_some_and(|former| former != name && *it == host_for(&former)));
         if names_no_host(check) {
@@ -125,12 +125,12 @@ impl Service {
     }
 }
 
-/// The host that a client of a name asks for. A wildcard gets a label.
+/// The host name that a client of `name` would request. The `*` of a wildcard is replaced with a label.
 pub fn host_for(name: &DomainName) -> String {
     name.as_str().replacen('*', ANY_LABEL, 1)
 }
 
-/// Why a service cannot run at those of its sites that are host names. None if it can.
+/// Why a service cannot run at one of its sites that is a host name. `None` if there is no conflict.
 pub fn host_conflict(service: &Service, sites: &[Site], services: &[&Service]) -> Option<Message> {
     let own = service.domain().ok()?;
     hosts_of(service, sites).find_map(|(site, host)| {
@@ -154,7 +154,7 @@ fn hosts_of<'a>(
     runs.filter_map(|site| Some((site, &site.host.as_ref()?.name)))
 }
 
-/// Whether a name is `end`, or that of a service whose host names lead there.
+/// Whether `start` is `end`, or leads to it through services that run at host-name sites. Used to detect loops.
 fn leads_to(start: &DomainName, end: &DomainName, sites: &[Site], services: &[&Service]) -> bool {
     let (mut open, mut passed) = (vec![start], BTreeSet::new());
     while let Some(name) = open.pop() {
@@ -162,7 +162,7 @@ fn leads_to(start: &DomainName, end: &DomainName, sites: &[Site], services: &[&S
             return true;
         }
         if passed.insert(name) {
-            // Comparing the zone first spares most services the work of making their name.
+            // Compare the zone first, so that most services need not compute their domain.
             let has_it = |it: &&&Service| {
                 name.is_within(&it.zone) && it.domain().is_ok_and(|domain| domain == *name)
             };
@@ -232,7 +232,7 @@ mod tests {
         let (mut www, api) = (service("www", json!(["b"])), service("api", json!(["a"])));
         assert_eq!(conflict(&www, &[]), "");
         assert!(conflict(&www, &[&api]).contains("api.example.com leads to its own name"));
-        // It only leads into the loop of the others.
+        // The service `img` has no conflict: it points into the loop of the other two, but is not part of it.
         assert_eq!(conflict(&service("img", json!("all")), &[&www, &api]), "");
         www.survivor = from_value(json!({})).unwrap();
         assert!(conflict(&www, &[]).contains("survivor mode"));

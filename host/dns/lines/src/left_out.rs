@@ -6,10 +6,11 @@ use std::net::IpAddr;
 use crate::health::Health;
 use crate::site::{Intent, Site};
 
-/// The addresses of a site that its record does not hold from now on; never all of them. `before` are those
-/// that it did not hold so far, and none if the line is new at this site.
+/// The addresses of a site to leave out of its record; never all of them. `before` are the addresses that were left out
+/// so far, or `None` if the line is new at this site.
 ///
-/// A dead address leaves at once. It returns when it has been up for long enough, or when it is needed.
+/// A dead address is removed at once. It returns when it has been up for long enough, or when too few others are
+/// healthy.
 pub(crate) fn left_out(
     site: &Site,
     each: &[(IpAddr, Health)],
@@ -29,7 +30,7 @@ pub(crate) fn left_out(
         return unproven;
     }
     let dead = those(&|_, health| health == Health::Down);
-    // If all are dead, the record stays as it is, unless an operator overrules the checks.
+    // If all addresses are dead, the record stays as it is, unless an operator has forced the site up.
     let as_before = those(&|address, _| site.intent != Intent::ForcedUp && was_out(address));
     let mut choices = [dead, as_before].into_iter();
     choices.find(|out| out.len() < each.len()).unwrap_or_default()

@@ -2,18 +2,18 @@
 //!
 //! * `site`, `service`: what operators configure, as stored.
 //! * `fail_back`, `fastest`: when lines return to a site, and when they follow latency.
-//! * `evacuation`, `follow`: a site that is out of service, and services that go with the masters of a cluster.
+//! * `evacuation`, `follow`: a site that is out of service, and services that follow the masters of a cluster.
 //! * `policy`, `figures`: the plugin that proposes the owners of a service's lines, and the load figures that it gets.
 //! * [`uplinks`]: the rules for several sites of one member, and for addresses that routers push.
-//! * [`targets`]: what is health-checked for them.
+//! * [`targets`]: the targets that are health-checked for sites and services.
 //! * `site_health`, `health`, `state`: the health of a site and of its addresses, for decisions and for operators.
-//! * `observed`, `line_history`: what the observers of lines find, now and during the last day.
-//! * `assign` → `owners`: which sites serve the lines of a service. `left_out`: without which addresses.
+//! * `observed`, `line_history`: the results of the observers of lines, now and during the last day.
+//! * `assign` → `owners`: which sites serve the lines of a service. `left_out`: which of their addresses are left out.
 //!   `unserved`: which clients get no healthy address.
-//! * `compose`: the desired record sets of a zone, from the operator's records and the owners of lines.
-//!   `fit`: how they change with what the zone holds.
+//! * `compose`: the desired record sets of a zone, from the operator's records and the owners of lines. `fit`: adapts
+//!   them to the records that the zone already has.
 //! * `host`: sites that are host names. `cnames`: which of their lines get a CNAME.
-//! * `wildcards`: the names that records below them would take from a wildcard service.
+//! * `wildcards`: names that a wildcard service stops covering because records exist below them.
 
 #![forbid(unsafe_code)]
 

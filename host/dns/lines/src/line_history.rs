@@ -6,20 +6,20 @@ use portolan_types::Document;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// If a site flaps more often than this in a day, the outages that are closest to one another become one.
+/// How many outages the history stores. Beyond that, the two outages that are closest in time are merged.
 const MAX_OUTAGES: usize = 64;
 
-/// How a site is for the clients of a line.
+/// Whether the clients of a line can reach a site.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Reachability {
     /// All checks pass.
     Up,
-    /// All checks pass again, and lines wait until it is stable.
+    /// All checks pass again, and lines wait until the site is stable.
     Returning,
-    /// Some of its addresses or services fail.
+    /// Some of the site's addresses or services fail their checks.
     Partial,
-    /// Its own check fails, or all checks of its services.
+    /// The site's own check fails, or all checks of its services fail.
     Down,
     /// There is no verdict yet.
     Unknown,
@@ -28,43 +28,44 @@ pub enum Reachability {
 /// A time in which the clients of a line could not reach a site. Times are milliseconds since 1970.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LineOutage {
-    /// When it began.
+    /// When the outage began.
     pub from_ms: u64,
-    /// When it ended. Missing while it lasts.
+    /// When the outage ended. Missing while it lasts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<u64>,
     /// Whether only some addresses or services failed.
     pub partial: bool,
 }
 
-/// The last day between one line and one site. It has some kilobytes at most.
+/// The latencies and outages between one line and one site during the last day. It takes a few kilobytes at most.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LineHistory {
-    /// The mean latency in each step, by the beginning of the step. Milliseconds.
+    /// The mean latency in each ten-minute step, by the step's start time. Both are in milliseconds.
     pub latencies: BTreeMap<u64, u32>,
-    /// Oldest first.
+    /// The outages, oldest first.
     pub outages: Vec<LineOutage>,
 }
 
 impl Document for LineHistory {}
 
 impl LineHistory {
-    /// How far it reaches back: a day.
+    /// How far the history reaches back: one day.
     pub const SPAN_MS: u64 = 86_400_000;
-    /// The time for which it has one latency: ten minutes.
+    /// The history stores one latency for each step of this length: ten minutes.
     pub const STEP_MS: u64 = 600_000;
 
-    /// The beginning of the step that a time is in.
+    /// The start of the ten-minute step that contains `at_ms`.
     pub fn step_of(at_ms: u64) -> u64 {
         at_ms - at_ms % Self::STEP_MS
     }
 
-    /// Whether it holds nothing.
+    /// Whether the history has neither latencies nor outages.
     pub fn is_empty(&self) -> bool {
         self.latencies.is_empty() && self.outages.is_empty()
     }
 
-    /// Records the present, and forgets what is older than a day. Within a step, only an outage changes it.
+    /// Records the current state and latency, and drops entries older than a day. Within one step, only the start or
+    /// end of an outage changes the history.
     pub fn record(&mut self, now_ms: u64, state: Reachability, latency_ms: Option<u32>) {
         let step_ms = Self::step_of(now_ms);
         if let Some(latency_ms) = latency_ms {
@@ -83,7 +84,7 @@ impl LineHistory {
                 partial,
             }));
         }
-        // A former leader's clock may have been ahead, so both directions count.
+        // Drop entries more than a day away in either direction, because a former leader's clock may have been ahead.
         let is_recent = |at_ms: u64| at_ms.abs_diff(step_ms) <= Self::SPAN_MS;
         self.latencies.retain(|at_ms, _| is_recent(*at_ms));
         self.outages.retain(|it| it.until_ms.is_none_or(is_recent));
@@ -131,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_site_that_flaps_for_days_stays_small_and_loses_no_outage_of_the_last() {
+    fn history_of_a_flapping_site_stays_small_and_covers_the_last_days_outages() {
         let mut history = LineHistory::default();
         let minutes = (0..3 * 1_440).map(|minute| minute * 60_000);
         let is_down = |at_ms: &u64| (at_ms / 60_000).is_multiple_of(7);

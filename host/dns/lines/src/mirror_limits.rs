@@ -1,8 +1,8 @@
-//! What one of a zone's several providers cannot hold. Pure.
+//! Reduces record sets for a provider that lacks lines or weights, in a zone with several providers. Pure.
 //!
-//! A zone's only provider refuses such a record set, and the operator changes it. With several providers the set is
-//! meant for those that can hold it, and the clients of the others still need an answer. These get the nearest thing
-//! that they can hold, and their plans say so.
+//! A zone's only provider refuses a record set that it cannot hold, and the operator changes the set. With several
+//! providers, the set is meant for those that can hold it, but the clients of the others still need an answer. Those
+//! providers get the closest record set that they support, and their plans carry a warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,15 +13,15 @@ use portolan_types::message;
 
 use crate::Composed;
 
-/// The same capabilities with lines and weights. None if nothing is missing.
+/// A provider's capabilities with lines and weights turned on. `None` if it already has both.
 pub fn with_lines_and_weights(caps: &Caps) -> Option<Caps> {
     let mut full = caps.clone();
     (full.features.lines, full.features.weights) = (true, true);
     (full.features != caps.features).then_some(full)
 }
 
-/// The record sets of services that have a line or weights in `full`, and have lost them in what was composed for
-/// this provider.
+/// The record sets of services that lose their line or weights at this provider. `full` was composed as if the provider
+/// had both features, and `composed` with its real ones.
 pub fn unheld(full: Composed, composed: &Composed, features: &Features) -> Vec<Desired> {
     let refused: BTreeSet<&RecordKey> = composed.refused.iter().map(|it| &it.key).collect();
     let is_lost = |set: &Desired| {
@@ -56,8 +56,8 @@ pub fn warning(set: &Desired, features: &Features) -> Refusal {
     Refusal { key: set.key.clone(), reason: reason.to_owned() }
 }
 
-/// Leaves out the lines and weights that the provider cannot hold. A line without a `default` to fall back to stays,
-/// and is refused later. Returns a warning for each set whose clients notice the difference.
+/// Removes the lines and weights that the provider does not support. A record set on a line stays if no `default` set
+/// can replace it, and is refused later. Returns a warning for each set whose clients notice the difference.
 pub fn reduce(desired: &mut Vec<Desired>, features: &Features) -> Vec<Refusal> {
     let on_lines = desired.iter().filter(|set| lacks_line(set, features));
     let needed: BTreeSet<&DomainName> = on_lines.map(|set| &set.key.name).collect();
@@ -85,14 +85,15 @@ pub fn reduce(desired: &mut Vec<Desired>, features: &Features) -> Vec<Refusal> {
     warnings
 }
 
-/// Whether a record set of `default` answers the clients of a line's set. A CNAME answers for all types, and addresses
-/// are what the clients of a CNAME ask for.
+/// Whether a record set of the line `default` can answer the clients of a set on another line. A CNAME answers for all
+/// types, and address records can replace a CNAME, because its clients ask for addresses.
 fn stands_in(default: &RecordType, on_line: &RecordType) -> bool {
     let is_address = default.is("A") || default.is("AAAA");
     default == on_line || default.is("CNAME") || (on_line.is("CNAME") && is_address)
 }
 
-/// A value with the weight 0 gets no clients while another one does, and must not get any here either.
+/// Removes the weights from the values. A value with weight 0 is dropped if another value gets clients, because it must
+/// not start to get traffic.
 fn drop_weights(values: &mut Vec<RecordValue>) {
     let is_picked = |value: &RecordValue| value.weight != Some(0);
     if values.iter().any(|value| value.enabled && is_picked(value)) {
@@ -110,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plain_provider_gets_what_clients_may_be_sent_to_and_keeps_a_line_that_has_no_default() {
+    fn reduce_drops_weights_and_lines_but_keeps_a_line_without_default() {
         let mut pool = desired("pool A", &["192.0.2.1", "192.0.2.2"]);
         for (value, weight) in pool.values.iter_mut().zip([5, 0]) {
             value.weight = Some(weight);

@@ -1,4 +1,4 @@
-//! What the observers of lines have found, and the checks that it is about.
+//! The verdicts of the observers of lines, and the checks that these observers run.
 
 use std::collections::BTreeMap;
 
@@ -11,35 +11,37 @@ use crate::service::Service;
 use crate::site::{Site, SiteAddresses};
 use crate::targets::{self, Target};
 
-/// What is known about one target from the lines that have observers.
+/// The verdicts on one target, from each line that has observers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LineVerdicts {
-    /// By line; at least one.
+    /// The verdict of each line. There is at least one.
     pub lines: BTreeMap<LineCode, LineVerdict>,
 }
 
 impl Document for LineVerdicts {}
 
 impl LineVerdicts {
-    /// What is known from a line, and then from the lines that it is nested in.
+    /// The verdicts of a line and then of its parent lines, the nearest first.
     pub fn along(&self, line: &LineCode) -> impl Iterator<Item = &LineVerdict> {
         line.lineage().filter_map(|line| self.lines.get(&line))
     }
 
-    /// The verdict of the nearest observers that decide. None if the voters do.
+    /// The verdict for a line: from its own observers, or else from those of the nearest parent line that decide.
+    /// `None` if the voters decide.
     pub fn verdict(&self, line: &LineCode) -> Option<&Verdict> {
         self.along(line).find_map(LineVerdict::in_force)
     }
 
-    /// The latency of the nearest observers that have a say on the target.
+    /// The latency from the observers of a line, or else of its nearest parent line whose observers have a verdict or a
+    /// latency.
     pub fn latency_ms(&self, line: &LineCode) -> Option<u32> {
         let has_say = |it: &&LineVerdict| it.in_force().is_some() || it.latency_ms.is_some();
         self.along(line).find(has_say)?.latency_ms
     }
 }
 
-/// The checks of a service at a site, or without a service the site's own. That a site's member answers is not among
-/// them: members may reach one another over other paths than clients have.
+/// The checks of a service at a site or, if `service` is `None`, the site's own checks. The liveness of the site's
+/// member is not included, because members may reach one another over other paths than clients do.
 pub fn checks_at(site: &Site, service: Option<&Service>, known: &SiteAddresses) -> Vec<Target> {
     let Some(service) = service else {
         let mut own = targets::of_site(site, known);

@@ -16,22 +16,22 @@ use crate::policy::Steered;
 pub struct Owner {
     /// One site, or several with `spread`, the best first.
     pub sites: Vec<SiteCode>,
-    /// Since when. Milliseconds since 1970.
+    /// Since when these sites have served the line. Milliseconds since 1970.
     pub since_ms: u64,
     /// Why the line went to these sites.
     pub why: Message,
     /// The addresses of these sites that the record does not hold, because they are not known to be healthy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub left_out: BTreeSet<IpAddr>,
-    /// The addresses of checked sites that the record holds. One that a site gains is not among them before its first
+    /// The addresses of checked sites that the record holds. A site's new address is admitted only after its first
     /// verdict.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub admitted: Vec<IpAddr>,
-    /// The better sites that are or were out of service. Until a fail-back, they get the line only if no other site is
-    /// healthy.
+    /// The better-ranked sites that are or were out of service. Until a fail-back, they get the line only if no other
+    /// site is healthy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub held: BTreeSet<SiteCode>,
-    /// Those of the held sites that are healthy again, the best first.
+    /// The sites in `held` that are healthy again and wait for the fail-back, the best first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waits_for: Vec<SiteCode>,
     /// Whether the site has the line because it is faster than the first in the line's order.
@@ -40,20 +40,20 @@ pub struct Owner {
     /// Set if the service's policy has chosen or confirmed these sites.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steered: Option<Steered>,
-    /// Set while the line is away from an evacuated site.
+    /// The owner to restore when an evacuation ends. Set while the line is away from an evacuated site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before_evacuation: Option<Box<FormerOwner>>,
 }
 
 impl Owner {
-    /// The weights that a policy has given its sites, in place of their own.
+    /// The weights that a policy has given the owner's sites, in place of their configured weights.
     pub fn policy_weights(&self) -> Option<&BTreeMap<SiteCode, u32>> {
         let weights = self.steered.as_ref().map(|it| &it.weights);
         weights.filter(|it| !it.is_empty())
     }
 
-    /// Those of a site's addresses that the record holds. They may have changed since the decision: if none of the
-    /// admitted ones is left, the new ones do not wait.
+    /// Which of a site's `addresses` the record holds. The addresses may have changed since the owner was decided: if
+    /// no admitted one is left, the new ones are used without waiting for a verdict.
     pub(crate) fn holds(&self, addresses: &[IpAddr]) -> Vec<IpAddr> {
         let those = |is_held: &dyn Fn(&IpAddr) -> bool| {
             let held: Vec<IpAddr> = addresses.iter().copied().filter(is_held).collect();
@@ -68,17 +68,17 @@ impl Owner {
 /// The owners of a service's lines. They are stored before any record at a provider changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owners {
-    /// By line and family. Clones share them.
+    /// The owners by line and address family. Clones share the map.
     pub lines: Arc<ByLine>,
 }
 
-/// Boxed, because a map has room for eleven values even if it holds one.
+/// The owners by line and family. Each is boxed, because a B-tree node has room for eleven values even if it holds one.
 type ByLine = BTreeMap<LineCode, BTreeMap<Family, Box<Owner>>>;
 
 impl Document for Owners {}
 
 impl Owners {
-    /// The lines, to change them in this clone alone.
+    /// Mutable access to the owners. Copies the map first if another clone shares it.
     pub fn lines_mut(&mut self) -> &mut ByLine {
         Arc::make_mut(&mut self.lines)
     }
@@ -103,8 +103,8 @@ impl Owners {
         }
     }
 
-    /// Lets one line, or all, return to the sites that they wait for; the next decision moves them. Returns those
-    /// sites by line. A site that has not recovered yet stays held.
+    /// Releases one line, or all, to the recovered sites that wait for a fail-back; the next decision moves the lines.
+    /// Returns those sites by line. A site that has not recovered yet stays held.
     pub fn fail_back(&mut self, only: Option<&LineCode>) -> BTreeMap<LineCode, BTreeSet<SiteCode>> {
         let mut released: BTreeMap<LineCode, BTreeSet<SiteCode>> = BTreeMap::new();
         let lines = self.lines_mut().iter_mut();
@@ -137,7 +137,7 @@ pub struct Move {
     pub from: Vec<SiteCode>,
     /// The new owners.
     pub to: Vec<SiteCode>,
-    /// As in [`Owner::why`].
+    /// Why the line moves, as in [`Owner::why`].
     pub why: Message,
 }
 
@@ -162,7 +162,7 @@ pub fn moves(before: &Owners, after: &Owners) -> Vec<Move> {
     moves
 }
 
-/// A sentence for each line that moves, gets other weights from a policy, or begins to wait for a fail-back.
+/// A message for each line that moves, gets new weights from a policy, or begins to wait for a fail-back.
 pub fn line_news(before: &Owners, after: &Owners) -> Vec<Message> {
     let joined = |codes: &[SiteCode]| Vec::from_iter(codes.iter().map(SiteCode::as_str)).join(", ");
     let mut sentences = Vec::new();

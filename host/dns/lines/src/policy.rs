@@ -1,4 +1,4 @@
-//! The steering policy of a service: how operators configure it, what it proposes, and how it fares.
+//! The steering policy of a service: its configuration, its proposals, and the status of its last call.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -11,14 +11,14 @@ use serde_json::{Map, Value};
 
 use crate::figures::Amount;
 
-/// From a second to a day. Milliseconds.
+/// The allowed range of `hold_ms`: from one second to one day.
 const HOLDS: RangeInclusive<u64> = 1_000..=86_400_000;
-/// Every member keeps the settings of all services in memory. Bytes of JSON.
+/// The size limit of a policy's settings, in bytes of JSON. Every member keeps the settings of all services in memory.
 const MAX_SETTINGS: usize = 64 << 10;
-/// Characters.
+/// The length limit of a policy plugin's name, in characters.
 const MAX_NAME: usize = 64;
 
-/// The plugin that proposes who serves the lines of a service.
+/// The plugin that proposes which sites serve the lines of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServicePolicy {
@@ -27,15 +27,16 @@ pub struct ServicePolicy {
     /// The plugin's settings.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub settings: Map<String, Value>,
-    /// By site: how much it can carry, in the unit of the service's demand and load.
+    /// The capacity of each site, in the same unit as the service's demand and load.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub capacity: BTreeMap<SiteCode, Amount>,
-    /// After the policy has moved a line or changed its weights, only a failure moves it for this long. Milliseconds.
+    /// After the policy has moved a line or changed its weights, only a failure moves the line for this many
+    /// milliseconds.
     #[serde(default = "standard_hold_ms")]
     pub hold_ms: u64,
 }
 
-/// As long as clients keep an answer with the default TTL.
+/// The default `hold_ms`: as long as clients cache an answer with the default TTL.
 fn standard_hold_ms() -> u64 {
     60_000
 }
@@ -70,23 +71,24 @@ impl ServicePolicy {
     }
 }
 
-/// The last word of a service's policy. It may be older than the health that a decision is based on.
+/// The latest result of a service's policy plugin. It may be older than the health that a decision is based on.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Advice {
-    /// It has not answered this leader yet. Lines stay where it has put them, as long as those sites are healthy.
+    /// The policy has not answered this leader yet. Lines stay where it put them earlier, as long as those sites are
+    /// healthy.
     #[default]
     Pending,
-    /// It has failed, so the built-in rule decides.
+    /// The policy has failed, so the built-in rule decides.
     Failed,
-    /// What it proposes, by line and family.
+    /// The policy's proposals, by line and address family.
     Given(BTreeMap<LineCode, BTreeMap<Family, Proposed>>),
 }
 
-/// Who a policy wants to serve a line in one family.
+/// The sites that a policy proposes for one line in one address family.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Proposed {
     pub(crate) sites: BTreeSet<SiteCode>,
-    /// As in [`Steered::weights`].
+    /// The proposed weights of the sites, as in [`Steered::weights`].
     pub(crate) weights: BTreeMap<SiteCode, u32>,
     pub(crate) reason: Message,
 }
@@ -94,24 +96,26 @@ pub struct Proposed {
 /// Marks an owner that a policy has chosen or confirmed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Steered {
-    /// The weights of its sites. Empty if it has one site, or if the weights of the built-in rule count.
+    /// The weights that the policy gave the owner's sites. Empty if there is only one site, or if the built-in rule's
+    /// weights apply.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub weights: BTreeMap<SiteCode, u32>,
-    /// When the policy made the last move; none if a failure made it, or the built-in rule. Milliseconds since 1970.
+    /// When the policy last moved the line, in milliseconds since 1970. `None` if a failure or the built-in rule made
+    /// the last move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved_ms: Option<u64>,
 }
 
-/// How the last call of a service's policy went. It is stored only while there is something to tell.
+/// The outcome of the last call of a service's policy. It is stored only while there is a failure or a warning.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PolicyStatus {
-    /// Why the built-in rule decides in its place.
+    /// Why the policy failed, so that the built-in rule decides instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Message>,
-    /// Since when it has been failing. Milliseconds since 1970.
+    /// Since when the policy has been failing. Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failing_since_ms: Option<u64>,
-    /// What it wants the operator to know.
+    /// The policy's warnings for the operator.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Message>,
 }

@@ -1,4 +1,5 @@
-//! What a service does beyond the records of its zone. Whoever may only change that zone must not ask for it. Pure.
+//! Finds the settings of a service that have effects beyond the records of its zone. A user who may only change that
+//! zone must not set them. Pure.
 
 use portolan_dns::{Family, InvalidField, is_global};
 use portolan_health::CheckKind;
@@ -8,21 +9,20 @@ use crate::service::Service;
 use crate::site::{Site, SiteAddresses};
 use crate::targets::addresses;
 
-/// The ports to which the clients of a site's addresses go anyway.
+/// The web ports. A check of these ports reveals nothing new, because a site's clients connect to them anyway.
 const WEB_PORTS: [u16; 2] = [80, 443];
 
-/// What a service is set among.
+/// The existing services, sites and addresses against which a changed service is checked.
 pub struct Surroundings<'a> {
-    /// The services of its zone as they are stored, its own earlier version included.
+    /// The stored services of the changed service's zone, including its own earlier version.
     pub services: &'a [&'a Service],
     /// All sites.
     pub sites: &'a [Site],
-    /// Their known addresses.
+    /// The known addresses of the sites.
     pub addresses: &'a SiteAddresses,
 }
 
-/// The first field with which a service has members do something that is not about its zone, and that they do not do
-/// already.
+/// The first field of a service that would make members do something outside its zone that they do not do already.
 pub fn beyond_its_zone(service: &Service, around: &Surroundings<'_>) -> Option<InvalidField> {
     let before = around.services.iter().find(|it| it.name == service.name);
     if service.survivor.is_some() && before.is_none_or(|it| it.survivor != service.survivor) {
@@ -32,7 +32,8 @@ pub fn beyond_its_zone(service: &Service, around: &Surroundings<'_>) -> Option<I
         );
         return Some(InvalidField::new("survivor", why));
     }
-    // Its check and its sites decide where masters go, so no part of it is about its zone alone.
+    // Any change to a service with `follow` reaches beyond its zone, because its check and its sites decide where the
+    // cluster's masters go.
     if service.follow.is_some() && before != Some(&service) {
         let why = message!(
             "line-masters-cluster-move-when-service",
@@ -40,7 +41,8 @@ pub fn beyond_its_zone(service: &Service, around: &Surroundings<'_>) -> Option<I
         );
         return Some(InvalidField::new("follow", why));
     }
-    // A site that is added later would get the credentials, too.
+    // A new check with credentials is refused whatever the current sites are, because a site that is added later would
+    // get the credentials too.
     if let Some(check) = &service.check
         && !check.kind.credentials().is_empty()
         && before.is_none_or(|it| it.check != service.check)
@@ -60,7 +62,8 @@ fn check_of<'a>(service: &'a Service, site: &Site) -> Option<&'a CheckKind> {
     check.map(|check| &check.kind)
 }
 
-/// Why a check at a site would tell more than anybody can find out, or than the checks that run there already.
+/// Why a check at a site would reveal more than is public, or than the checks that already run there. `None` if it
+/// would not.
 fn new_probe(kind: &CheckKind, site: &Site, around: &Surroundings<'_>) -> Option<Message> {
     let of_services = around.services.iter().filter_map(|it| check_of(it, site));
     let running: Vec<&CheckKind> =
@@ -107,7 +110,7 @@ mod tests {
             .unwrap()
     }
 
-    /// The field that is refused, if the service was `before`.
+    /// The field that is refused when the stored service `before` is changed to `service`.
     fn refused(service: &Service, before: Option<&Service>) -> Option<String> {
         let tcp = json!({"type": "tcp", "port": 8080});
         let sites: Vec<Site> = from_value(json!([
@@ -149,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn survivor_mode_can_stay_and_end_but_not_begin() {
+    fn zone_user_may_keep_or_disable_survivor_mode_but_not_enable_it() {
         let without = service("public", &Value::Null);
         let with = Service { survivor: from_value(json!({})).unwrap(), ..without.clone() };
         assert_eq!(refused(&with, Some(&without)).unwrap(), "survivor");

@@ -22,54 +22,57 @@ use crate::fastest::Fastest;
 use crate::follow::{FollowedCluster, check_name};
 use crate::policy::ServicePolicy;
 
-/// Short, because lines move. Seconds.
+/// The default TTL of a service's records, in seconds. It is short so that clients follow a failover quickly.
 const STANDARD_TTL: i64 = 60;
 
 /// A service, as operators configure it and as it is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Service {
-    /// Its name.
+    /// The name of the service.
     pub name: ServiceName,
-    /// The zone of its records.
+    /// The zone of the service's records.
     pub zone: ZoneName,
-    /// The name of its records, relative to the zone or absolute. `@` is the zone's own name.
+    /// The name of the service's records, relative to the zone or absolute. `@` is the zone's own name.
     pub record: String,
-    /// The types of its records: A, AAAA or both.
+    /// The types of the service's records: A, AAAA or both.
     #[serde(default = "both_families")]
     pub types: BTreeSet<AddressType>,
-    /// The TTL of its records.
+    /// The TTL of the service's records.
     #[serde(default = "standard_ttl")]
     pub ttl: Ttl,
-    /// Attributes of its records at the provider, such as `proxied`. One that is left out stays as it is.
+    /// Attributes of the service's records at the provider, such as `proxied`. An attribute that is left out stays as
+    /// it is.
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
     /// The health check that runs against every site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<Check>,
-    /// Where its records point: to sites, to the nodes of a cluster, or to a site resource.
+    /// Where the service's records point: to sites, to the nodes of a cluster, or to a site resource.
     #[serde(default)]
     pub target: Target,
-    /// The lines that it has records on. If left out, these are `default` and all lines that its sites serve.
+    /// The lines that the service has records on. If left out, these are `default` and all lines that its sites serve.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lines: Option<BTreeSet<LineCode>>,
     /// Whether a line's record holds all healthy sites that serve the line, instead of the best one.
     #[serde(default)]
     pub spread: bool,
-    /// The site that serves all of its lines, whatever the sites list. Only the `spares` take them over.
+    /// The site that serves all lines of the service, whatever lines the sites list. Only the `spares` take over from
+    /// it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary: Option<SiteCode>,
     /// The sites that take over from the primary, the best first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub spares: Vec<SiteCode>,
-    /// By site: the lines, priorities and weight that it has for this service, in place of its own.
+    /// For each site, the lines, priorities and weight that this service uses in place of the site's own.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub overrides: BTreeMap<SiteCode, SiteOverride>,
     /// When a line returns to a site that has recovered: `automatic` (the default), `manual`, or a window of each day
     /// with its time zone, such as `02:00-04:00 Asia/Shanghai`.
     #[serde(default, skip_serializing_if = "FailBack::is_automatic")]
     pub fail_back: FailBack,
-    /// The site that serves a line only while no other one is healthy. The service's check does not run there.
+    /// The site that serves a line only while no other site is healthy, such as a maintenance page. The service's check
+    /// does not run there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_resort: Option<SiteCode>,
     /// If set, a line goes to the healthy site that its observers reach fastest.
@@ -78,29 +81,33 @@ pub struct Service {
     /// If set, a plugin proposes which of the healthy sites serve each line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<ServicePolicy>,
-    /// If set, it is served at the site that has the most masters of this cluster, as long as that site is healthy.
+    /// If set, the service is served at the site that has the most masters of this cluster, as long as that site is
+    /// healthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follow: Option<FollowedCluster>,
-    /// If set, it is served at the site of the active instance of this site resource, as long as that site is healthy.
+    /// If set, the service is served at the site of this site resource's active instance, as long as that site is
+    /// healthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follow_resource: Option<String>,
-    /// What happens to its lines if the provider has none.
+    /// What happens to the service's lines if the provider does not support lines.
     #[serde(default)]
     pub without_lines: WithoutLines,
-    /// Whether it adopts unmanaged record sets that are already in place.
+    /// Whether the service takes over unmanaged record sets that already exist at its name.
     #[serde(default)]
     pub adopt: bool,
-    /// Whether it only updates record sets that exist and are served. It then creates none, and leaves paused
+    /// Whether the service only updates record sets that exist and are enabled. It then creates none, and leaves paused
     /// values as they are.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub update_only: bool,
-    /// Survivor mode, if enabled: its sites keep its lines served while the group has no quorum.
+    /// Survivor mode, if enabled: the service's sites keep failing over its lines while the Raft group has no quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survivor: Option<SurvivorMode>,
-    /// How long its clients may fail after the loss of a site. A longer forecast is a risk. If left out, less than a day.
+    /// The recovery time objective: for how many milliseconds the service's clients may fail after the loss of a site.
+    /// A forecast that exceeds it is reported as a risk. If left out, any time under a day is accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_recovery_ms: Option<u64>,
-    /// How much a shard of its cluster may lose with a site: writes of Kvrocks, bytes of Redis, Valkey and site resources.
+    /// How much data a shard of the service's cluster may lose when a site is lost: counted in writes for Kvrocks, and
+    /// in bytes for Redis, Valkey and site resources.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_data_loss: Option<u64>,
 }
@@ -109,8 +116,8 @@ pub struct Service {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SurvivorMode {
-    /// How often a site without a quorum renews its value in the zone. A site whose value does not change for
-    /// three intervals counts as gone. Milliseconds.
+    /// How often a site without a quorum renews its heartbeat value in the DNS zone, in milliseconds. A site whose
+    /// value does not change for three intervals counts as gone.
     #[serde(default = "survivor_interval_ms")]
     pub interval_ms: u64,
 }
@@ -119,7 +126,7 @@ fn survivor_interval_ms() -> u64 {
     20_000
 }
 
-/// The provider is read twice in each interval. Milliseconds.
+/// The allowed range of survivor mode's `interval_ms`. The provider is read twice in each interval.
 const SURVIVOR_INTERVALS: RangeInclusive<u64> = 1_000..=600_000;
 
 fn both_families() -> BTreeSet<AddressType> {
@@ -127,7 +134,7 @@ fn both_families() -> BTreeSet<AddressType> {
 }
 
 fn standard_ttl() -> Ttl {
-    // In range, so the fallback is never taken.
+    // `STANDARD_TTL` is in range, so the fallback is never used.
     Ttl::new(STANDARD_TTL).unwrap_or(Ttl::MAX)
 }
 
@@ -144,7 +151,7 @@ pub enum AddressType {
 }
 
 impl AddressType {
-    /// The family of those addresses.
+    /// The address family of this record type.
     pub fn family(self) -> Family {
         match self {
             Self::A => Family::Ipv4,
@@ -153,14 +160,14 @@ impl AddressType {
     }
 }
 
-/// What happens to a service's lines if the provider has none.
+/// What happens to a service's lines if the provider does not support lines.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum WithoutLines {
     /// The provider gets only the records of the line `default`.
     #[default]
     Default,
-    /// The other lines are refused, and the plan says why.
+    /// Lines other than `default` are refused, and the plan says why.
     Refuse,
 }
 
@@ -171,21 +178,21 @@ pub enum WithoutLines {
     expecting = "{\"sites\": \"all\"}, {\"sites\": [codes]}, {\"resource\": name}, or {\"namespace\", \"cluster\", \"role\", \"shard\"}"
 )]
 pub enum Target {
-    /// Sites.
+    /// The records point to the addresses of sites.
     Sites(#[serde(deserialize_with = "portolan_types::object")] SitesTarget),
-    /// Nodes of a sharded cluster.
+    /// The records point to nodes of a sharded cluster.
     Cluster(#[serde(deserialize_with = "portolan_types::object")] ClusterTarget),
-    /// The active instance of a site resource.
+    /// The records point to the active instance of a site resource.
     Resource(#[serde(deserialize_with = "portolan_types::object")] ResourceTarget),
 }
 
 impl Target {
-    /// Whether the records hold the addresses of nodes or of an instance, and not those of sites.
+    /// Whether the records point to cluster nodes or to a resource's instance, rather than to sites.
     pub fn is_of_nodes(&self) -> bool {
         !matches!(self, Self::Sites(_))
     }
 
-    /// Which nodes the records hold. The active instance of a resource counts as a master.
+    /// The role of the nodes that the records point to. The active instance of a resource counts as a master.
     pub fn role(&self) -> NodeRole {
         match self {
             Self::Cluster(it) => it.role,
@@ -212,17 +219,17 @@ impl Default for Target {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SitesTarget {
-    /// Which sites.
+    /// The sites that the service runs at: `all`, or a list of site codes.
     pub sites: SiteChoice,
 }
 
-/// All sites or some.
+/// Either `all`, or a list of site codes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum SiteChoice {
     /// All sites.
     All(All),
-    /// Those with these codes.
+    /// The sites with these codes.
     Some(BTreeSet<SiteCode>),
 }
 
@@ -230,7 +237,7 @@ pub enum SiteChoice {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum All {
-    /// `all`.
+    /// Selects all sites.
     All,
 }
 
@@ -242,10 +249,10 @@ pub struct ClusterTarget {
     pub namespace: String,
     /// The name of the cluster.
     pub cluster: String,
-    /// The number of one shard. If left out, these are all shards.
+    /// The index of one shard. If left out, the records point to all shards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shard: Option<usize>,
-    /// Which nodes of a shard.
+    /// Whether the records point to a shard's master or to its replicas.
     #[serde(default)]
     pub role: NodeRole,
 }
@@ -257,15 +264,15 @@ pub enum NodeRole {
     /// The node that takes writes.
     #[default]
     Master,
-    /// The replicas that are up, within their lag and not drained; the master if there is none.
+    /// The replicas that are up, within the lag limit and not drained; the master if there is none.
     Replica,
 }
 
 impl Document for Service {}
 
 impl Service {
-    /// Whether its lines are decided like those of another service: only their names differ, and neither a check nor a
-    /// policy can tell them apart.
+    /// Whether this service's lines are always assigned like those of `other`: only their names differ, and they have
+    /// no check or policy that could tell them apart.
     pub fn is_steered_like(&self, other: &Self) -> bool {
         let renamed = || Self {
             name: other.name.clone(),
@@ -276,12 +283,12 @@ impl Service {
         self.check.is_none() && self.policy.is_none() && renamed() == *other
     }
 
-    /// What it is served beside: a cluster, as `namespace/name`, or a site resource, whose name has no `/`.
+    /// The cluster (as `namespace/name`) or the site resource (whose name has no `/`) whose site the service follows.
     pub fn followed(&self) -> Option<String> {
         self.follow.as_ref().map(ToString::to_string).or_else(|| self.follow_resource.clone())
     }
 
-    /// The cluster or the resource that it follows or points to, as [`Self::followed`] names it.
+    /// The cluster or the resource that the service follows or points to, named as in [`Self::followed`].
     pub fn cluster(&self) -> Option<String> {
         match &self.target {
             Target::Cluster(it) => Some(format!("{}/{}", it.namespace, it.cluster)),
@@ -290,12 +297,12 @@ impl Service {
         }
     }
 
-    /// The absolute name of its records.
+    /// The fully qualified name of the service's records.
     pub fn domain(&self) -> Result<DomainName, InvalidValue> {
         DomainName::in_zone(&self.record, &self.zone)
     }
 
-    /// Checks the values.
+    /// Validates the service's fields.
     pub fn check(&self) -> Result<(), InvalidField> {
         let fail = |at: &str, sentence: Message| Err(InvalidField::new(at, sentence));
         self.attributes.check()?;
@@ -422,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_out_has_its_default() {
+    fn omitted_fields_get_their_defaults() {
         let service = service(json!({})).unwrap();
         assert_eq!(service.ttl.seconds(), 60);
         assert_eq!(service.types.len(), 2);
@@ -445,7 +452,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn invalid_service_is_refused_with_its_field() {
         let cluster = json!({"namespace": "ns", "cluster": "c"});
         let cases = [
             (json!({"record": "a..b"}), "record", "empty"),
@@ -469,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn a_choice_that_cannot_work_is_refused_at_its_field() {
+    fn conflicting_site_choice_is_refused_with_its_field() {
         let cases = r#"
             {"spares": ["a"]} => spares => `primary`
             {"primary": "a", "spares": ["b", "a"]} => spares => twice

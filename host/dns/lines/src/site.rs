@@ -16,11 +16,11 @@ use crate::host::SiteHost;
 
 /// The default priority: of a line that is given by its code alone, and of a site's `fallback`.
 pub const STANDARD_PRIORITY: u32 = 100;
-/// More addresses would not fit into one DNS answer.
+/// The most addresses of one family at a site. More would not fit into one DNS answer.
 const MAX_ADDRESSES: usize = 16;
-/// Far more than a group has at one site.
+/// The limit of `other_members`: far more members than a group has at one site.
 const MAX_OTHER_MEMBERS: usize = 64;
-/// A wildcard covers a whole subdomain, so few are needed.
+/// The limit of `own_names`. A wildcard covers a whole subdomain, so few entries are needed.
 const MAX_OWN_NAMES: usize = 256;
 const MAX_ACCEPTED: usize = 256;
 const MAX_ID_BYTES: usize = 32;
@@ -29,40 +29,41 @@ const MAX_ID_BYTES: usize = 32;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Site {
-    /// Its code, by which everything refers to it.
+    /// The site's code, by which everything else refers to it.
     pub code: SiteCode,
-    /// Its name for people. Defaults to the code.
+    /// The site's display name. Defaults to the code.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
     /// The member of the group at this site. It detects the site's addresses. A site without a check is up while
     /// its member is alive, unless its uplink is down. A member with several uplinks has a site for each.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<MemberId>,
-    /// The other members at this site. They only count for forecasts and evacuations.
+    /// The other members that run at this site. They count only for forecasts and evacuations.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub other_members: BTreeSet<MemberId>,
-    /// The names of fixed records that may go down with it; `*.sh.example.com` stands for all below. Forecasts report the
-    /// other records that have its addresses.
+    /// The names of fixed records that are allowed to go down with the site; `*.sh.example.com` stands for all names
+    /// below. Forecasts report any other fixed record that points to the site.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub own_names: BTreeSet<DomainName>,
-    /// The differences between its web servers and those of other sites that do no harm, by the ids that forecasts show.
+    /// The harmless differences between this site's web servers and those of other sites, by the IDs that forecasts
+    /// show.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub accepted_differences: BTreeSet<String>,
-    /// The lines that it serves.
+    /// The lines that the site serves.
     #[serde(default)]
     pub lines: Vec<SiteLine>,
-    /// The priority with which it takes over a line that none of the line's own sites can serve: the lowest
-    /// number first. None if it never does.
+    /// The priority with which the site takes over a line that none of the line's own sites can serve; the lowest
+    /// number comes first. `null` if it never takes over a line.
     #[serde(default = "readiness")]
     pub fallback: Option<u32>,
-    /// Its addresses, by family.
+    /// The site's addresses, by family.
     #[serde(default, deserialize_with = "by_family")]
     #[schemars(extend("propertyNames" = {"enum": ["ipv4", "ipv6"]}))]
     pub addresses: BTreeMap<Family, Addresses>,
-    /// The host name that it has in place of `addresses`: that of a CDN, a WAF or a balancer.
+    /// A host name that the site has in place of `addresses`, such as that of a CDN, a WAF or a load balancer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<SiteHost>,
-    /// The address that is checked, if it is not one of those in its records.
+    /// The address that health checks probe, if it differs from the addresses in the site's records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check_address: Option<IpAddr>,
     /// The health check of the site as a whole. Without one, a site with a member is up as long as that
@@ -73,10 +74,10 @@ pub struct Site {
     /// that has fewer addresses needs all of them. Defaults to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_healthy: Option<usize>,
-    /// Its weight where several sites serve a line at the same time.
+    /// The site's weight where several sites serve a line at the same time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub weight: Option<u32>,
-    /// Whether its health decides on its use, or an operator does.
+    /// Whether health checks decide if the site is used, or an operator has drained it or forced its state.
     #[serde(default, skip_serializing_if = "Intent::is_auto")]
     pub intent: Intent,
 }
@@ -85,7 +86,8 @@ fn readiness() -> Option<u32> {
     Some(STANDARD_PRIORITY)
 }
 
-/// Reads the keys as texts first. The path of an error would have a `?` for a key that is read as an enum.
+/// Deserializes a map by address family. The keys are read as strings first, because an error's path would show `?` for
+/// a key that is read as an enum.
 fn by_family<'de, D: Deserializer<'de>>(map: D) -> Result<BTreeMap<Family, Addresses>, D::Error> {
     let mut families = BTreeMap::new();
     for (name, addresses) in BTreeMap::<String, Addresses>::deserialize(map)? {
@@ -99,9 +101,9 @@ fn by_family<'de, D: Deserializer<'de>>(map: D) -> Result<BTreeMap<Family, Addre
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(from = "LineSpec")]
 pub struct SiteLine {
-    /// The line.
+    /// The code of the line.
     pub line: LineCode,
-    /// The site with the lowest number serves the line. Among equals, the code decides.
+    /// The site with the lowest number serves the line. Among equal numbers, the site's code decides.
     pub priority: u32,
 }
 
@@ -126,9 +128,9 @@ impl From<LineSpec> for SiteLine {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(untagged)]
 pub enum Addresses {
-    /// The operator gave them.
+    /// Fixed addresses that the operator has entered.
     Fixed(Vec<IpAddr>),
-    /// The site's member detects them, or its router pushes them.
+    /// The site's member detects the addresses, or its router pushes them.
     Detected(Detected),
 }
 
@@ -173,22 +175,22 @@ pub type SiteAddresses = BTreeMap<(SiteCode, Family), Vec<IpAddr>>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Detected {
-    /// The methods. They are tried in this order until one finds an address.
+    /// The detection methods. They are tried in this order until one finds an address.
     pub detect: Vec<Detection>,
 }
 
-/// Whether a site's health decides on its use, or an operator does.
+/// Whether health checks decide if a site is used, or an operator has drained it or forced its state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Intent {
-    /// Its health decides.
+    /// The site is used while it is healthy.
     #[default]
     Auto,
-    /// It gives its lines away as long as another site can serve them.
+    /// The site gives up each of its lines that another site can serve.
     Draining,
-    /// It is up, whatever its checks say.
+    /// The site counts as up, whatever its checks say.
     ForcedUp,
-    /// It is down, whatever its checks say.
+    /// The site counts as down, whatever its checks say.
     ForcedDown,
 }
 
@@ -214,18 +216,18 @@ portolan_types::display_message!(Intent);
 impl Document for Site {}
 
 impl Site {
-    /// Whether the site has a check of its own, or a member that stands for it.
+    /// Whether the site's health is monitored: by its own check, or through the liveness of its member.
     pub fn is_checked(&self) -> bool {
         self.check.is_some() || self.member.is_some()
     }
 
-    /// The priority with which it serves a line. None if it does not serve the line.
+    /// The priority with which the site serves a line. `None` if it does not list the line.
     pub fn priority(&self, line: &LineCode) -> Option<u32> {
         let mut lines = self.lines.iter();
         lines.find(|own| own.line == *line).map(|own| own.priority)
     }
 
-    /// Its addresses of a family that the operator gave.
+    /// The site's addresses of a family that the operator has entered. Empty if they are detected.
     pub fn fixed(&self, family: Family) -> &[IpAddr] {
         match self.addresses.get(&family) {
             Some(Addresses::Fixed(addresses)) => addresses,
@@ -238,7 +240,7 @@ impl Site {
         self.min_healthy.unwrap_or(1)
     }
 
-    /// Whether its addresses of a family are detected, or resolved from its host name.
+    /// Whether the site's addresses of a family are detected, or resolved from its host name.
     pub fn detects(&self, family: Family) -> bool {
         self.host.is_some() || matches!(self.addresses.get(&family), Some(Addresses::Detected(_)))
     }
@@ -252,7 +254,7 @@ impl Site {
         })
     }
 
-    /// Checks the values.
+    /// Validates the site's fields.
     pub fn check(&self) -> Result<(), InvalidField> {
         for (index, own) in self.lines.iter().enumerate() {
             own.line
@@ -397,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn invalid_site_is_refused_with_its_field() {
         let cases = [
             (json!({"code": "a b"}), "", "cannot be a site's code"),
             (json!({"code": "a", "lines": ["CT", "CT"]}), "lines[1]", "twice"),

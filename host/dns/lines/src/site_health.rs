@@ -1,7 +1,8 @@
-//! From the health of single targets to that of a site's addresses, of its families, and of the site. Pure.
+//! Derives the health of a site's addresses, of its address families, and of the whole site from the health of single
+//! targets. Pure.
 //!
-//! An address serves a service if the site's check and the service's check pass there. An address that the
-//! voters cannot judge, because they have no IPv6 for instance, follows the site's other addresses.
+//! An address serves a service if both the site's check and the service's check pass there. An address that the voters
+//! cannot probe (because they have no IPv6, for instance) gets the health of the site's other addresses.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -13,16 +14,16 @@ use crate::service::Service;
 use crate::site::{Site, SiteAddresses};
 use crate::targets::{self, Target};
 
-/// What a site's own check, or its member, says about the site.
+/// A site's health according to its own check, or to the liveness of its member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SiteHealth {
-    /// The site as a whole: the better of its families.
+    /// The health of the site as a whole: that of its better address family.
     pub whole: Health,
     addresses: BTreeMap<Family, Vec<(IpAddr, Health)>>,
 }
 
 impl SiteHealth {
-    /// The health of a site. `health_of` gives that of one target.
+    /// Computes the health of a site. `health_of` returns the health of one target.
     pub fn of(site: &Site, known: &SiteAddresses, health_of: impl Fn(&Target) -> Health) -> Self {
         let at = |address| targets::of_site_at(site, address).map(|target| health_of(&target));
         let mut addresses = BTreeMap::new();
@@ -48,7 +49,7 @@ impl SiteHealth {
         Self { whole, addresses }
     }
 
-    /// The same, with all addresses of some families down, because their uplink is.
+    /// Marks all addresses of `families` as down, because their uplink is down.
     pub fn without(mut self, site: &Site, families: impl Iterator<Item = Family>) -> Self {
         for family in families {
             for (_, health) in self.addresses.get_mut(&family).into_iter().flatten() {
@@ -67,7 +68,7 @@ impl SiteHealth {
         all.filter_map(|(address, health)| (*health == Health::Down).then_some(*address))
     }
 
-    /// The health of each address of a family for a service. `health_of` gives that of one target.
+    /// The health of each address of a family for a service. `health_of` returns the health of one target.
     pub fn for_service(
         &self,
         service: &Service,
@@ -86,7 +87,8 @@ impl SiteHealth {
         each
     }
 
-    /// The health of a family: the one that `min_healthy` of its judged addresses reach.
+    /// The health of an address family: the best health that at least `min_healthy` of its addresses have. Addresses of
+    /// unknown health are ignored.
     pub fn of_family(site: &Site, each: &[(IpAddr, Health)]) -> Health {
         let judged = each.iter().map(|(_, health)| *health);
         let mut judged: Vec<Health> = judged.filter(|it| *it != Health::Unknown).collect();
@@ -135,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_nobody_can_judge_follows_the_others() {
+    fn address_of_unknown_health_follows_the_other_addresses() {
         assert_eq!(judged(2, [Up, Unknown, Unknown]), [Up; 3]);
         assert_eq!(judged(1, [Down, Unknown, Unknown]), [Down; 3]);
         assert_eq!(judged(1, [Unknown; 3]), [Unknown; 3]);

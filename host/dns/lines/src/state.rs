@@ -11,17 +11,17 @@ use crate::site::Intent;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum SiteState {
-    /// It can serve its lines.
+    /// The site can serve its lines.
     Up,
-    /// It is up again and gets its lines back soon.
+    /// The site is up again and gets its lines back soon.
     Returning,
-    /// A majority of the voters cannot reach it.
+    /// A majority of the voters cannot reach the site.
     Down,
-    /// Nothing is known about it yet.
+    /// The site's health is not known yet.
     Unknown,
-    /// It gives its lines away.
+    /// The site is handing its lines over to other sites.
     Draining,
-    /// An operator forced it up or down.
+    /// An operator has forced the site up or down.
     Forced,
 }
 

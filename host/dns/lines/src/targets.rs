@@ -1,4 +1,4 @@
-//! What is health-checked: sites and services, each at an address, and members.
+//! The targets of health checks: the addresses of sites and services, and members.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,24 +14,26 @@ use crate::host::asking_for;
 use crate::service::Service;
 use crate::site::{Site, SiteAddresses};
 
-/// Length of a target's digest: long enough that no two targets of a group have the same. Bytes.
+/// The length of a target's ID in bytes: long enough that no two targets of a group collide.
 const ID_BYTES: usize = 12;
-/// The time for the leader to hear the voters and store a verdict.
+/// The time that the leader needs to collect the votes and store a verdict.
 const VOTING_MS: u64 = 2_000;
-/// The longest wait for a first verdict. A new name does not resolve meanwhile.
+/// The longest wait for a target's first verdict. It is capped because a new service's name does not resolve during the
+/// wait.
 const MAX_FIRST_VERDICT_MS: u64 = 30_000;
 
-/// Something that is up or down. Sites and services with the same check at the same address share one target.
+/// A server address or a member whose health is checked. Sites and services with the same check at the same address
+/// share one target.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Target {
-    /// A server.
+    /// A server that is probed with a check.
     Server {
         /// The address that is checked.
         address: IpAddr,
         check: Box<Check>,
     },
-    /// A member of the group.
+    /// A member of the group, which is up while it answers the other members.
     Member(MemberId),
 }
 
@@ -43,20 +45,20 @@ pub struct TargetId(pub String);
 impl Target {
     /// The ID: a digest of the target's content.
     pub fn id(&self) -> TargetId {
-        // Plain data, so serde_json cannot fail on it.
+        // A target is plain data, so serializing it cannot fail.
         let text = serde_json::to_vec(self).unwrap_or_default();
         TargetId(hex::encode(&Sha256::digest(text)[..ID_BYTES]))
     }
 
-    /// How long decisions wait for its first verdict: until it would be down if it never answered.
-    /// Milliseconds.
+    /// How long decisions wait for the target's first verdict, in milliseconds: until it would be down if it never
+    /// answered.
     pub fn first_verdict_ms(&self) -> u64 {
         let pace = self.pace();
         let probes = u64::from(pace.down_after) * (pace.timeout_ms + pace.interval_ms);
         (probes + VOTING_MS).min(MAX_FIRST_VERDICT_MS)
     }
 
-    /// How often it is checked.
+    /// The timing of the target's probes.
     pub fn pace(&self) -> Pace {
         match self {
             Self::Server { check, .. } => check.pace.clone(),
@@ -95,7 +97,8 @@ pub fn of_site(site: &Site, known: &SiteAddresses) -> Vec<Target> {
         .collect()
 }
 
-/// The target that decides whether a site is up at an address, or without one. None if nothing checks it.
+/// The target that decides whether a site is up at `address`; with `None`, a target that does not depend on the site's
+/// addresses. Returns `None` if nothing checks the site.
 pub fn of_site_at(site: &Site, address: Option<IpAddr>) -> Option<Target> {
     let Some(check) = &site.check else {
         return site.member.map(Target::Member);
@@ -119,7 +122,7 @@ pub fn of_service_at(service: &Service, site: &Site, address: IpAddr) -> Option<
     Some(Target::Server { address, check })
 }
 
-/// All targets, and what each is checked for.
+/// All targets, each with the sites and services that it is checked for.
 pub fn all<'a>(
     sites: &[&Site],
     services: impl Iterator<Item = &'a Service>,
@@ -129,7 +132,8 @@ pub fn all<'a>(
     let mut add = |target: Option<Target>, purpose: Message| {
         if let Some(target) = target {
             let (_, purposes) = targets.entry(target.id()).or_insert_with(|| (target, Vec::new()));
-            // The targets of one purpose follow one another, and thousands of services can share a target.
+            // Compare only with the last purpose: repeats of a purpose are consecutive, and a full search would be slow
+            // when thousands of services share a target.
             if purposes.last() != Some(&purpose) {
                 purposes.push(purpose);
             }

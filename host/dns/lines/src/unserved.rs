@@ -1,4 +1,4 @@
-//! Clients of a service that get no healthy address: who they are, what they get, why, and what to do.
+//! Explains which clients of a service get no healthy address, what they get instead, why, and what to do.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,8 @@ fn see_checks() -> Message {
     message!("line-get-api-v1-dns-checks", "`portolan dns check` says why")
 }
 
-/// What is wrong for the clients of a service. None if all lines are served, or are about to be.
+/// A message about the clients of a service that get no healthy address. `None` if all lines are served, or are about
+/// to be.
 pub fn why_unserved(
     service: &Service,
     owners: &Owners,
@@ -44,7 +45,7 @@ pub fn why_unserved(
         let outage = Outage { service, owners, runs: &runs, view };
         outage.report(sites)
     };
-    // What the leader's next decision mends is work in progress.
+    // Do not report an outage that the leader's next assignment will fix.
     report(owners).and_then(|_| report(&assign(service, sites, view, owners, 0)))
 }
 
@@ -58,7 +59,7 @@ struct Outage<'a, S> {
 impl<S: HealthView> Outage<'_, S> {
     fn report(&self, sites: &[Site]) -> Option<Message> {
         let lines = service_lines(self.service, sites);
-        // Usually the finding is the same for many lines.
+        // Group the lines by finding, because many lines usually have the same one.
         let mut findings: BTreeMap<Message, Vec<&str>> = BTreeMap::new();
         for family in service_families(self.service, sites, self.view) {
             for line in &lines {
@@ -88,7 +89,7 @@ impl<S: HealthView> Outage<'_, S> {
         (!sentences.is_empty()).then(|| sentences.joined(". "))
     }
 
-    /// What clients get from a line's owner, if none of its sites should serve them.
+    /// Describes what clients get from a line's owner when none of its sites is fit to serve them.
     fn of_owner(&self, owner: &Owner, line: &LineCode, family: Family) -> Option<Message> {
         let flaws = owner.sites.iter().map(|code| {
             let flaw = self.flaw(code, line, family)?;
@@ -110,7 +111,8 @@ impl<S: HealthView> Outage<'_, S> {
         ))
     }
 
-    /// What clients get from an owner on which there is no verdict. It keeps the line, dead or not.
+    /// Describes what clients get from an owner that has no health verdict. Such a site keeps the line even if it is
+    /// dead.
     fn unchecked(&self, owner: &Owner, line: &LineCode, family: Family) -> Option<Message> {
         let site = self.runs.iter().find(|site| {
             owner.sites.contains(&site.code)
@@ -126,7 +128,7 @@ impl<S: HealthView> Outage<'_, S> {
         ))
     }
 
-    /// Why a site should not serve.
+    /// Why a site is unfit to serve a line. `None` if it is fit.
     fn flaw(&self, code: &SiteCode, line: &LineCode, family: Family) -> Option<Message> {
         let Some(site) = self.runs.iter().find(|site| site.code == *code) else {
             return Some(message!("line-no-longer-one-sites", "is no longer one of its sites"));
@@ -162,12 +164,13 @@ impl<S: HealthView> Outage<'_, S> {
         }
     }
 
-    /// What the clients of a line without an owner get.
+    /// Describes what the clients of a line without an owner get.
     fn without_owner(&self, line: &LineCode, family: Family) -> Option<Message> {
         let rtype = family.record_type();
         let mut above = line.ancestors();
         let gets = match above.find(|it| self.owners.of(it, family).is_some()) {
-            // Its site has only the other family.
+            // Nothing to report: the line has an owner in the other family, and this family falls back to a parent
+            // line.
             Some(_) if self.owners.lines.contains_key(line) => return None,
             Some(above) => message!("line-record-of", "the {rtype} record of {above}"),
             None => message!("line-no-record", "no {rtype} record"),
@@ -175,7 +178,7 @@ impl<S: HealthView> Outage<'_, S> {
         Some(message!("{gets}: {why_no_owner}", why_no_owner = self.why_no_owner(line, family)?))
     }
 
-    /// The reason and the remedy. None while a first verdict is expected.
+    /// Why a line has no owner, and what to do. `None` while a first verdict is expected.
     fn why_no_owner(&self, line: &LineCode, family: Family) -> Option<Message> {
         let health = |site: &Site| self.view.health_on(line, self.service, site, family);
         let has_address = |site: &Site| self.view.has_address(site, family);
@@ -263,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_is_told_from_its_first_moment_with_its_reason() {
+    fn outage_is_reported_at_once_with_its_reason() {
         let sh = || site("sh", json!(["default"]), json!(["192.0.2.1"]));
         let bj = || site("bj", json!(["CT"]), json!([]));
         let service_of = service;
@@ -313,7 +316,7 @@ mod tests {
         }
         let reason = given(json!({}), &[sh()], &["sh"]).unwrap();
         assert!(reason.contains("down at all of its sites: sh"), "{reason}");
-        // It was served before.
+        // Next, a line that was served before its only site went down.
         let (service, sites) = (service_of(json!({})), [sh()]);
         let owners = assign(&service, &sites, &Down(&[]), &Owners::default(), 7);
         let reason = why_unserved(&service, &owners, &sites, &Down(&["sh"])).unwrap();

@@ -1,7 +1,7 @@
 //! Sites that are uplinks of one member, and sites whose routers push their addresses. Pure.
 //!
-//! That a member is alive says nothing about one of its uplinks. So each site of a member with several needs evidence
-//! of its own, and no two of them may be detected through the same uplink.
+//! A live member does not prove that each of its uplinks works. So when a member has several sites, each site needs its
+//! own evidence of health, and no two may be detected through the same uplink.
 
 use std::collections::BTreeMap;
 
@@ -68,8 +68,8 @@ pub fn check_uplinks(
     services.try_for_each(|service| check_survivor(service, &group, "member"))
 }
 
-/// Refuses survivor mode at uplinks: a member without a quorum speaks for one site, and does not judge its uplink.
-/// `at` is the field that the error names.
+/// Refuses survivor mode at sites that are uplinks: a member without a quorum acts for one site only, and does not
+/// monitor its uplink. `at` is the field that the error names.
 pub fn check_survivor(service: &Service, sites: &[&Site], at: &str) -> Result<(), InvalidField> {
     let mut own = sites.iter().filter(|site| service.runs_at(&site.code));
     match own.find(|site| service.survivor.is_some() && is_uplink(site, sites)) {
@@ -87,7 +87,8 @@ pub fn check_survivor(service: &Service, sites: &[&Site], at: &str) -> Result<()
     }
 }
 
-/// Checks that a site is detected through its own uplink, and that the death of that uplink would be noticed.
+/// Checks that a site's addresses are detected through its own uplink, and that a failure of that uplink would be
+/// noticed.
 fn check_evidence(site: &Site) -> Result<(), InvalidField> {
     let mut proven = 0;
     for (family, methods) in site.detections() {

@@ -1,7 +1,8 @@
-//! Keeps a name with its wildcard service when a record below it appears. Pure.
+//! Keeps a wildcard service answering for a name after a record is created below that name. Pure.
 //!
-//! A wildcard answers only for names that do not exist, and `_acme-challenge.blog` makes `blog` exist (RFC 4592 §2.2.2).
-//! Such a name gets a CNAME to one that the wildcard still answers for, and so follows its lines and failovers.
+//! A wildcard answers only for names that do not exist, and `_acme-challenge.blog` makes `blog` exist (RFC 4592
+//! §2.2.2). So `blog` gets a CNAME to a name that the wildcard still answers for, and thereby follows the wildcard's
+//! lines and failovers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +12,7 @@ use portolan_dns::{
 };
 use portolan_types::{Message, message};
 
-/// The label of the CNAME's target.
+/// The label that replaces a wildcard's `*` in the target of a generated CNAME.
 const COVERED: &str = "portolan-wildcard";
 fn why() -> Message {
     message!(
@@ -19,7 +20,7 @@ fn why() -> Message {
         "a record below this name would take it from the wildcard"
     )
 }
-/// Seconds. It only matters when the name gets records of its own.
+/// The TTL of the generated CNAMEs, in seconds. It matters only when such a name gets records of its own.
 const TTL: i64 = 60;
 
 /// The wildcards that could answer for a name, the nearest first.
@@ -29,7 +30,8 @@ pub fn wildcards_above(name: &DomainName, zone: &ZoneName) -> impl Iterator<Item
     above.filter_map(|it| DomainName::parse(&format!("*.{it}")).ok())
 }
 
-/// The CNAMEs for a zone with fixed `records` and `services` at these names.
+/// The CNAMEs that keep names covered by wildcard services. `records` and `services` are the names of the zone's fixed
+/// records and services.
 pub fn wildcard_cnames(
     zone: &ZoneName,
     records: &BTreeSet<&DomainName>,
@@ -38,11 +40,12 @@ pub fn wildcard_cnames(
     let is_taken = |name: &DomainName| records.contains(name) || services.contains(name);
     let mut cnames = BTreeMap::new();
     for name in records.iter().chain(services).flat_map(|it| it.ancestors_in(zone)) {
-        // No client asks for the addresses of `_tcp` or `_domainkey`.
+        // Skip names such as `_tcp` or `_domainkey`: no client asks for their addresses.
         if is_taken(&name) || name.as_str().starts_with('_') || !name.is_plain() {
             continue;
         }
-        // Below a name with records of its own, no wildcard further up answers.
+        // Search for a wildcard only up to the first ancestor with its own records, because no wildcard further up
+        // answers below that name.
         let reach = name.ancestors_in(zone).take_while(|it| !is_taken(it)).count() + 1;
         let nearest = wildcards_above(&name, zone).take(reach).find(is_taken);
         if let Some(wildcard) = nearest.filter(|it| services.contains(it)) {
@@ -68,7 +71,8 @@ pub fn wildcard_cnames(
     cnames.into_iter().filter_map(cname).collect()
 }
 
-/// Leaves out the CNAMEs of names that have unmanaged records, which the wildcard never answered for.
+/// Drops the generated wildcard CNAMEs at names that have unmanaged records, because the wildcard never answered for
+/// those names.
 pub fn spare_unmanaged_names(
     desired: &mut Vec<Desired>,
     observed: &Observation,
@@ -94,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn only_names_that_a_wildcard_service_would_answer_for_get_one() {
+    fn only_names_that_a_wildcard_service_would_cover_get_a_cname() {
         assert_eq!(
             cnames("_acme.a.b @", "*"),
             ["a.b.z portolan-wildcard.z", "b.z portolan-wildcard.z"]

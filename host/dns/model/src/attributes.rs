@@ -12,25 +12,28 @@ use crate::{InvalidField, RecordType};
 const MAX_ATTRIBUTES: usize = 16;
 const MAX_NAME_BYTES: usize = 32;
 const MAX_VALUE_BYTES: usize = 2_048;
-/// The search of record sets finds these members in their stored text.
+/// Names that an attribute must not have, because the search of record sets looks for these JSON keys in the stored
+/// text.
 const RESERVED: [&str; 5] = ["key", "type", "line", "content", "enabled"];
 
-/// The value of an attribute. With `false`, `""` or `[]`, a record does not have it. `null` leaves it to the provider again.
+/// The value of a record's attribute. `false`, `""` and `[]` mean that the record does not have the attribute. `null`
+/// makes Portolan stop managing it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, expecting = "expected true, false, a text, a list of texts, or null")]
 pub enum AttributeValue {
-    /// A switch.
+    /// A switch that is on or off, such as `proxied`.
     Boolean(bool),
-    /// A text.
+    /// A text, such as a comment.
     Text(String),
-    /// Texts in any order.
+    /// A set of texts, such as tags.
     Texts(BTreeSet<String>),
-    /// Only in requests.
+    /// `null`, allowed only in requests: Portolan stops managing the attribute.
     Unmanaged,
 }
 
 impl AttributeValue {
-    /// A value as people type it. [`AttributeSchema::fit`] splits a list.
+    /// Parses a value as people type it: `null`, `true`, `false`, or any other text. [`AttributeSchema::fit`] splits a
+    /// list later.
     pub fn typed(text: &str) -> Self {
         match text {
             "null" => Self::Unmanaged,
@@ -38,7 +41,8 @@ impl AttributeValue {
         }
     }
 
-    /// Whether it is a switch, which decides what clients get. Texts are only notes for people.
+    /// Whether the value is a boolean switch, which affects what clients get. Text attributes are only notes for
+    /// people.
     pub fn is_switch(&self) -> bool {
         matches!(self, Self::Boolean(_))
     }
@@ -83,20 +87,20 @@ impl fmt::Display for AttributeValue {
     }
 }
 
-/// The attributes of records, by name. The plugin of a provider declares which there are.
+/// The attributes of records, by name. A provider's plugin declares which attributes exist.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Attributes(pub BTreeMap<String, AttributeValue>);
 
-/// The attributes of each record of a set, by its content.
+/// The attributes of each record in a set, by the record's content.
 pub type ValueAttributes = BTreeMap<String, Attributes>;
 
 impl Attributes {
-    /// Whether there are none.
+    /// Whether there are no attributes.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// These, and those of `before` that they leave out.
+    /// Merges these attributes over `before`, and removes those that are `null`.
     #[must_use]
     pub fn over(&self, before: Option<&Self>) -> Self {
         let mut all = before.cloned().unwrap_or_default();
@@ -105,21 +109,22 @@ impl Attributes {
         all
     }
 
-    /// Those that a record has after they are written.
+    /// The attributes that a record has once these are written: without those that are `false`, empty or `null`.
     #[must_use]
     pub fn that_are_set(mut self) -> Self {
         self.0.retain(|_, value| value.is_set());
         self
     }
 
-    /// Whether a record with the attributes `standing` needs no write to get these.
+    /// Whether a record that has the attributes `standing` already matches these, so that no write is needed.
     pub fn are_met_by(&self, standing: &Self) -> bool {
         self.0
             .iter()
             .all(|(name, value)| standing.0.get(name).map_or(!value.is_set(), |it| it == value))
     }
 
-    /// What stands for several records: the values that all of them have, and the switches that are on at any.
+    /// The combined attributes of several records: the values that all of them have, and the switches that are on at
+    /// any.
     pub fn shared<'a>(records: impl Iterator<Item = &'a Self> + Clone) -> Self {
         let all = records
             .clone()
@@ -170,7 +175,7 @@ impl FromIterator<(String, AttributeValue)> for Attributes {
 }
 
 impl fmt::Display for Attributes {
-    /// `comment=rack 7; proxied=true`.
+    /// Writes the attributes as `comment=rack 7; proxied=true`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(
             &Vec::from_iter(self.0.iter().map(|(name, value)| format!("{name}={value}")))
@@ -179,24 +184,24 @@ impl fmt::Display for Attributes {
     }
 }
 
-/// An attribute as a plugin declares it, in the words of JSON Schema.
+/// A record attribute as a plugin declares it, using the keywords of JSON Schema.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AttributeSchema {
-    /// The type of its value.
+    /// The type of the attribute's value.
     #[serde(rename = "type")]
     pub kind: AttributeType,
-    /// For the operator.
+    /// What the attribute means, for the operator.
     #[serde(default)]
     pub description: String,
-    /// The most characters of a text.
+    /// The maximum length of a text value, in characters.
     #[serde(default, rename = "maxLength", skip_serializing_if = "Option::is_none")]
     pub max_length: Option<usize>,
-    /// Valid texts, if not every text is valid. The conformance suite writes the first and the last.
+    /// Examples of valid values, if not every text is valid. The conformance suite writes the first and the last.
     #[serde(default, skip_serializing)]
     #[schemars(skip)]
     pub examples: Vec<String>,
-    /// The types of the records that can have it. If there are none, all can.
+    /// The record types that can have the attribute. If empty, all types can.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub record_types: Vec<RecordType>,
 }
@@ -205,11 +210,11 @@ pub struct AttributeSchema {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum AttributeType {
-    /// A switch.
+    /// A switch that is on or off.
     Boolean,
-    /// A text.
+    /// A single text.
     String,
-    /// Texts in any order.
+    /// A set of texts, in any order.
     Array,
 }
 
@@ -217,7 +222,8 @@ pub enum AttributeType {
 pub type AttributeSchemas = BTreeMap<String, AttributeSchema>;
 
 impl AttributeSchema {
-    /// A value in the type that the provider declares, or why its records of this type cannot have it.
+    /// Converts an attribute's value to the type that the provider declares. Fails with the reason if the provider's
+    /// records of type `rtype` cannot have it.
     pub fn fit(
         all: &AttributeSchemas,
         rtype: &RecordType,

@@ -1,4 +1,5 @@
-//! Which changes of a plan belong together: in one call of a provider, or when one of them cannot be made. Pure.
+//! Groups the changes of a plan: which go into one provider call, and which must wait when another cannot be made.
+//! Pure.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -6,8 +7,9 @@ use crate::names::DomainName;
 use crate::plan::{Action, ActionKind};
 use crate::record::{RecordKey, at_name, cannot_coexist};
 
-/// Batches of up to `size` changes, in the plan's order. Where a record set makes room for another one, all changes at
-/// that name are in one batch, even if that gets larger: only then can a provider make them in one step.
+/// Splits a plan into batches of up to `size` changes, in the plan's order. If one record set replaces another at a
+/// name, all changes at that name go into one batch, even if it exceeds `size`, so that the provider can apply them
+/// atomically.
 pub fn batches(actions: &[Action], size: usize) -> Vec<Vec<&Action>> {
     let names = |kind| -> HashSet<&DomainName> {
         let of_kind = actions.iter().filter(|action| action.kind == kind);
@@ -34,10 +36,11 @@ pub fn batches(actions: &[Action], size: usize) -> Vec<Vec<&Action>> {
     batches
 }
 
-/// The deletes that have to wait for record sets that cannot be written now, each with one of those.
+/// The deletes that must wait because a record set cannot be written now, each with the key of that set.
 ///
-/// Nothing is deleted at the name of such a set, because it may be what that set was to replace. But a delete that makes
-/// room for a create waits only for sets on its own line: one bad line must not keep the others from failing over.
+/// Nothing is deleted at the name of an unwritten set, because the unwritten set may be its replacement. But a delete
+/// that makes room for a create waits only for sets on its own line: one bad line must not keep the others from failing
+/// over.
 pub fn held_deletes<'a>(
     actions: &[Action],
     unwritten: impl Iterator<Item = &'a RecordKey>,

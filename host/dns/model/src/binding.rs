@@ -1,4 +1,4 @@
-//! Bindings that are ready to be connected, and where their providers come from.
+//! Provider bindings that are ready to be connected, and the trait that connects them.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -18,26 +18,28 @@ pub struct UnsealedBinding {
     pub binding: BindingName,
     /// The plugin's name.
     pub plugin: String,
-    /// A JSON object.
+    /// The plugin's settings, as a JSON object.
     pub settings: serde_json::Value,
-    /// Values by the names that the plugin declares.
+    /// The credentials, by the names that the plugin declares.
     pub credentials: BTreeMap<String, SecretString>,
     /// The hosts that the operator lets the plugin call, each in the form that the plugin host parses.
     pub hosts: Vec<serde_json::Value>,
-    /// How many requests may be sent within a second; none leaves this to the plugin's own declaration.
+    /// The rate limit for requests to the provider. If `None`, the limit that the plugin declares applies.
     pub calls_per_second: Option<NonZeroU32>,
-    /// How it reaches its service.
+    /// The proxy and TLS settings with which the plugin reaches the provider.
     pub access: UnsealedAccess,
 }
 
-/// How a binding reaches its service, with the secrets decrypted. By default: directly.
+/// The proxy and TLS settings with which a binding reaches its provider, with the secrets decrypted. The default is a
+/// direct connection.
 #[derive(Debug, Clone, Default)]
 pub struct UnsealedAccess {
-    /// Those of its fields for that which are set, in the form that the plugin host parses: `proxy`, `ca` and so on.
+    /// The binding's connection settings that are set (`proxy`, `ca` and so on), in the form that the plugin host
+    /// parses.
     pub fields: serde_json::Map<String, serde_json::Value>,
-    /// `USER:PASSWORD` for its proxy.
+    /// The login for the binding's proxy, as `USER:PASSWORD`.
     pub proxy_login: Option<SecretString>,
-    /// The private key of its client certificate, in PEM.
+    /// The private key of the binding's client certificate, in PEM.
     pub client_key: Option<SecretString>,
 }
 
@@ -58,10 +60,10 @@ pub enum ConnectError {
     Compiling {
         /// The plugin's name.
         plugin: String,
-        /// For how long, in seconds.
+        /// For how many seconds the plugin has been compiling.
         seconds: u64,
     },
-    /// This member is getting the version of the plugin that the group runs. The binding can be connected
+    /// This member is still fetching the version of the plugin that the group runs. The binding can be connected
     /// afterwards, without any change.
     #[error("this member is getting the plugin {plugin} from the others; try again soon")]
     #[message("dns-member-getting-plugin-others")]
@@ -71,17 +73,17 @@ pub enum ConnectError {
     },
 }
 
-/// Returns the exchanges so far, without secrets; none if they are not all there.
+/// Returns the HTTP exchanges recorded so far, without secrets; `None` if the recording is incomplete.
 pub type Recorder = Box<dyn FnOnce() -> Option<serde_json::Value> + Send>;
 
-/// Connects bindings, through the installed plugins or through twins in tests.
+/// Connects provider bindings: through the installed plugins, or through in-memory providers in tests.
 #[async_trait]
 pub trait Providers: Send + Sync {
     /// Checks the binding against what the plugin declares (credentials, settings schema, hosts)
     /// and connects it.
     fn connect(&self, binding: UnsealedBinding) -> Result<Arc<dyn DnsProvider>, ConnectError>;
 
-    /// The same, for a test whose HTTP exchanges are kept.
+    /// Like `connect`, but also records the provider's HTTP exchanges, for a test of the provider.
     fn connect_recorded(
         &self,
         binding: UnsealedBinding,
@@ -92,8 +94,8 @@ pub trait Providers: Send + Sync {
     /// Called before a new binding is connected. Waits a while for a plugin that is compiled on its first use.
     async fn prepare(&self, _plugin: &str) {}
 
-    /// Reads the file that a binding of this plugin has as its `rotating_credentials`, and returns what keeps this
-    /// member from using its present content.
+    /// Reads the `rotating_credentials` file of a binding of this plugin, and returns why this member cannot use its
+    /// current content, if so.
     async fn credentials_fault(
         &self,
         _plugin: &str,

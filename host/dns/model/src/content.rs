@@ -10,12 +10,13 @@ use portolan_types::{Message, message};
 use crate::invalid::InvalidValue;
 use crate::names::{RecordType, host_name};
 
-/// Enough for the longest keys in TXT records, and small enough that one record does not fill a document.
+/// The size limit of a record's content, in bytes: enough for the longest keys in TXT records, and small enough that
+/// one record does not fill a document.
 const MAX_CONTENT: usize = 8 * 1024;
 
-/// Checks `text` as the content of a record of type `rtype`, and returns its canonical form: the
-/// presentation format that the plugins' contract uses. For types that are not known here only the form is
-/// checked, because their provider knows them.
+/// Validates `text` as the content of a record of type `rtype`, and returns its canonical form: the presentation format
+/// that the plugin interface uses. For a type that Portolan does not know, only the general form is checked; the rest
+/// is left to the provider.
 pub fn canonical(rtype: &RecordType, text: &str) -> Result<String, InvalidValue> {
     let name = rtype.as_str();
     if text.trim().is_empty() && !rtype.is("TXT") {
@@ -60,7 +61,8 @@ pub fn canonical(rtype: &RecordType, text: &str) -> Result<String, InvalidValue>
     };
     let mut content = canonical_in(name, &written)?;
     if written.contains('\\') {
-        // A name that was written in octets or with needless escapes is plain now, and must be a host.
+        // Canonicalize again: a name that was written with octets or needless escapes is plain text after the first
+        // pass, and must then pass as a host name.
         content = canonical_in(name, &content)?;
     }
     if content == "." && matches!(name, "CNAME" | "NS" | "PTR" | "DNAME" | "ALIAS") {
@@ -73,8 +75,8 @@ pub fn canonical(rtype: &RecordType, text: &str) -> Result<String, InvalidValue>
     }
 }
 
-/// Names with escapes are mailboxes (`first\\.last.example.com`), to which the rules for hosts do not
-/// apply.
+/// Validates a name in a record's content as a host name. Names with escapes are mailboxes
+/// (`first\\.last.example.com`), to which the rules for hosts do not apply.
 fn target(name: &str) -> Result<String, Message> {
     match name.contains('\\') {
         true => Ok(name.to_owned()),
@@ -82,7 +84,8 @@ fn target(name: &str) -> Result<String, Message> {
     }
 }
 
-/// The crate `rdata` is shared with plugins, and has only texts for its errors.
+/// Canonicalizes content with the crate `rdata`, and wraps its error in a message. That crate is shared with plugins,
+/// so its errors are plain strings.
 fn canonical_in(rtype: &str, content: &str) -> Result<String, InvalidValue> {
     let names = |name: &str| target(name).map_err(|why| why.as_str().to_owned());
     portolan_rdata::canonical(rtype, content, &names).map_err(|why| {
@@ -171,13 +174,13 @@ mod tests {
         let cut = format!("\"{}\" \"{}\"", &long[..255], &long[..45]);
         assert_eq!(check("TXT", &long).unwrap(), cut);
         assert_eq!(check("TXT", &format!("\"{long}\"")).unwrap(), cut);
-        // A character that takes several bytes may be cut, too: a TXT value is octets.
+        // A multi-byte character may be split between two strings, because a TXT value is a sequence of octets.
         let wide = check("TXT", &"é".repeat(200)).unwrap();
         assert_eq!(check("TXT", &wide).unwrap(), wide);
     }
 
     #[test]
-    fn a_needless_escape_does_not_hide_what_no_host_may_have() {
+    fn needless_escape_does_not_hide_an_invalid_host_name() {
         assert!(check("CNAME", r"\<").is_err());
         assert!(check("MX", r"10 a\060b.example").is_err());
         assert_eq!(check("CNAME", r"\w\ww.example").unwrap(), "www.example");

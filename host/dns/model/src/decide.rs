@@ -1,15 +1,15 @@
-//! The decision: what has to change in a zone, and what must not be touched.
+//! Plans a zone: decides which record sets have to change, and which must not be touched.
 //!
-//! Everything here is pure. [`decide`] compares the desired record sets, as the provider says that they
-//! will read back, with the record sets in the zone and with those that are known to be owned. Its rules:
+//! Everything here is pure. [`decide`] compares the desired record sets (in the form that the provider says it will
+//! store) with the record sets in the zone, and with those that Portolan owns. Its rules:
 //!
-//! * Only owned sets are changed or deleted. If an unmanaged set exists in place of a desired one, the
-//!   desired one is refused, unless the operator said `adopt`.
-//! * A problem with one record set keeps only that set from being written. Nothing at its name is deleted
-//!   meanwhile, except to make room for a set on another line.
-//! * A set is updated in place, and creates come before deletes. The only delete that comes first is that
-//!   of an owned set that clashes with its replacement (a CNAME with anything else).
-//! * An observation is always a whole zone: a partial read never gets this far.
+//! * Only owned sets are changed or deleted. If an unmanaged set exists in place of a desired one, the desired one is
+//!   refused, unless the operator set `adopt`.
+//! * A problem with one record set keeps only that set from being written. Nothing at its name is deleted meanwhile,
+//!   except to make room for a set on another line.
+//! * A set is updated in place, and creates come before deletes. The only delete that comes first is that of an owned
+//!   set that clashes with its replacement (a CNAME with anything else).
+//! * An observation is always a whole zone: a partial read never reaches this module.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -72,7 +72,8 @@ pub fn admissible(desired: &Desired, caps: &Caps) -> Result<(), InvalidValue> {
     Ok(())
 }
 
-/// Whether a set is as desired, apart from weights that leave every value a share.
+/// Whether an existing set equals the desired one, except for positive weights that the provider has and the desired
+/// set lacks.
 fn only_adds_weights(observed: &RecordData, desired: &RecordData) -> bool {
     let mut unweighted = observed.clone();
     for value in &mut unweighted.values {
@@ -81,7 +82,8 @@ fn only_adds_weights(observed: &RecordData, desired: &RecordData) -> bool {
     unweighted == *desired
 }
 
-/// Compares and decides. See the module's documentation for the rules.
+/// Compares the desired, existing and owned record sets of a zone, and returns the plan. See the module's documentation
+/// for the rules.
 pub fn decide(input: PlanInput<'_>) -> Plan {
     let mut decision = Decision::new(input);
     let mut observed = SortedLookup::new(&input.observed.sets);
@@ -114,7 +116,8 @@ struct Decision<'a> {
     input: PlanInput<'a>,
     /// The names that have a CNAME.
     aliases: HashSet<&'a DomainName>,
-    /// The desired sets that are not created yet, because the last attempt may still show.
+    /// The desired sets whose create is postponed, because the previous attempt may still become visible at the
+    /// provider.
     awaited: BTreeMap<RecordKey, ()>,
     actions: Vec<Action>,
     refused: Vec<Refusal>,
@@ -139,7 +142,7 @@ impl<'a> Decision<'a> {
         }
     }
 
-    /// Decides on a desired set.
+    /// Plans the action for one desired record set: create, update, leave unchanged or refuse.
     fn keep(
         &mut self,
         desired: &'a Desired,
@@ -157,7 +160,8 @@ impl<'a> Decision<'a> {
         };
         let has_attributes = observed.has_attributes_of(target);
         let same = observed.data == target.data && has_attributes;
-        // The record of a service has to be able to change before that is needed.
+        // Refuse a restricted record set of a service even while it is correct, so that the operator finds out before a
+        // failover needs to change it.
         if let Some(reason) = observed
             .restriction()
             .filter(|_| observed.is_alias() || same && desired.is_of_service())
@@ -219,7 +223,8 @@ impl<'a> Decision<'a> {
                 self.update(observed, target, reason, false);
             }
             None => {
-                // Somebody else created it while our create was under way, and keeps it.
+                // Someone else created the set while Portolan's create was under way. It is theirs, so drop the pending
+                // ownership.
                 if owned.is_some() {
                     self.forgotten.insert(key.clone());
                 }
@@ -233,14 +238,15 @@ impl<'a> Decision<'a> {
         }
     }
 
-    /// How the set will read back, or why it cannot be written.
+    /// The desired set in the form in which the provider will store it, or why it cannot be written.
     fn target(
         &self,
         desired: &'a Desired,
         observed: Option<&'a RecordSet>,
     ) -> Result<&'a RecordSet, Message> {
         let met = observed.filter(|existing| desired.is_met_by(existing));
-        // A provider that cannot pause a set may still have one that was paused there.
+        // Skip the capability check for a paused set that already exists as desired: it may have been paused at the
+        // provider, even if the plugin cannot pause sets.
         if desired.serves() || met.is_none() {
             admissible(desired, self.input.caps)?;
         }
@@ -292,8 +298,8 @@ impl<'a> Decision<'a> {
         }
     }
 
-    /// A set that is created after the delete that makes room for it leaves a gap, unless the provider makes both in
-    /// one step.
+    /// Warns about each set that is created after a delete makes room for it, because the name has no record in
+    /// between. There is no gap if the provider does both atomically.
     fn warn_of_gaps(&mut self) {
         if self.input.caps.features.atomic_cname {
             return;
@@ -315,7 +321,8 @@ impl<'a> Decision<'a> {
             self.awaited.insert(target.key.clone(), ());
             return self.leave_unchanged(&target.key, Action::waiting());
         }
-        // If a change is under way, its own delete or a create that never arrived explains the gap.
+        // A missing set counts as drift only if no change is pending. Otherwise the change's own delete, or a create
+        // that never arrived, explains it.
         let vanished = owned.is_some_and(|it| it.last.is_some() && it.pending.is_empty());
         self.actions.push(Action {
             kind: ActionKind::Create,
@@ -331,7 +338,7 @@ impl<'a> Decision<'a> {
         });
     }
 
-    /// Decides on an owned set that is no longer desired.
+    /// Plans the action for an owned set that is no longer desired.
     fn retire(&mut self, key: &RecordKey, owned: &Owned) {
         if let Some(why) = self.input.kept.get(key) {
             return self.leave_unchanged(key, why.clone());
@@ -373,7 +380,7 @@ impl<'a> Decision<'a> {
     }
 
     fn update(&mut self, before: &RecordSet, target: &RecordSet, reason: Message, drift: bool) {
-        // The provider's other data of the set is not ours to change.
+        // Preserve the set's comment, handle and other provider data, which Portolan does not manage.
         let after = RecordSet {
             comment: before.comment.clone(),
             extras: before.extras.clone(),
@@ -426,8 +433,8 @@ impl<'a> Decision<'a> {
         beside.filter(move |set| cannot_coexist(key, &set.key))
     }
 
-    /// One refusal can cause another, so this repeats until there is no new one. It ends, because each
-    /// round leaves fewer actions.
+    /// Repeats `withhold` until it refuses no further action, because one refusal can cause another. The loop ends
+    /// because each round removes actions.
     fn withhold_until_settled(&mut self, withhold: impl Fn(&mut Self)) {
         loop {
             let left = self.actions.len();
@@ -438,7 +445,7 @@ impl<'a> Decision<'a> {
         }
     }
 
-    /// While a desired set cannot be written, what it may replace is not deleted.
+    /// Refuses to delete a record set while a desired set that may replace it cannot be written.
     fn withhold_deletes_beside_refusals(&mut self) {
         let held = held_deletes(&self.actions, self.refused.iter().map(|it| &it.key));
         self.withhold(|action| {
@@ -450,7 +457,7 @@ impl<'a> Decision<'a> {
         });
     }
 
-    /// A set that cannot coexist with one that stays is not created.
+    /// Refuses to create a record set that cannot coexist with one that stays, such as a CNAME beside an address.
     fn withhold_what_clashes(&mut self) {
         let leaving = self.keys_of(ActionKind::Delete);
         let observed = self.input.observed;
@@ -469,7 +476,8 @@ impl<'a> Decision<'a> {
         });
     }
 
-    /// If the provider needs the line `default` beside others, that line is created first and deleted last.
+    /// Refuses creates and deletes that would leave a line without a set on the line `default`, if the provider
+    /// requires one.
     fn withhold_what_lacks_a_default_line(&mut self) {
         if !self.input.caps.features.needs_default_line {
             return;
@@ -536,9 +544,9 @@ impl<'a> Decision<'a> {
     }
 }
 
-/// Creates and updates come first, those on the line `default` before others, and each after the delete
-/// that makes room for it. Then come the other deletes, the line `default` last, and then the actions that
-/// change nothing.
+/// Orders the actions of a plan. Creates and updates come first, those on the line `default` before others, and each
+/// after the delete that makes room for it. Then come the other deletes, the line `default` last, and then the actions
+/// that change nothing.
 fn in_order(actions: Vec<Action>, needs_default_line: bool) -> Vec<Action> {
     let is_change = |action: &Action| action.kind != ActionKind::None;
     let (mut actions, mut rest): (Vec<_>, Vec<_>) = actions.into_iter().partition(is_change);
@@ -550,7 +558,8 @@ fn in_order(actions: Vec<Action>, needs_default_line: bool) -> Vec<Action> {
         let mut beside = at_name(&creates, &key.name).map(|(key, ())| key);
         beside.find(|it| it.displaces(key)).cloned()
     };
-    // If other lines need the line `default`, they are deleted together with it.
+    // If the provider requires the line `default` and that set is being replaced, the other lines' sets are deleted
+    // together with it.
     let with_default = |key: &RecordKey| {
         let default = RecordKey { line: LineCode::default_line(), ..key.clone() };
         needs_default_line.then(|| replacement(&default)).flatten()

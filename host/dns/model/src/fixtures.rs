@@ -1,4 +1,4 @@
-//! Record sets of the zone `example.com` as short texts, for tests of this crate and of those above it.
+//! Builds record sets of the zone `example.com` from short texts, for the tests of this crate and of its dependents.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail like tests")]
 
@@ -6,12 +6,12 @@ use crate::names::{DomainName, LineCode, RecordType, SetId, Ttl, ZoneName};
 use crate::plan::Desired;
 use crate::record::{RecordData, RecordKey, RecordSet, RecordValue};
 
-/// `example.com`.
+/// The test zone `example.com`.
 pub fn zone() -> ZoneName {
     ZoneName::parse("example.com").unwrap()
 }
 
-/// `www A`, `www A CT`, `@ NS`.
+/// Parses a record key from a name, a type and an optional line: `www A`, `www A CT`, `@ NS`.
 pub fn key(text: &str) -> RecordKey {
     let words: Vec<&str> = text.split(' ').collect();
     RecordKey {
@@ -33,7 +33,7 @@ pub fn set(text: &str, contents: &[&str]) -> RecordSet {
     RecordSet::desired(key(text), data(300, contents))
 }
 
-/// The same set, as an operator wants it.
+/// A desired record set with these contents and a TTL of 300 seconds.
 pub fn desired(text: &str, contents: &[&str]) -> Desired {
     Desired::new(key(text), Ttl::new(300).unwrap(), data(300, contents).values)
 }

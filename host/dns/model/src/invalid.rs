@@ -9,7 +9,7 @@ use portolan_types::{Message, ToMessage};
 pub struct InvalidField {
     /// The field's path: `check.port`.
     pub at: String,
-    /// What is wrong with it, and what to write instead.
+    /// What is wrong with the field, and what to write instead.
     pub message: Message,
 }
 

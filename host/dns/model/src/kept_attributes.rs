@@ -1,7 +1,7 @@
-//! Remembers the attributes at one name, so that a record gets them back when it is created again. Pure.
+//! Remembers the record attributes at one name, so that a record gets them back when it is created again. Pure.
 //!
-//! The provider is the authority on a record that exists. Addresses, a CNAME and an ALIAS on one line stand in for one
-//! another, so each inherits from the others.
+//! For a record that exists, the provider's attributes are authoritative. Addresses, a CNAME and an ALIAS on one line
+//! replace one another, so each inherits attributes from the others.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,10 +10,10 @@ use crate::{
     RecordSet, RecordValue, Refusal,
 };
 
-/// How many records of a name are remembered after they have gone.
+/// How many deleted records of a name are remembered.
 const MAX_GONE: usize = 200;
 
-/// The records that a name has or had. Those that were seen last come last.
+/// The attributes of the records that a name has or had, the most recently seen last.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeptAttributes(Vec<KeptRecord>);
 
@@ -39,7 +39,7 @@ fn stands_in(one: &RecordKey, other: &RecordKey) -> bool {
         && (one.rtype == other.rtype || one.leads_to_servers() && other.leads_to_servers())
 }
 
-/// Whether a change has added a record, and has ended before the record got its attributes.
+/// Whether a change created a record, but was interrupted before it set the record's attributes.
 fn is_half_made(set: &RecordSet, content: &str, owned: &Ownership) -> bool {
     set.attributes(content).is_empty()
         && owned.get(&set.key).is_some_and(|it| {
@@ -54,7 +54,7 @@ impl KeptAttributes {
         self.0.iter().all(|it| it.attributes.is_empty())
     }
 
-    /// The [shared](Attributes::shared) attributes of these records.
+    /// The [shared](Attributes::shared) attributes of the records with this key and these values.
     pub fn of(&self, key: &RecordKey, values: &[RecordValue]) -> Attributes {
         Attributes::shared(
             self.0
@@ -64,14 +64,15 @@ impl KeptAttributes {
         )
     }
 
-    /// The same of all addresses that the name has had, so that a failover does not change them.
+    /// The shared attributes of all address records that the name has had, so that a failover does not change the
+    /// result.
     pub fn of_addresses(&self) -> Attributes {
         let addresses = self.0.iter().filter(|it| matches!(it.key.rtype.as_str(), "A" | "AAAA"));
         Attributes::shared(addresses.map(|it| &it.attributes))
     }
 
-    /// Takes in what the provider has at the name. A change there also applies to the records that are gone and had the
-    /// same value: a proxy that is switched off during a failover stays off after the return.
+    /// Records the attributes that the provider has at the name. A change made there also applies to deleted records
+    /// that had the same attribute value: a proxy that is switched off during a failover stays off after the fail-back.
     pub fn learn(&mut self, standing: &[&RecordSet], owned: &Ownership) {
         let (known, mut gone): (Vec<_>, Vec<_>) =
             self.0.drain(..).partition(|it| it.is_in(standing));
@@ -99,7 +100,8 @@ impl KeptAttributes {
         self.0.splice(..0, gone.split_off(gone.len().saturating_sub(MAX_GONE)));
     }
 
-    /// Gives each value of a desired set the attributes that the provider would not have for it, and remembers them.
+    /// Sets the attributes that each value of a desired set inherits from earlier or replaced records, where the
+    /// provider does not have them already, and remembers them.
     pub fn carry(
         &mut self,
         desired: &mut Desired,
@@ -144,7 +146,7 @@ impl KeptAttributes {
     }
 }
 
-/// Makes the change from `before` to `after` in those attributes that are as in `before`.
+/// Applies the change from `before` to `after` to each attribute that still has its value from `before`.
 fn follow(attributes: &mut Attributes, before: &Attributes, after: &Attributes) {
     for name in before.0.keys().chain(after.0.keys()) {
         if attributes.0.get(name) == before.0.get(name) {
@@ -154,8 +156,8 @@ fn follow(attributes: &mut Attributes, before: &Attributes, after: &Attributes) 
     }
 }
 
-/// Leaves out the desired attributes that a provider cannot store, so that they keep no record from being written. Returns
-/// one warning for each reason.
+/// Drops the desired attributes that a provider cannot store, so that they do not keep a record from being written.
+/// Returns one warning for each reason.
 pub fn fit_attributes(desired: &mut [Desired], schemas: &AttributeSchemas) -> Vec<Refusal> {
     let mut warnings = std::collections::BTreeMap::new();
     for Desired { key, attributes, .. } in desired {

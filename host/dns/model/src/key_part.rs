@@ -1,8 +1,8 @@
-//! Names as parts of the store's keys.
+//! Escapes names for use as segments of the store's keys.
 
 use std::borrow::Cow;
 
-/// Encodes a name as a part of a key between slashes: names of classless reverse zones (RFC 2317) and line
+/// Escapes a name for use between the slashes of a store key. Names of classless reverse zones (RFC 2317) and line
 /// codes may contain a slash.
 pub fn to_key_part(part: &str) -> Cow<'_, str> {
     match part.contains(['%', '/']) {

@@ -1,23 +1,23 @@
 //! The types of DNS, and the port to DNS services. The crate does no I/O and knows nothing of plugins.
 //!
-//! * `names`, `content`: zones, names, types, lines, TTLs, addresses and contents, checked at the edge.
-//!   `invalid`: the errors of those checks.
-//! * `nested_lines`: which line lies within which; `places`: what they are named after. `line_map`: their codes
-//!   at vendors.
-//! * `text_filter`: finds a text in names, also in their own script.
-//! * `key_part`: names as parts of the store's keys.
-//! * `record`: record sets, which zones are made of. `attributes`: what else a provider stores with records.
-//!   `kept_attributes`: how those outlive a record (pure).
-//! * `provider`: the port, [`DnsProvider`]; `binding`: what connects it.
-//! * [`single_records`]: the port on top of a service that has no record sets.
-//! * `observe`, `normalize`: reading a whole zone, and asking how desired sets will read back, through the
-//!   port. `read_budget`: the memory that a read may take.
-//! * `plan` → `decide`: the desired, owned and existing record sets, and what has to change (pure). `lookup`
-//!   looks up their keys in order. `batches`: which changes go into one call.
-//! * `paused`: what a provider gets of values that are paused (pure).
-//! * [`ownership`]: recording which record sets are owned (pure).
-//! * [`suite`]: what every provider must do.
-//! * `twin`, `fixtures`, with the feature `testing`: a provider in memory, and short texts for record sets.
+//! * `names`, `content`: zones, names, types, lines, TTLs, addresses and contents, validated when they are parsed.
+//!   `invalid`: the validation errors.
+//! * `nested_lines`: which line lies within which. `places`: the provinces, countries and continents that lines are
+//!   named after. `line_map`: the vendors' codes for these lines.
+//! * `text_filter`: searches names for a text, also in their Unicode form.
+//! * `key_part`: escapes names for the store's keys.
+//! * `record`: record sets, which zones are made of. `attributes`: other data that a provider stores with records.
+//!   `kept_attributes`: restores attributes when a record is created again (pure).
+//! * `provider`: the port, [`DnsProvider`]. `binding`: connects a provider account.
+//! * [`single_records`]: implements the port for a DNS service that has single records instead of record sets.
+//! * `observe`, `normalize`: read a whole zone, and ask how the provider will store desired sets. `read_budget`: the
+//!   memory that a read may take.
+//! * `plan` → `decide`: the desired, owned and existing record sets, and the changes between them (pure). `lookup`:
+//!   fast lookups of sorted keys. `batches`: which changes go into one call.
+//! * `paused`: how paused values are sent to a provider (pure).
+//! * [`ownership`]: records which record sets Portolan owns (pure).
+//! * [`suite`]: the conformance tests for providers.
+//! * `twin`, `fixtures`, with the feature `testing`: an in-memory provider, and short texts for record sets.
 
 #![forbid(unsafe_code)]
 

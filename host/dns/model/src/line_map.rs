@@ -1,7 +1,8 @@
 //! A vendor's own codes for nested lines: `CT-gd` is `cn_telecom_guangdong` at Alibaba. Pure.
 //!
-//! Plugins read and write only their own codes, and ownership is recorded under them. So a record set has one key at
-//! its provider however its line is written, and writing the line the other way changes nothing there.
+//! Plugins read and write only their provider's line codes, and ownership is recorded under those codes. So a record
+//! set has the same key at the provider whether the operator writes `CT-gd` or the provider's code, and switching
+//! between the two changes nothing there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use portolan_types::{Message, message};
 
 use crate::{Desired, InvalidValue, Line, LineCode, RecordKey, RecordSet, Refusal, at_name};
 
-/// The nested lines that a provider has codes of its own for. If it is empty, the provider takes nested codes as they
+/// Maps nested lines to a provider's own codes for them. If the map is empty, the provider accepts nested codes as they
 /// are. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct LineMap {
@@ -18,17 +19,17 @@ pub struct LineMap {
     nested: Arc<BTreeMap<LineCode, LineCode>>,
 }
 
-/// What [`LineMap::translate`] has done.
+/// The result of [`LineMap::translate`].
 #[derive(Debug, Default)]
 pub struct Translation {
-    /// For each code of the provider that was put in, the nested line that it stands for.
+    /// For each provider code that was substituted, the nested line that it replaced.
     pub nested: BTreeMap<LineCode, LineCode>,
-    /// The desired sets that were taken out.
+    /// The desired sets that were removed because their line cannot be translated.
     pub refused: Vec<Refusal>,
 }
 
 impl LineMap {
-    /// Checks the provider's codes, which are given by nested code.
+    /// Validates and builds the map. `codes` maps each nested line to the provider's code for it.
     pub fn new(codes: &BTreeMap<String, String>) -> Result<Self, InvalidValue> {
         let (mut own, mut nested) = (BTreeMap::new(), BTreeMap::new());
         for (line, code) in codes {
@@ -60,7 +61,8 @@ impl LineMap {
         lines.extend(nested);
     }
 
-    /// Lets the sets that were read be found by nested codes, too. Each keeps the provider's key within it.
+    /// Adds each set that was read under its nested line code too, so that both codes find it. The added copy keeps the
+    /// provider's key inside.
     pub fn add_aliases(&self, sets: &mut BTreeMap<RecordKey, RecordSet>) {
         let aliases = sets.values().filter_map(|set| {
             let key = on_line(&set.key, self.alias(&set.key.line)?);
@@ -137,21 +139,22 @@ impl LineMap {
         Some(on_line(key, self.own.get(&key.line)?))
     }
 
-    /// The key of one of the `sets` that were read, with the nested line that the provider's code stands for.
+    /// Translates the key of a set that was read from the provider's line code back to the nested line, if there is
+    /// one.
     pub fn nested_key(&self, key: &RecordKey, sets: &BTreeMap<RecordKey, RecordSet>) -> RecordKey {
         let nested = self.alias(&key.line).map(|line| on_line(key, line));
         let nested = nested.filter(|nested| !has_the_very_code(sets, nested));
         nested.unwrap_or_else(|| key.clone())
     }
 
-    /// The nested line that one of the provider's codes stands for, unless it is that code.
+    /// The nested line that a provider's code stands for. `None` if there is none, or if both have the same code.
     fn alias(&self, code: &LineCode) -> Option<&LineCode> {
         self.nested.get(code).filter(|line| *line != code)
     }
 }
 
-/// Whether the name has records on a line that the provider itself calls so. An account may have a custom line
-/// `CT-gd`, whose records must stay on it.
+/// Whether the name already has records on a provider line that is literally called like the key's line. An account may
+/// have a custom line `CT-gd`, whose records must stay on it.
 fn has_the_very_code(sets: &BTreeMap<RecordKey, RecordSet>, key: &RecordKey) -> bool {
     at_name(sets, &key.name).any(|(other, _)| other.line == key.line)
 }
@@ -188,7 +191,8 @@ mod tests {
         }
     }
 
-    /// The lines that are desired, kept and refused in the end, given those that are desired, kept and read.
+    /// Takes the lines of the desired, kept and existing sets. Returns the lines of the desired, kept and refused sets
+    /// after translation.
     fn translated([wanted, kept, read]: [&str; 3]) -> [String; 3] {
         let map = map(json!({"CT-gd": "gd", "country-JP": "jp", "country-CU": "country-CU"}));
         let all = |lines: &str| lines.split_whitespace().map(desired).collect::<Vec<_>>();

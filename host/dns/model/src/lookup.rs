@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Range;
 use std::iter::Peekable;
 
-/// Remembers where the last key was found. If the next one follows it in the map, one comparison finds it
-/// instead of a search. The desired, existing and owned record sets of a zone have nearly the same keys.
+/// Looks up keys in a sorted map, and remembers where the last one was found. If the next key follows it, one
+/// comparison replaces a search. This pays off because the desired, existing and owned record sets of a zone have
+/// nearly the same keys.
 pub(crate) struct SortedLookup<'a, K, V> {
     map: &'a BTreeMap<K, V>,
     next: Peekable<Range<'a, K, V>>,

@@ -1,8 +1,8 @@
 //! The basic types of DNS, parsed at the edge and trusted inside: zones, names, types, lines, TTLs.
 //!
-//! Every name is absolute, in lower case and A-label form, without the trailing dot, which is how
-//! the plugins' contract writes names too. DNS allows any octet in a label. One that a host name cannot have is written
-//! as `\DDD`, a dot too, so a name can always be split at its dots.
+//! Every name is absolute, in lower case and A-label form, without the trailing dot, as in the plugin interface. DNS
+//! allows any octet in a label. An octet that a host name cannot have, including a dot, is written as `\DDD`, so a name
+//! can always be split at its dots.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -21,19 +21,19 @@ use crate::{Family, InvalidValue};
 /// RFC 1035 §3.1: 255 octets on the wire are 253 characters without the trailing dot.
 const MAX_NAME: usize = 253;
 const MAX_LABEL: usize = 63;
-/// Far above the longest line code in use; keeps keys short.
+/// The length limit of a line code, in bytes. It is far above the longest code in use, and keeps keys short.
 const MAX_LINE: usize = 64;
 const MAX_SET_ID: usize = 128;
 const MAX_TYPE: usize = 32;
 const MAX_BINDING: usize = 63;
 
-/// A text in JSON. It is copied only if it has escapes.
+/// A JSON string that is borrowed from the input, and copied only if it has escapes.
 #[derive(Deserialize)]
 #[serde(transparent)]
 struct Written<'a>(#[serde(borrow)] Cow<'a, str>);
 
-/// Defines a string type whose values have passed `$parse`. It is cheap to clone, and a string in JSON. The
-/// `$common` values, in canonical form, are part of the program: parsing one does not allocate.
+/// Defines a string type whose values have passed `$parse`. It is cheap to clone, and a string in JSON. The `$common`
+/// values are static strings in canonical form, so parsing one does not allocate.
 macro_rules! checked_text {
     ($(#[$doc:meta])* $name:ident, $parse:path $(, $common:literal)*) => {
         $(#[$doc])*
@@ -60,7 +60,7 @@ macro_rules! checked_text {
 
         impl Ord for $name {
             fn cmp(&self, other: &Self) -> Ordering {
-                // Most equal texts are clones of one another.
+                // Compare pointers first, because most equal values are clones of one another.
                 match ArcStr::ptr_eq(&self.0, &other.0) {
                     true => Ordering::Equal,
                     false => self.as_str().cmp(other.as_str()),
@@ -120,7 +120,7 @@ checked_text! {
     "continent-AN", "continent-AS", "continent-EU", "continent-NA", "continent-OC", "continent-SA"
 }
 checked_text! {
-    /// Distinguishes several sets of one name, type and line; usually empty.
+    /// The set identifier, for providers that allow several record sets with one name, type and line. Usually empty.
     SetId, set_id, ""
 }
 checked_text! {
@@ -128,7 +128,7 @@ checked_text! {
     BindingName, binding_name
 }
 checked_text! {
-    /// A site's code: `sh`, `beijing-2`. Its case is kept, and no two sites differ in case alone.
+    /// A site's code: `sh`, `beijing-2`. Its case is kept, and no two codes may differ only in case.
     SiteCode, site_code
 }
 checked_text! {
@@ -137,25 +137,25 @@ checked_text! {
 }
 
 impl DomainName {
-    /// Reads a name as zone files have it, where few characters need an escape.
+    /// Parses a name as zone files write it, where few characters need an escape.
     pub fn from_zone_file(text: &str) -> Result<Self, InvalidValue> {
         let any = |error| escaped_name(text).map(|it| Self(it.into())).ok_or(error);
         Self::parse(text).or_else(any)
     }
 
-    /// Reads a name that [is plain](Self::is_plain).
+    /// Parses a name, and refuses it unless it [is plain](Self::is_plain).
     pub fn parse_plain(text: &str) -> Result<Self, InvalidValue> {
         Ok(Self(plain_name(text)?.into()))
     }
 
-    /// Whether its labels are those of host names, services (`_sip`), classless reverse zones or wildcards. Plugins and
-    /// releases up to 0.2.0 know no others.
+    /// Whether all labels of the name are those of host names, services (`_sip`), classless reverse zones or wildcards.
+    /// Plugins, and releases up to 0.2.0, support no other labels.
     pub fn is_plain(&self) -> bool {
         let mut labels = self.0.split('.').enumerate();
         labels.all(|(position, label)| check_label(label, position == 0).is_ok())
     }
 
-    /// The names above this one that are below the zone's own, the nearest first.
+    /// The ancestors of this name below the zone's apex, the nearest first.
     pub fn ancestors_in(&self, zone: &ZoneName) -> impl Iterator<Item = Self> {
         let above = self.0.match_indices('.').map(|(at, _)| &self.0[at + 1..]);
         let above = above.take_while(|it| it.len() > zone.0.len());
@@ -208,7 +208,7 @@ impl RecordType {
         })
     }
 
-    /// Sorts before all types; no record has it.
+    /// An empty type that sorts before all others, for range lookups. No record has it.
     pub(crate) fn least() -> Self {
         Self(ArcStr::new())
     }
@@ -218,7 +218,7 @@ impl RecordType {
         Self(literal!("TXT"))
     }
 
-    /// `CNAME`.
+    /// The type CNAME.
     pub fn cname() -> Self {
         Self(literal!("CNAME"))
     }
@@ -240,12 +240,13 @@ const KNOWN_LINES: [(&str, &[&str]); 6] = [
 ];
 
 impl LineCode {
-    /// Whether it is one of the lines that providers have in common.
+    /// Whether this is one of the lines that providers have in common, such as `default` or `CT`.
     pub fn is_known(&self) -> bool {
         KNOWN_LINES.iter().any(|(code, _)| *code == self.as_str())
     }
 
-    /// Reads a code as a person may write it: the common ones in any case, or by their Chinese names.
+    /// Parses a line code as a person may write it. The common lines are accepted in any case, or by their Chinese
+    /// names.
     pub fn meant_by(word: &str) -> Result<Self, InvalidValue> {
         let word = &*narrow(word);
         let mut known = KNOWN_LINES.iter();
@@ -260,11 +261,11 @@ impl LineCode {
         known.map_or(&[], |(_, names)| names)
     }
 
-    /// Refuses what is probably a mistake: a common line in another case, or one that is followed by a
-    /// colon and something that was meant to be a priority.
+    /// Refuses a line code that is probably a mistake: a common line in the wrong case, or followed by a colon and a
+    /// malformed priority.
     ///
     /// # Errors
-    /// A sentence that says what to write instead.
+    /// If the code looks misspelt. The message says what to write instead.
     pub fn check_spelling(&self) -> Result<(), InvalidValue> {
         let (code, rest) = match self.as_str().split_once(':') {
             Some((code, rest)) => (code, Some(rest)),
@@ -323,7 +324,7 @@ impl Ttl {
     /// The longest TTL.
     pub const MAX: Self = Self(0x7fff_ffff);
 
-    /// Checks the range.
+    /// Creates a TTL, if `seconds` is in the allowed range.
     pub fn new(seconds: i64) -> Result<Self, InvalidValue> {
         match u32::try_from(seconds) {
             Ok(value @ 0..=0x7fff_ffff) => Ok(Self(value)),
@@ -335,7 +336,7 @@ impl Ttl {
         }
     }
 
-    /// In seconds.
+    /// The TTL in seconds.
     pub fn seconds(self) -> u32 {
         self.0
     }
@@ -361,7 +362,7 @@ impl From<Ttl> for u32 {
     }
 }
 
-/// A host name as the target of a CNAME, an MX or the like. `.` ("no such host") stays as it is.
+/// Parses a host name that is the target of a CNAME, an MX or a similar record. `.` ("no such host") stays as it is.
 pub(crate) fn host_name(text: &str) -> Result<String, Message> {
     if text == "." {
         return Ok(text.to_owned());
@@ -384,7 +385,8 @@ fn zone_name(text: &str) -> Result<String, Message> {
     Ok(name)
 }
 
-/// A character that is likely a mistake, such as a space or a comma, needs an escape.
+/// Parses a domain name. A character that is likely a mistake, such as a space or a comma, is accepted only with an
+/// escape.
 fn domain_name(text: &str) -> Result<String, Message> {
     plain_name(text).or_else(|error| {
         let labels = text.strip_prefix("*.").unwrap_or(text).as_bytes();
@@ -400,12 +402,13 @@ fn domain_name(text: &str) -> Result<String, Message> {
     })
 }
 
-/// `_` is for service labels, `/` for classless reverse zones (RFC 2317).
+/// Whether an octet needs no escape in a label. `_` is allowed for service labels, and `/` for classless reverse zones
+/// (RFC 2317).
 fn is_plain(octet: u8) -> bool {
     octet.is_ascii_lowercase() || octet.is_ascii_digit() || b"-_/".contains(&octet)
 }
 
-/// Any name that is legal in DNS, apart from the root.
+/// Parses any name that is legal in DNS, apart from the root, and writes unusual octets as `\DDD`.
 fn escaped_name(text: &str) -> Option<String> {
     let (encoded, mut labels) = (wire::encode(text)?, Vec::new());
     for label in wire::labels(&encoded) {
@@ -498,7 +501,7 @@ fn record_type(text: &str) -> Result<String, Message> {
             "`{text}` is not a record type; write A, AAAA, CNAME, TXT, …"
         ));
     }
-    // `TYPE52` is another name for TLSA.
+    // Replace a numbered type with its usual name: `TYPE52` becomes `TLSA`.
     Ok(one_name(&upper).into_owned())
 }
 
@@ -525,8 +528,8 @@ fn set_id(text: &str) -> Result<String, Message> {
     Ok(text.to_owned())
 }
 
-/// People name places in their own script: `上海`. Only a code of ASCII letters, digits and `-` can also be a
-/// label, which survivor mode needs.
+/// Validates a site code. Any script is allowed, such as `上海`. Survivor mode needs a code that is also a DNS label:
+/// only ASCII letters, digits and `-`.
 fn site_code(text: &str) -> Result<String, Message> {
     let allowed = |c: char| c.is_alphanumeric() || c == '-' || c == '_';
     let edge = |c: char| c.is_alphanumeric();
@@ -542,8 +545,7 @@ fn site_code(text: &str) -> Result<String, Message> {
     Ok(text.to_owned())
 }
 
-/// People name services in their own language: `测试`. Characters that are awkward in a URL or a log are not
-/// allowed.
+/// Validates a service name. Any script is allowed, such as `测试`, but no characters that are awkward in a URL or a log.
 fn service_name(text: &str) -> Result<String, Message> {
     let odd = |c: char| c.is_control() || c.is_whitespace() || c == '/';
     if text.is_empty() || text.chars().count() > MAX_BINDING || text.chars().any(odd) {
@@ -590,7 +592,7 @@ mod tests {
             ("*", "*.example.com"),
             ("_acme-challenge.www", "_acme-challenge.www.example.com"),
             ("bücher", "xn--bcher-kva.example.com"),
-            // Legal in DNS, although it is no host name.
+            // A leading hyphen is legal in DNS, although not in a host name.
             ("-a", "-a.example.com"),
             ("notexample.com", "notexample.com.example.com"),
         ];
@@ -624,7 +626,7 @@ mod tests {
     }
 
     #[test]
-    fn a_zone_contains_itself_and_what_ends_in_it() {
+    fn zone_contains_its_apex_and_the_names_below() {
         assert!(DomainName::parse("example.com").unwrap().is_within(&zone()));
         assert!(DomainName::parse("a.example.com").unwrap().is_within(&zone()));
         assert!(!DomainName::parse("aexample.com").unwrap().is_within(&zone()));

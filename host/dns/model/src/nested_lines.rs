@@ -1,12 +1,12 @@
-//! Lines within lines, under codes that mean the same at every provider.
+//! The hierarchy of lines, with codes that mean the same at every provider.
 //!
 //! ```text
 //! CT-gd → CT → country-CN → default
 //! country-US-WA → country-US → continent-NA → OverSea → default
 //! ```
 //!
-//! Places have a prefix, because `CU` is also Cuba, and `AS`, `AF`, `NA` and `SA` are both countries and continents.
-//! Any other code is a provider's own, and lies directly within `default`.
+//! Country and continent codes have a prefix, because `CU` is also Cuba, and `AS`, `AF`, `NA` and `SA` are both
+//! countries and continents. Any other code is a provider's own, and lies directly within `default`.
 
 use crate::LineCode;
 use crate::places::{self, CONTINENTS, ISPS, PROVINCES};
@@ -57,13 +57,13 @@ impl LineCode {
         provinces.chain(continents).chain(countries)
     }
 
-    /// Whether it is the line of a province, a continent, a country or a part of a country. Unlike the lines of
+    /// Whether this is the line of a province, a continent, a country or a part of a country. Unlike the lines of
     /// [`LineCode::is_known`], a provider has these only if it lists them.
     pub fn is_nested(&self) -> bool {
         !self.is_known() && (self.as_str() == MAINLAND || self.enclosing().is_some())
     }
 
-    /// The line that answers this one's clients where it has no records. Only `default` has none.
+    /// The line that answers this line's clients if this line has no records. Only `default` has no parent.
     pub fn parent(&self) -> Option<Self> {
         match self.enclosing() {
             Some(code) => Self::parse(code).ok(),
@@ -86,8 +86,8 @@ impl LineCode {
         self.lineage().any(|line| line == *other)
     }
 
-    /// The nested line that a person probably means by `ct-GD`, `CT_guangdong`, `广东电信` or `JP`. Such a word may
-    /// also be a provider's own code, so this is advice for one that no provider has.
+    /// The nested line that a person probably means by `ct-GD`, `CT_guangdong`, `广东电信` or `JP`. Such a word may also be
+    /// a provider's own code, so use this only as a hint for a code that no provider has.
     pub fn probably_meant(&self) -> Option<Self> {
         let word = self.as_str();
         let meant = match word.split_once(['-', '_']) {
@@ -105,7 +105,7 @@ impl LineCode {
         meant.filter(|meant| meant != self)
     }
 
-    /// The code of the parent, unless that is `default`. Each query asks for it, so it does not allocate.
+    /// The code of the parent line, unless that is `default`. It does not allocate, because every DNS query calls it.
     fn enclosing(&self) -> Option<&str> {
         let code = self.as_str();
         let is_isp = |word| ISPS.iter().any(|(isp, _)| *isp == word);
@@ -125,7 +125,7 @@ impl LineCode {
                 places::continent_of(letters).filter(|_| is_part)?;
                 code.get(..COUNTRY.len() + letters.len())
             }
-            // Asia lies within `OverSea`, which mainland China does not.
+            // Mainland China's parent is `default`, not Asia, because Asia lies within `OverSea`.
             None if code == MAINLAND => None,
             None => places::continent_of(country),
         }

@@ -1,4 +1,4 @@
-//! Asking a provider how desired record sets will read back.
+//! Asks a provider in which form it will store desired record sets.
 
 use portolan_types::message;
 
@@ -8,11 +8,11 @@ use crate::{
     Caps, Desired, DnsProvider, Normalized, Observation, ProviderError, RecordSet, ZoneName,
 };
 
-/// Asks how the desired sets that the provider can hold will read back. A set that exists exactly as
-/// desired reads back as it is, so it is not asked about.
+/// Asks a provider in which form it will store the desired sets that it can hold. A set that already exists exactly as
+/// desired is skipped, because its stored form is known.
 ///
 /// # Errors
-/// The provider's, and [`ProviderError::Transient`] if it does not answer set by set.
+/// Any error of the provider, and [`ProviderError::Transient`] if it does not return one result for each set.
 pub async fn normalize(
     provider: &dyn DnsProvider,
     zone: &ZoneName,

@@ -1,4 +1,4 @@
-//! Reading a whole zone, page by page, through the port.
+//! Reads a whole zone from a provider, page by page.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -9,21 +9,21 @@ use crate::page_count::PageCount;
 use crate::read_budget::{ReadBudget, allocation, set_in_map, slot, text_in_set};
 use crate::{DnsProvider, DomainName, ProviderError, RecordKey, RecordSet, Zone, ZoneName};
 
-/// The record sets that exist in a zone: always all of them.
+/// The complete list of the record sets that exist in a zone. It is never partial.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Observation {
     /// The record sets by key.
     pub sets: BTreeMap<RecordKey, RecordSet>,
-    /// How many more there are whose keys this daemon would never write.
+    /// How many other record sets the zone has, whose keys Portolan would never write.
     pub foreign: usize,
-    /// Those of them that the provider lists in the zone although their names are outside of it.
+    /// The keys of the foreign sets that the provider lists in the zone although their names are outside of it.
     pub strays: Vec<RecordKey>,
 }
 
 /// Reads all of a zone, or of one name in it. An incomplete read is an error, never a smaller zone.
 ///
 /// # Errors
-/// The provider's, and [`ProviderError::Transient`] for pages that cannot be a zone.
+/// Any error of the provider, and [`ProviderError::Transient`] if its pages are inconsistent or exceed the limits.
 pub async fn observe(
     provider: &dyn DnsProvider,
     zone: &ZoneName,
@@ -34,7 +34,7 @@ pub async fn observe(
     read_pages(provider, zone, name, max_pages, &mut budget).await
 }
 
-/// Reads some names of a zone in turn, as [`observe`] does. Together they take no more memory than a zone may.
+/// Reads several names of a zone one after another, as [`observe`] does. Together they share one memory budget.
 pub async fn observe_names(
     provider: &dyn DnsProvider,
     zone: &ZoneName,
@@ -49,7 +49,7 @@ pub async fn observe_names(
         foreign += observed.foreign;
     }
     Ok(Observation {
-        // Made at once from what is in order already, a map costs the least.
+        // Collect the map at the end: building it in one go from sorted entries is cheapest.
         sets: sets.into_iter().collect(),
         foreign,
         ..Observation::default()
@@ -102,8 +102,8 @@ async fn read_pages(
             };
         }
         match page.next {
-            // One or two may be somebody's mistake. If there are more of them than sets, this is another
-            // zone.
+            // A few names outside the zone may be a mistake at the provider. If they outnumber the sets inside it, the
+            // provider has listed the wrong zone.
             None if observation.strays.len() > observation.sets.len() => {
                 let stray = &observation.strays[0].name;
                 return broken(format!("the provider read {stray} as a part of it"));
@@ -124,7 +124,7 @@ async fn read_pages(
 /// Reads all pages of an account's zones.
 ///
 /// # Errors
-/// The provider's, and [`ProviderError::Transient`] for a list without an end.
+/// Any error of the provider, and [`ProviderError::Transient`] if the list exceeds the page or memory limit.
 pub async fn all_zones(
     provider: &dyn DnsProvider,
     max_pages: usize,

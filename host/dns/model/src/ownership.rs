@@ -1,12 +1,12 @@
 //! Records which record sets are owned. Pure.
 //!
-//! A change is recorded twice: as an intent before the provider is called, and as an outcome afterwards. If
-//! a leader is killed in between, the next one sees from the intent that what it finds in the zone is
-//! owned.
+//! A change is recorded twice: as an intent before the provider is called, and as an outcome afterwards. If a leader is
+//! killed in between, the intent tells the next leader that the set which it finds in the zone is owned.
 
 use crate::{Action, ActionKind, Outcome, Owned, Ownership, Plan, ProviderError, RecordSet};
 
-/// Records what a plan found out without changing anything.
+/// Applies a plan's findings that need no provider call: forgets the sets that are no longer owned, and records the
+/// confirmed data.
 pub fn settle(owned: &mut Ownership, plan: &Plan) {
     for key in &plan.forgotten {
         owned.remove(key);
@@ -31,11 +31,12 @@ pub fn intend(owned: &mut Ownership, action: &Action, now_ms: u64) {
     };
     match action.kind {
         ActionKind::Create => entry = entry.in_doubt(),
-        // It exists and is owned, or is being adopted.
+        // The set exists, and is owned or being adopted.
         ActionKind::Update => {
             entry.last = entry.last.or_else(|| action.before.as_ref().map(|set| set.data.clone()));
         }
-        // If it is gone at the next look, a set that exists there later may be somebody else's.
+        // Put the ownership in doubt: once the delete has taken effect, a set that appears under this key may belong to
+        // someone else.
         ActionKind::Delete => {
             entry = entry.in_doubt();
             entry.pending.extend(contents(&action.before));
@@ -47,8 +48,8 @@ pub fn intend(owned: &mut Ownership, action: &Action, now_ms: u64) {
     *existing = entry;
 }
 
-/// Records the result of an action. One that failed, was stale or has an unknown outcome stays an intent,
-/// which the next look at the zone settles.
+/// Records the result of an action. An action that failed, was stale or has an unknown outcome stays an intent, which
+/// the next read of the zone resolves.
 pub fn learn(
     owned: &mut Ownership,
     action: &Action,

@@ -2,7 +2,8 @@
 
 use portolan_types::{Message, message};
 
-/// Pages shift if a zone changes while it is read, and what is missed would be taken for deleted.
+/// Counts the entries of a paged list to detect an incomplete read. Pages shift if a zone changes while it is read, and
+/// a missed entry would be taken for deleted.
 #[derive(Default)]
 pub(crate) struct PageCount {
     entries: usize,

@@ -1,9 +1,10 @@
-//! Paused values at a provider that cannot hold them.
+//! Handles paused (disabled) values at a provider that does not support them.
 
 use crate::{Desired, Features, Observation};
 
-/// Leaves out the paused values that a provider cannot hold, and the sets that have no others: clients get the same
-/// either way. A paused set stays if the provider has it exactly so, as one may that was adopted.
+/// Drops the paused values that a provider cannot hold, and the sets that have only such values; clients get the same
+/// answers either way. A fully paused set stays if the provider already has it exactly so, as may happen after an
+/// adoption.
 pub fn leave_out_paused(desired: &mut Vec<Desired>, features: &Features, observed: &Observation) {
     desired.retain_mut(|set| {
         if set.serves() {

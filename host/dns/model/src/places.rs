@@ -69,7 +69,7 @@ const COUNTRIES: [&str; 7] = [
     "AR BO BR CL CO EC FK GF GY PE PY SR UY VE",
 ];
 
-/// The continent of each pair of capital letters that is a country.
+/// The index of each country's continent, looked up by the two capital letters of the country's code.
 static CONTINENT_OF: [[Option<u8>; 26]; 26] = {
     let mut table = [[None; 26]; 26];
     let mut continent = 0;
@@ -98,7 +98,7 @@ pub(crate) fn continent_of(letters: &str) -> Option<&'static str> {
     Some(CONTINENTS[usize::from(continent)])
 }
 
-/// The letters of the province that has these letters or this name. A Chinese name may be the full one: `广西壮族自治区`.
+/// The two-letter code of a province, found by its code or its name. A Chinese name may be the full one: `广西壮族自治区`.
 pub(crate) fn province(name: &str) -> Option<&'static str> {
     let is_title = |rest: &str| ["", "省", "市"].contains(&rest) || rest.ends_with("自治区");
     let found = PROVINCES.iter().find(|(letters, chinese, english)| {

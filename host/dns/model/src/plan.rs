@@ -1,6 +1,6 @@
-//! The types of a decision: the desired, the owned and the existing record sets, and what to do.
+//! The types for planning a zone: the desired, the owned and the existing record sets, and the resulting actions.
 //!
-//! `decide` makes a plan from the first three.
+//! `decide` makes a plan from the desired, the owned and the existing record sets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,27 +17,27 @@ use crate::{Attributes, Details, ValueAttributes};
 /// One record set that an operator wants.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Desired {
-    /// Which set.
+    /// The name, type and line of the set.
     pub key: RecordKey,
     /// How long answers may be cached.
     pub ttl: Ttl,
-    /// At least one; their contents are in canonical form.
+    /// The set's values, at least one. Their contents are in canonical form.
     pub values: Vec<RecordValue>,
     /// Whether an unmanaged set that exists in its place may be adopted.
     pub adopt: bool,
-    /// The attributes that an operator has set for all of its records. From feature level 4.
+    /// The attributes that an operator has set for all records of the set. Stored from feature level 4.
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
     /// The attributes that records get back when they are created again.
     #[serde(skip)]
     pub carried: ValueAttributes,
-    /// Why it is desired, if there is more to say than that somebody asked for it.
+    /// Why a service wants the set, such as the reason of a failover. `None` for a fixed record.
     #[serde(skip)]
     pub why: Option<Message>,
 }
 
 impl Desired {
-    /// A set that adopts nothing, and names no attributes.
+    /// A desired set that does not adopt an unmanaged one, and has no attributes.
     pub fn new(key: RecordKey, ttl: Ttl, values: Vec<RecordValue>) -> Self {
         Self {
             key,
@@ -50,7 +50,8 @@ impl Desired {
         }
     }
 
-    /// The same in place of a stored set, whose attributes stay unless it names them.
+    /// This set as the replacement of the stored set `before`. It inherits the attributes of `before` that it does not
+    /// set itself.
     #[must_use]
     pub fn replacing(self, before: Option<&Self>) -> Self {
         Self { attributes: self.attributes.over(before.map(|it| &it.attributes)), ..self }
@@ -70,12 +71,12 @@ impl Desired {
             .with(Details { attributes: attributes.collect(), ..Details::default() })
     }
 
-    /// Whether any of its values is served. Otherwise it is paused.
+    /// Whether any value of the set is enabled. Otherwise the set is paused.
     pub fn serves(&self) -> bool {
         self.values.iter().any(|value| value.enabled)
     }
 
-    /// Whether a service wants it. Only services say why.
+    /// Whether the set comes from a service rather than from a fixed record. Only services set `why`.
     pub fn is_of_service(&self) -> bool {
         self.why.is_some()
     }
@@ -89,27 +90,27 @@ impl Desired {
     }
 }
 
-/// What is known of a record set that this daemon wrote, or is about to write.
+/// The ownership record of a record set that Portolan wrote, or is about to write.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owned {
     /// The data that was last written; none until a create is known to have arrived.
     pub last: Option<RecordData>,
     /// Contents that an unfinished change may have left in the zone.
     pub pending: BTreeSet<String>,
-    /// When it was last written or about to be written, in milliseconds since 1970.
+    /// When the set was last written or about to be written, in milliseconds since 1970.
     pub at_ms: u64,
 }
 
 impl Owned {
-    /// Whether an existing set is owned. Until a create is known to have arrived, that is so only if the
-    /// set holds nothing but what was being written. If somebody else created it meanwhile, it stays
-    /// theirs.
+    /// Whether an existing set is owned. Until a create is known to have arrived, the set is owned only if all its
+    /// values are among those being written. A set that someone else created meanwhile stays theirs.
     pub fn recognises(&self, observed: &RecordData) -> bool {
         let is_pending = |value: &RecordValue| self.pending.contains(&value.content);
         self.last.is_some() || observed.values.iter().all(is_pending)
     }
 
-    /// Whether the existing data is neither what was written nor a part of what was being written.
+    /// Whether someone else has changed the set: the existing data is neither what was last written nor a part of what
+    /// was being written.
     pub fn was_changed_outside(&self, observed: &RecordData) -> bool {
         let Some(last) = &self.last else { return false };
         let mut ours: BTreeSet<&str> = last.contents();
@@ -122,8 +123,8 @@ impl Owned {
         self.pending.is_empty() && self.last.as_ref() == Some(observed)
     }
 
-    /// The same, for when it is in doubt whether this zone is the one that was written to: an existing set
-    /// is then owned only if it holds nothing but what was written.
+    /// Weakens the ownership, for when it is uncertain that the existing set is the one that Portolan wrote. An
+    /// existing set is then owned only if all its values are among those written.
     #[must_use]
     pub fn in_doubt(mut self) -> Self {
         if let Some(last) = self.last.take() {
@@ -136,20 +137,20 @@ impl Owned {
 /// All record sets of a zone that are known to be owned.
 pub type Ownership = BTreeMap<RecordKey, Owned>;
 
-/// How the provider says that each desired set will read back, or why it cannot be written.
+/// For each desired set, the form in which the provider will store it, or why it cannot be written.
 pub type Normalized = BTreeMap<RecordKey, Result<RecordSet, ProviderError>>;
 
-/// What a decision is based on.
+/// The input for planning a zone.
 #[derive(Debug, Clone, Copy)]
 pub struct PlanInput<'a> {
     pub zone: &'a ZoneName,
-    /// The binding that serves it.
+    /// The provider binding that serves the zone.
     pub binding: &'a BindingName,
-    /// What its provider can do.
+    /// The capabilities of the zone's provider.
     pub caps: &'a Caps,
     /// The desired record sets.
     pub desired: &'a [Desired],
-    /// The provider's answer about each desired set that it can hold and that does not exist exactly as
+    /// The form in which the provider will store each desired set that it can hold and that does not already exist as
     /// desired.
     pub normalized: &'a Normalized,
     /// The existing record sets.
@@ -177,7 +178,7 @@ pub enum ActionKind {
 }
 
 impl ActionKind {
-    /// Its name in metrics and logs.
+    /// The kind's name in metrics and logs.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Create => "create",
@@ -199,9 +200,9 @@ pub struct Action {
     pub before: Option<RecordSet>,
     /// The desired set.
     pub after: Option<RecordSet>,
-    /// Why, for the operator.
+    /// The reason for the action, for the operator.
     pub reason: Message,
-    /// Whether it reverts what somebody else changed.
+    /// Whether the action reverts a change that was made outside of Portolan.
     pub drift: bool,
 }
 
@@ -211,7 +212,7 @@ impl Action {
         Change { key: self.key.clone(), before: self.before.clone(), after: self.after.clone() }
     }
 
-    /// Whether it only waits until the zone shows the last change.
+    /// Whether the action only waits until the provider shows the last change.
     pub fn is_waiting(&self) -> bool {
         self.reason == Self::waiting()
     }
@@ -222,11 +223,11 @@ impl Action {
     }
 }
 
-/// A desired set that is not written, or a set that is not deleted, and why. As a warning: a set that is
+/// A desired set that is not written, or a set that is not deleted, and why. Also used as a warning about a set that is
 /// written differently than desired.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
-    /// Which set.
+    /// The record set that is concerned.
     pub key: RecordKey,
     /// What is wrong and what to do.
     pub reason: Message,
@@ -236,15 +237,15 @@ pub struct Refusal {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
     pub zone: ZoneName,
-    /// The binding that serves it.
+    /// The provider binding that serves the zone.
     pub binding: BindingName,
-    /// In the order in which they are to be made; those that change nothing come last.
+    /// The actions in the order in which they are to be applied. Those that change nothing come last.
     pub actions: Vec<Action>,
-    /// What is not done.
+    /// The record sets that are not written or not deleted, each with the reason.
     pub refused: Vec<Refusal>,
-    /// The sets that are written without comments or tags that the provider refuses.
+    /// The sets that are written without their comments or tags, because the provider refuses those.
     pub refused_texts: Vec<Refusal>,
-    /// What is done differently than desired.
+    /// Warnings about record sets that are handled differently than desired.
     pub warnings: Vec<Refusal>,
     /// How many sets of the zone are neither desired nor owned.
     pub unmanaged: usize,

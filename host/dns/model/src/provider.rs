@@ -1,8 +1,8 @@
-//! The port: a DNS service as the daemon sees it, whatever implements it.
+//! The port to DNS providers: the interface through which the daemon reads and changes zones.
 //!
-//! It mirrors the plugins' contract (`wit/dns-0.3.0/provider.wit`, whose documentation applies here, too)
-//! with this crate's own checked types. Installed plugins implement it, and so do the embedded DNS server
-//! and the in-memory twin for tests. One suite runs on all of them.
+//! The port mirrors the plugin interface (`wit/dns-0.3.0/provider.wit`, whose documentation applies here too) with this
+//! crate's validated types. Installed plugins implement it, and so do the embedded DNS server and the in-memory
+//! provider for tests. One conformance suite runs on all of them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::{
 /// A desired change: create (no `before`), delete (no `after`), or update in place.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
-    /// Which set; `before` and `after` have the same key.
+    /// The key of the set to change. `before` and `after` have the same key.
     pub key: RecordKey,
     /// The set as it was last read.
     pub before: Option<RecordSet>,
@@ -31,7 +31,7 @@ pub struct Change {
 /// The outcome of a change that did not fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// It has been made.
+    /// The change has been made.
     Applied,
     /// The zone was already as desired.
     Already,
@@ -42,7 +42,7 @@ pub enum Outcome {
 /// What a provider can do.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Features {
-    /// Answers differ by line.
+    /// The provider can give different answers to different lines.
     pub lines: bool,
     /// Values carry weights.
     pub weights: bool,
@@ -50,7 +50,7 @@ pub struct Features {
     pub disable: bool,
     /// Record sets carry a comment.
     pub comment: bool,
-    /// One `apply` changes all of its changes or none.
+    /// One `apply` call makes all of its changes or none.
     pub atomic_zone: bool,
     /// One change is made completely or not at all.
     pub atomic_rrset: bool,
@@ -58,24 +58,24 @@ pub struct Features {
     pub needs_default_line: bool,
     /// A name can have a CNAME on one line, and addresses on others.
     pub cname_per_line: bool,
-    /// One `apply` exchanges a CNAME and the addresses in its place in one step.
+    /// One `apply` call can replace a CNAME with addresses, or the reverse, atomically.
     pub atomic_cname: bool,
 }
 
 /// A provider's description of itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Caps {
-    /// What it can do.
+    /// The optional features that the provider supports.
     pub features: Features,
-    /// The types that it can read and write; `TYPE` stands for all that have only a number.
+    /// The record types that the provider can read and write. `TYPE` stands for all types that have only a number.
     pub record_types: BTreeSet<RecordType>,
-    /// The most values of one set.
+    /// The maximum number of values in one record set.
     pub max_values: u32,
-    /// The number of changes per call that suits it best.
+    /// The number of changes per call that the provider prefers.
     pub changes_per_call: u32,
     /// How long after a change a read may still show the old state.
     pub settle: Duration,
-    /// The attributes of its records.
+    /// The attributes that the provider's records can have.
     pub attributes: AttributeSchemas,
 }
 
@@ -91,7 +91,7 @@ impl Caps {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Zone {
     pub name: ZoneName,
-    /// The smallest TTL that it accepts, in seconds.
+    /// The smallest TTL that the zone accepts, in seconds.
     pub min_ttl: Option<u32>,
 }
 
@@ -106,9 +106,9 @@ pub struct ZonePage {
 /// A line that records can use.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Line {
-    /// As in [`RecordKey::line`].
+    /// The line's code, as in [`RecordKey::line`].
     pub code: LineCode,
-    /// Its name for people.
+    /// The line's display name.
     pub label: String,
 }
 
@@ -117,8 +117,8 @@ pub struct Line {
 pub struct RecordPage {
     /// The sets whose keys are well formed.
     pub sets: Vec<RecordSet>,
-    /// How many more there were with names, types or lines that this daemon would never write. They are
-    /// somebody else's: counted and left alone.
+    /// How many other sets the page had, with names, types or lines that Portolan would never write. They are counted
+    /// and left alone.
     pub foreign: usize,
     /// The number of sets on all pages together, foreign ones included, if the service reports it.
     pub total: Option<u32>,
@@ -129,22 +129,22 @@ pub struct RecordPage {
 /// Why a call or a change failed; the texts are for the operator.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum ProviderError {
-    /// The provider does not accept the credential, or it lacks a permission.
+    /// The provider rejects the credential, or the credential lacks a permission.
     #[error("the provider refuses the credential: {0}")]
     #[message("record-provider-refuses-credential", reason)]
     Auth(Message),
-    /// A grant is missing; the text names it and says how to give it.
+    /// The plugin lacks a grant. The text names the grant and says how to give it.
     #[error("{0}")]
     Denied(Message),
     /// The zone or record does not exist.
     #[error("not found: {0}")]
     #[message("record-not-found", reason)]
     NotFound(Message),
-    /// It conflicts with the records of the zone.
+    /// The change conflicts with the records of the zone.
     #[error("conflict: {0}")]
     #[message("record-conflict", reason)]
     Conflict(Message),
-    /// It will never be accepted.
+    /// The request is invalid, and will never be accepted.
     #[error("invalid: {0}")]
     #[message("record-invalid", reason)]
     Invalid(Message),
@@ -158,18 +158,18 @@ pub enum ProviderError {
     Throttled {
         /// The provider's message.
         message: Message,
-        /// How long it asked to wait.
+        /// How long the provider asked to wait before the next request.
         retry_after: Option<Duration>,
     },
-    /// It may work later; nothing was changed.
+    /// The call failed without changing anything, and may succeed later.
     #[error("failed for now: {0}")]
     #[message("record-failed-for-now", reason)]
     Transient(Message),
-    /// The provider cannot do this.
+    /// The provider does not support the request.
     #[error("unsupported: {0}")]
     #[message("record-unsupported", reason)]
     Unsupported(Message),
-    /// It may have been carried out.
+    /// The change may or may not have been made.
     #[error("the outcome is unknown: {0}")]
     #[message("record-outcome-is-unknown", reason)]
     UnknownOutcome(Message),
@@ -181,7 +181,7 @@ impl ProviderError {
         !matches!(self, Self::Throttled { .. } | Self::Transient(_) | Self::UnknownOutcome(_))
     }
 
-    /// Its name in metrics and in the API.
+    /// The error's kind as it is named in metrics and in the API.
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Auth(_) => "auth",
@@ -203,10 +203,10 @@ pub type PerItem<T> = Vec<Result<T, ProviderError>>;
 
 /// A DNS service, connected with the settings and credentials of one binding.
 ///
-/// Every list of answers has one per input, in order; implementations ensure this.
+/// Each method that takes a list returns one result per input, in order. Implementations must ensure this.
 #[async_trait]
 pub trait DnsProvider: Send + Sync {
-    /// The same provider, with requests that count against an account. None if it sends no requests.
+    /// A copy of the provider whose requests count against a quota account. `None` if the provider sends no requests.
     fn charged_to(&self, _account: Arc<QuotaAccount>) -> Option<Arc<dyn DnsProvider>> {
         None
     }
@@ -216,17 +216,17 @@ pub trait DnsProvider: Send + Sync {
         true
     }
 
-    /// Whether it can have records at this name. The other methods take only such names.
+    /// Whether the provider can have records at this name. The other methods must be called only with such names.
     fn holds(&self, name: &DomainName) -> bool {
         !self.is_remote() || name.is_plain()
     }
 
-    /// Its own codes for nested lines. The other methods take only those.
+    /// The provider's own codes for nested lines. The other methods take these codes, not the nested ones.
     fn line_map(&self) -> LineMap {
         LineMap::default()
     }
 
-    /// What it can do.
+    /// The provider's capabilities.
     async fn describe(&self) -> Result<Caps, ProviderError>;
 
     /// Checks the binding's settings, beyond their schema.
@@ -246,15 +246,15 @@ pub trait DnsProvider: Send + Sync {
         cursor: Option<&str>,
     ) -> Result<RecordPage, ProviderError>;
 
-    /// How each desired set will read back once it is written.
+    /// Returns each desired set in the form in which a read will return it once it is written.
     async fn normalize(
         &self,
         zone: &ZoneName,
         desired: &[RecordSet],
     ) -> Result<PerItem<RecordSet>, ProviderError>;
 
-    /// Makes changes. The outer error applies to all of them and means that none was made. The exception is
-    /// [`ProviderError::UnknownOutcome`], which says nothing about any of them.
+    /// Applies changes. The outer error applies to all of them and means that none was made. The exception is
+    /// [`ProviderError::UnknownOutcome`], after which any of them may have been made.
     async fn apply(
         &self,
         zone: &ZoneName,

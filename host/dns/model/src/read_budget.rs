@@ -1,15 +1,15 @@
-//! The memory that one read may take, however many pages and names it has.
+//! Limits the memory that one read of a provider may take, however many pages and names it has.
 //!
-//! What is counted is what the allocator hands out, at worst, and not the lengths of the texts. A record of 30
-//! characters takes ten times as much.
+//! The budget counts worst-case allocation sizes, not the lengths of the texts: a record of 30 characters takes about
+//! ten times as many bytes.
 
 use portolan_types::{Message, message};
 
 use crate::{AttributeValue, Details, DnsProvider, RecordKey, RecordSet, RecordValue};
 
-/// For a service outside of the group, as the plugins' contract states it.
+/// The memory limit for a read from an external provider, in bytes, as the plugin interface states it.
 const REMOTE: usize = 256 << 20;
-/// For zones in the group's own store, which has limits of its own.
+/// The memory limit for a read of a zone in the group's own store, in bytes. The store has limits of its own.
 const LOCAL: usize = 2 << 30;
 
 /// The bytes that a read has taken, and may take.
@@ -19,23 +19,24 @@ pub(crate) struct ReadBudget {
 }
 
 impl ReadBudget {
-    /// For a list from a service outside of the group.
+    /// The budget for a list from an external provider.
     pub(crate) fn remote() -> Self {
         Self { limit: REMOTE, spent: 0 }
     }
 
-    /// For a list from this provider.
+    /// The budget for a list from this provider, which depends on whether it is external.
     pub(crate) fn of(provider: &dyn DnsProvider) -> Self {
         let limit = if provider.is_remote() { REMOTE } else { LOCAL };
         Self { limit, spent: 0 }
     }
 
-    /// For reads of single names. The names so far get one half, and the list of the next one gets the other.
+    /// Halves the budget, for reads of single names: the names read so far get one half, and the list for the next name
+    /// gets the other.
     pub(crate) fn half(self) -> Self {
         Self { limit: self.limit / 2, ..self }
     }
 
-    /// Counts bytes before they are kept. The error says what is wrong with the list.
+    /// Counts bytes before they are stored. Fails if the list exceeds the budget.
     pub(crate) fn spend(&mut self, bytes: usize) -> Result<(), Message> {
         self.spent = self.spent.saturating_add(bytes);
         match self.spent > self.limit {
@@ -49,7 +50,8 @@ impl ReadBudget {
     }
 }
 
-/// An allocation of this size, with a header and rounded up to a size class.
+/// The worst-case memory of an allocation of `bytes`, including the allocator's header and its rounding up to a size
+/// class.
 pub(crate) fn allocation(bytes: usize) -> usize {
     match bytes {
         0 => 0,
@@ -57,20 +59,20 @@ pub(crate) fn allocation(bytes: usize) -> usize {
     }
 }
 
-/// The place of a `T` in a collection that grows: a tree's nodes can be half empty, and a table or a vector exists
-/// twice while it doubles.
+/// The worst-case memory of a `T` in a growing collection: a tree's nodes can be half empty, and a table or a vector
+/// exists twice while it doubles.
 pub(crate) fn slot<T>() -> usize {
     3 * size_of::<T>()
 }
 
-/// A text in a set of texts.
+/// The worst-case memory of a string in a set of strings.
 pub(crate) fn text_in_set(text: &str) -> usize {
     slot::<(String, usize)>() + allocation(text.len())
 }
 
-/// The texts of a key, which its clones share.
+/// The worst-case memory of a record key's strings, which its clones share.
 pub(crate) fn key_texts(key: &RecordKey) -> usize {
-    /// The length and the count of references before a shared text.
+    /// The header of a shared string: its length and its reference count.
     const SHARED: usize = 16;
     let line = (!key.line.is_default()).then_some(key.line.as_str());
     let texts = [key.name.as_str(), key.rtype.as_str(), key.set_id.as_str()];
@@ -78,7 +80,7 @@ pub(crate) fn key_texts(key: &RecordKey) -> usize {
     texts.map(|it| allocation(SHARED + it.len())).sum()
 }
 
-/// Attributes and facts. The smallest map has room for eleven entries.
+/// The worst-case memory of a set's attributes and facts. Even the smallest map has room for eleven entries.
 pub(crate) fn details(details: &Details) -> usize {
     const MAP: usize = 640;
     let value = |it: &AttributeValue| match it {
@@ -94,7 +96,7 @@ pub(crate) fn details(details: &Details) -> usize {
         + details.facts.restriction.as_ref().map_or(0, |it| it.reason.capacity())
 }
 
-/// A set in a map by keys.
+/// The worst-case memory of a record set in a map by key.
 pub(crate) fn set_in_map(set: &RecordSet) -> usize {
     let values = &set.data.values;
     let contents = values.iter().map(|value| &value.content);

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::names::{DomainName, LineCode, RecordType, SetId};
 use crate::{Attributes, ValueAttributes};
 
-/// How many characters of its extras a message about a record set shows.
+/// How many characters of a record set's `extras` a message shows.
 const SHOWN_EXTRAS: usize = 200;
 
 /// What identifies a record set within a zone.
@@ -29,12 +29,13 @@ pub struct RecordKey {
 }
 
 impl RecordKey {
-    /// Whether clients follow such a set to a server.
+    /// Whether sets of this type direct clients to a server: A, AAAA, CNAME or ALIAS.
     pub fn leads_to_servers(&self) -> bool {
         matches!(self.rtype.as_str(), "A" | "AAAA" | "CNAME" | "ALIAS")
     }
 
-    /// Whether one of the two sets has to go before the other comes. Some providers store an ALIAS as a CNAME.
+    /// Whether one of the two sets must be deleted before the other can be created. This also holds for an ALIAS,
+    /// because some providers store it as a CNAME.
     pub(crate) fn displaces(&self, other: &Self) -> bool {
         cannot_coexist(self, other)
             || self.rtype.is("ALIAS") != other.rtype.is("ALIAS")
@@ -88,12 +89,12 @@ impl std::fmt::Display for RecordKey {
     Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub struct RecordValue {
-    /// In presentation format.
+    /// The record's data in presentation format, as in a zone file.
     pub content: String,
-    /// Its share among the set's values.
+    /// The value's weight, which sets its share of the answers among the set's values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub weight: Option<u32>,
-    /// Whether it is served.
+    /// Whether the value is served. A disabled value is stored, but not given out in answers.
     pub enabled: bool,
 }
 
@@ -107,14 +108,14 @@ impl RecordValue {
 /// The data of a record set: the part that the daemon manages, compares and remembers.
 #[derive(Debug, Clone, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RecordData {
-    /// Seconds.
+    /// The TTL in seconds.
     pub ttl: u32,
-    /// In any order, without duplicates.
+    /// The values, in any order and without duplicates.
     pub values: Vec<RecordValue>,
 }
 
 impl RecordData {
-    /// Only the contents, without their weights.
+    /// The contents of the values, without their weights.
     pub fn contents(&self) -> BTreeSet<&str> {
         self.values.iter().map(|value| value.content.as_str()).collect()
     }
@@ -158,33 +159,34 @@ impl std::fmt::Display for RecordData {
     }
 }
 
-/// All values of one key, with what else the provider keeps about them.
+/// All values of one record key, with the other data that the provider stores about them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordSet {
-    /// Which set.
+    /// The name, type and line of the set.
     pub key: RecordKey,
-    /// Its TTL and values.
+    /// The set's TTL and values.
     pub data: RecordData,
-    /// A note that the daemon does not manage: preserved.
+    /// A comment at the provider. Portolan does not manage it, and preserves it in updates.
     pub comment: Option<String>,
-    /// The provider's own identifiers of what it read, passed back in [`Change::before`](crate::Change::before).
+    /// The provider's own identifiers for the set, which are passed back to it in
+    /// [`Change::before`](crate::Change::before).
     pub handle: String,
-    /// Other data that the provider keeps with it, and that is lost with the set.
+    /// Other data that the provider stores with the set. It is lost when the set is deleted.
     pub extras: String,
-    /// None for the many sets that have neither attributes nor facts.
+    /// The set's attributes and facts; `None` for the many sets that have neither.
     pub details: Option<Box<Details>>,
 }
 
-/// The attributes and the facts of records.
+/// The attributes of a set's records, and the facts about how the provider serves them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Details {
-    /// All that were read, or those to write.
+    /// The attributes of each record: all of them in a set that was read, and those to write in a desired set.
     pub attributes: ValueAttributes,
     pub facts: Facts,
 }
 
 impl Details {
-    /// None if there are none.
+    /// Boxes the details; `None` if there are neither attributes nor facts.
     pub fn boxed(mut self) -> Option<Box<Self>> {
         self.attributes.retain(|_, it| !it.is_empty());
         (self != Self::default()).then(|| Box::new(self))
@@ -196,7 +198,7 @@ impl Details {
 pub struct Facts {
     /// Whether clients get addresses of the provider, which forwards their connections.
     pub is_proxied: bool,
-    /// How long resolvers keep the answer, if the TTL does not say that. Seconds.
+    /// How many seconds resolvers cache the answer, if that differs from the set's TTL.
     pub resolver_ttl: Option<u32>,
     pub restriction: Option<Restriction>,
 }
@@ -204,14 +206,14 @@ pub struct Facts {
 /// Why a record set cannot be changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Restriction {
-    /// Whether the provider computes its answers. Otherwise it is locked.
+    /// Whether the set is an alias whose answers the provider computes. Otherwise the set is locked.
     pub is_alias: bool,
-    /// The end of a sentence about the set, in the plugin's words.
+    /// The plugin's explanation, worded to follow the set's name in a sentence.
     pub reason: String,
 }
 
 impl RecordSet {
-    /// The same set with these details.
+    /// This set with its details replaced.
     #[must_use]
     pub fn with(self, details: Details) -> Self {
         Self { details: details.boxed(), ..self }
@@ -223,12 +225,12 @@ impl RecordSet {
         self.details.as_ref().and_then(|it| it.attributes.get(content)).unwrap_or(&NONE)
     }
 
-    /// The [shared](Attributes::shared) attributes of its records.
+    /// The [shared](Attributes::shared) attributes of the set's records.
     pub fn shared_attributes(&self) -> Attributes {
         Attributes::shared(self.data.values.iter().map(|it| self.attributes(&it.content)))
     }
 
-    /// Whether its records have the attributes that a desired set names.
+    /// Whether this set's records already have the attributes that a desired set specifies.
     pub fn has_attributes_of(&self, desired: &Self) -> bool {
         desired
             .data
@@ -237,28 +239,30 @@ impl RecordSet {
             .all(|it| desired.attributes(&it.content).are_met_by(self.attributes(&it.content)))
     }
 
-    /// How the provider serves it.
+    /// How the provider serves the set.
     pub fn facts(&self) -> &Facts {
         static NONE: Facts = Facts { is_proxied: false, resolver_ttl: None, restriction: None };
         self.details.as_ref().map_or(&NONE, |it| &it.facts)
     }
 
-    /// Whether the provider computes its answers.
+    /// Whether the set is an alias whose answers the provider computes.
     pub fn is_alias(&self) -> bool {
         self.facts().restriction.as_ref().is_some_and(|it| it.is_alias)
     }
 
-    /// Why it cannot be changed.
+    /// Why the set cannot be changed, if it is restricted.
     pub fn restriction(&self) -> Option<Message> {
         self.facts().restriction.as_ref().map(|it| Message::verbatim(&it.reason))
     }
 
-    /// For how many seconds after a change clients may reach its old values. The clients of a proxy follow at once.
+    /// For how many seconds after a change clients may still reach the set's old values. It is 0 for a proxied set,
+    /// because the proxy switches at once.
     pub fn client_ttl(&self) -> u32 {
         if self.facts().is_proxied { 0 } else { self.facts().resolver_ttl.unwrap_or(self.data.ttl) }
     }
 
-    /// What would be lost with the set, because its plugin could not write it again.
+    /// A warning that names the comment and extras which deleting the set would lose, because the plugin cannot write
+    /// them again.
     pub fn discarded(&self) -> Option<Message> {
         let extras = Vec::from_iter(self.comment.as_deref().into_iter().chain(self.extras.lines()))
             .join("; ");
@@ -271,7 +275,7 @@ impl RecordSet {
         })
     }
 
-    /// A set as the daemon wants it, without what only a provider knows.
+    /// A desired set: only key and data, without the handle, comment and extras that come from a provider.
     pub fn desired(key: RecordKey, data: RecordData) -> Self {
         Self {
             key,
@@ -284,7 +288,7 @@ impl RecordSet {
     }
 }
 
-/// Whether the two sets would be on one line of one name, and exactly one of them is a CNAME.
+/// Whether two sets conflict: they have the same name and line, and exactly one of them is a CNAME.
 pub fn cannot_coexist(one: &RecordKey, other: &RecordKey) -> bool {
     one.rtype.is("CNAME") != other.rtype.is("CNAME")
         && one.name == other.name

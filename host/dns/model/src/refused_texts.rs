@@ -1,6 +1,7 @@
-//! Keeps a refused comment or tag from holding a name at a dead server.
+//! Retries a record set without its comments or tags if the provider refuses them, so that they cannot block a
+//! failover.
 //!
-//! Switches are never left out, because a record without its proxy would publish the origin's address.
+//! Boolean attributes are never left out, because a record without its proxy switch would publish the origin's address.
 
 use portolan_types::{ToMessage as _, message};
 
@@ -9,17 +10,17 @@ use crate::{
     ZoneName, normalize,
 };
 
-/// Which texts of a refused set another attempt leaves out.
+/// Which text attributes (comments, tags) a retry of a refused set leaves out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Omission {
-    /// The texts that an operator has set. They stay in the desired state, so nothing is lost.
+    /// Leaves out the texts that an operator has set. They stay in the desired state, so nothing is lost.
     Requested,
-    /// Also the texts that the set inherits from earlier records.
+    /// Leaves out all texts, including those that the set inherits from earlier records.
     All,
 }
 
 impl Omission {
-    /// The attempts, in their order.
+    /// The omissions in the order in which they are tried.
     pub const IN_TURN: [Self; 2] = [Self::Requested, Self::All];
 
     fn apply(self, attributes: &mut Attributes, requested: Option<&Attributes>) {
@@ -28,7 +29,8 @@ impl Omission {
         attributes.0.retain(|name, value| value.is_switch() || !is_omitted(name));
     }
 
-    /// The set without these texts, if it has any. `requested` are the attributes that an operator has set.
+    /// The set without the text attributes that this omission covers; `None` if it has none. `requested` are the
+    /// attributes that an operator has set.
     pub fn of_set(self, set: &RecordSet, requested: Option<&Attributes>) -> Option<RecordSet> {
         let mut plain = set.clone();
         plain.details.as_mut()?.attributes.values_mut().for_each(|it| self.apply(it, requested));
@@ -45,7 +47,7 @@ impl Omission {
 }
 
 impl Action {
-    /// Whether the change concerns only comments and tags, so that clients get the same without it.
+    /// Whether the change affects only comments and tags, so that clients get the same answers without it.
     pub fn changes_only_texts(&self) -> bool {
         self.before.as_ref().zip(self.after.as_ref()).is_some_and(|(before, after)| {
             before.data == after.data
@@ -54,8 +56,8 @@ impl Action {
     }
 }
 
-/// Takes texts out of each set that the provider has refused only for them, and replaces its answer in `normalized`. Returns the
-/// provider's reasons. A set stays refused if the provider cannot be asked again.
+/// Removes the text attributes from each set that the provider refuses only because of them, and updates its entry in
+/// `normalized`. Returns the provider's reasons. A set stays refused if the provider cannot be asked again.
 pub async fn leave_out_refused_texts(
     provider: &dyn DnsProvider,
     zone: &ZoneName,

@@ -31,17 +31,17 @@ use crate::{
     ZonePage,
 };
 
-/// The most values of a set. Each one is a request.
+/// The maximum number of values in a set. Each value costs one request.
 const MAX_VALUES: u32 = 100;
-/// How many changes share one read.
+/// How many changes one `apply` call takes. They share one read of the zone.
 const CHANGES_PER_CALL: u32 = 50;
 /// Up to this many names are read one by one. For more, the whole zone is read.
 const NAMES_READ_SINGLY: usize = 8;
-/// No change begins later than this after the first one: what was read gets old, and so does the caller's proof
-/// that it leads.
+/// No change of an `apply` call starts later than this after the first, because the records that were read go stale,
+/// and so does the caller's proof of leadership.
 const BEGINS_WITHIN: Duration = Duration::from_secs(30);
 
-/// The record sets of a service with single records.
+/// A DNS provider that builds record sets from the single records of a vendor's API.
 pub struct RecordSets<S> {
     service: S,
     description: Arc<OnceCell<Description>>,
@@ -140,7 +140,8 @@ impl<S: RecordService> RecordSets<S> {
                     | ProviderError::Invalid(_)
                     | ProviderError::Conflict(_)),
                 ) if done == 0 => return self.explain(zone, change, records, error).await,
-                // "Transient" would promise that nothing was changed.
+                // A change that fails after its first step has an unknown outcome: `Transient` would promise that
+                // nothing was changed.
                 Err(ProviderError::Transient(text)) if done > 0 => {
                     let text = message!(
                         "record-after-of-steps",
@@ -155,8 +156,8 @@ impl<S: RecordService> RecordSets<S> {
         Ok(Outcome::Applied)
     }
 
-    /// Reads the name again to find out what a refusal of a change's first step means. Many services have one error for
-    /// a duplicate, a record that is gone, a clash with a CNAME and bad input.
+    /// Reads the name again to find out why a change's first step was refused. Many vendors have one error for a
+    /// duplicate, a record that is gone, a clash with a CNAME and bad input.
     async fn explain(
         &self,
         zone: &ZoneName,
@@ -182,7 +183,7 @@ impl<S: RecordService> RecordSets<S> {
         }
     }
 
-    /// Likewise for a refusal of a list: the account may lack the zone.
+    /// Finds out whether a list was refused because the account does not have the zone, and returns `NotFound` if so.
     async fn explain_list(&self, zone: &ZoneName, error: ProviderError) -> ProviderError {
         let ProviderError::Invalid(text) = &error else {
             return error;
@@ -238,7 +239,7 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
         Ok(codes.into_iter().map(line).collect())
     }
 
-    /// All on one page, because the pages of the service may split sets.
+    /// Returns all sets on one page, because the vendor's pages may split a set.
     async fn read(
         &self,
         zone: &ZoneName,
@@ -248,7 +249,7 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
         let caps = self.describe().await?;
         let listed = self.list(zone, name).await?;
         let mut sets = Vec::with_capacity(listed.records.len());
-        // The records are freed as they become sets.
+        // Consume the records while building the sets, so that their memory is freed as the sets grow.
         let all = listed.records.into_values().filter_map(|it| set_of(&it));
         sets.extend(all.filter(|set| caps.holds(&set.key.rtype)));
         Ok(RecordPage { sets, foreign: listed.foreign, total: None, next: None })
@@ -290,7 +291,7 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
         Ok(results)
     }
 
-    /// In the given order, which the plan has chosen.
+    /// Applies the changes one by one, in the order that the plan has chosen.
     async fn apply(
         &self,
         zone: &ZoneName,
@@ -303,7 +304,7 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
             let records = listed.records.get(&change.key);
             let records = records.map(Vec::as_slice).unwrap_or_default();
             results.push(match results.last() {
-                // More requests would only make it worse.
+                // After a throttling error, send none of the remaining changes: more requests would only make it worse.
                 Some(Err(error @ ProviderError::Throttled { .. })) => Err(error.clone()),
                 _ if began.elapsed() > BEGINS_WITHIN => Err(ProviderError::Transient(message!(
                     "record-not-sent-because-changes-before",
@@ -316,7 +317,7 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
     }
 }
 
-/// How a desired set will read back.
+/// A desired set in the form in which a read will return it, or why the vendor cannot store it.
 fn normal(description: &Description, set: &RecordSet) -> Result<RecordSet, ProviderError> {
     let key = &set.key;
     let unsupported = |what: &str| {

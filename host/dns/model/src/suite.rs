@@ -1,4 +1,4 @@
-//! What every [`DnsProvider`] must do: one suite, run on the in-memory twin and on real plugins.
+//! The conformance suite that every [`DnsProvider`] must pass. It runs on the in-memory provider and on real plugins.
 
 #[cfg(any(test, feature = "testing"))]
 mod bench;
@@ -18,11 +18,11 @@ use crate::record::{RecordData, RecordKey, RecordSet, RecordValue};
 pub use self::bench::Bench;
 pub use self::live::{Place, SUBTREE, run_live};
 
-/// The longest wait for a write to show. A service can need longer until it shows everywhere, but a
-/// stand-in, or a server on this host, shows it at once.
+/// The longest wait for a write to become visible. A real DNS service can take longer, but a mock, or a server on this
+/// host, shows a write at once.
 const SETTLES: Duration = Duration::from_millis(50);
 
-/// A provider broke its contract.
+/// A violation of the provider contract that the conformance suite has found.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{step}: {message}")]
 pub struct Broken {
@@ -32,11 +32,11 @@ pub struct Broken {
     pub message: String,
 }
 
-/// What a provider does not do, as it says itself. The contract leaves it the choice, and the caller of the
-/// suite knows what to expect.
+/// The contents that a provider declined to store during the suite. The contract allows that, so the suite's caller
+/// decides whether it is expected.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Report {
-    /// Contents that it refused to hold, each with its type: `TXT "…"`.
+    /// The contents that the provider refused to hold, each with its type: `TXT "…"`.
     pub refused: Vec<String>,
 }
 
@@ -70,8 +70,8 @@ async fn check_all(suite: &Suite<'_>) -> Result<Report, Broken> {
     Ok(report)
 }
 
-/// Checks that a zone with this many more record sets is read completely. This takes as many writes, so it
-/// is not a part of [`run`].
+/// Checks that a zone is read completely after adding `sets` record sets to it. This takes as many writes, so it is not
+/// a part of [`run`].
 pub async fn run_large(
     provider: &dyn DnsProvider,
     zone: &ZoneName,
@@ -86,10 +86,10 @@ struct Suite<'a> {
     provider: &'a dyn DnsProvider,
     zone: &'a ZoneName,
     caps: Caps,
-    /// The longest wait for a write to show.
+    /// The longest wait for a write to become visible.
     settles: Duration,
     place: Place,
-    /// Asked before each write.
+    /// Called before each write. The suite stops if it returns true.
     is_stopped: &'a (dyn Fn() -> bool + Sync),
 }
 
@@ -245,7 +245,8 @@ impl<'a> Suite<'a> {
         })?;
         let stands = self.read(STEP, &bad.key).await?;
         let refused = bad_result.is_err() && stands.is_none();
-        // The twin accepts any text, and then it must say so.
+        // A provider may also accept the bad value, as the in-memory one does. It must then report the change as
+        // applied.
         let accepted = *bad_result == Ok(Outcome::Applied) && stands.is_some();
         ensure(STEP, refused || accepted, || {
             format!("the outcome is {bad_result:?}, and the zone has {stands:?}")
@@ -316,7 +317,7 @@ impl<'a> Suite<'a> {
         self.set(name, "A", addresses)
     }
 
-    /// A set on the line `default`.
+    /// Builds a record set on the line `default`.
     fn set(&self, name: &str, rtype: &str, contents: &[&str]) -> Result<RecordSet, Broken> {
         let key = self.key(name, rtype, "default")?;
         let value = |content: &&str| RecordValue::plain((*content).to_owned());
@@ -334,7 +335,7 @@ impl<'a> Suite<'a> {
         normal.pop().ok_or_else(|| broken(step, "no answer"))
     }
 
-    /// How a set with one address will read back.
+    /// A set with one address, in the form in which the provider will store it.
     async fn normal_a(
         &self,
         step: &'static str,
@@ -351,7 +352,7 @@ impl<'a> Suite<'a> {
         ensure(step, is_applied, || format!("{outcome:?}"))
     }
 
-    /// How desired sets will read back. The provider can hold all of them.
+    /// Normalizes desired sets, and fails if the provider cannot hold one of them.
     async fn all_normal(
         &self,
         step: &'static str,
@@ -388,7 +389,7 @@ impl<'a> Suite<'a> {
         self.stands(step, &normal).await
     }
 
-    /// Changes the existing set to another one with the same key, and checks that it reads back so.
+    /// Updates the existing set with the same key to `desired`, and checks that it reads back as normalized.
     async fn replace(&self, step: &'static str, desired: &RecordSet) -> Result<RecordSet, Broken> {
         let before = self.existing(step, &desired.key).await?;
         let normal = self.normal(step, desired).await?;
@@ -417,7 +418,7 @@ impl<'a> Suite<'a> {
         observe(self.provider, self.zone, None, 1_000).await.map_err(|error| broken(step, error))
     }
 
-    /// One set, read by its name.
+    /// Reads the set with this key, by querying only its name.
     async fn read(&self, step: &'static str, key: &RecordKey) -> Result<Option<RecordSet>, Broken> {
         let mut cursor = None;
         let mut found = None;
@@ -481,11 +482,11 @@ impl<'a> Suite<'a> {
     }
 }
 
-/// At least one of the two is there, and their keys are equal.
+/// Builds a change. At least one of `before` and `after` must be given; if both are, their keys must be equal.
 fn change(before: Option<&RecordSet>, after: Option<&RecordSet>) -> Change {
     let key = after.or(before).map(|set| set.key.clone());
     Change {
-        // Callers give one of the two.
+        // Every caller passes at least one of `before` and `after`.
         key: key.unwrap_or_else(|| unreachable!("a change without before and after")),
         before: before.cloned(),
         after: after.cloned(),

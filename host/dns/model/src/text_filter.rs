@@ -1,24 +1,24 @@
-//! The text that somebody searches for.
+//! Matches a search text against names and other texts.
 
-/// Finds a text within others, in any case. It also finds an internationalised name by a part in its own script.
+/// A case-insensitive substring search. It also finds an internationalised name by a part of its Unicode form.
 #[derive(Debug, Clone, Default)]
 pub struct TextFilter(String);
 
 impl TextFilter {
-    /// Spaces around the text do not count. An empty one matches everything.
+    /// Creates a filter, ignoring spaces around `text`. An empty filter matches everything.
     pub fn new(text: &str) -> Self {
         Self(text.trim().to_lowercase())
     }
 
-    /// Whether it matches everything.
+    /// Whether the filter is empty, and so matches everything.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether `text` contains it.
+    /// Whether `text` contains the search text.
     pub fn matches(&self, text: &str) -> bool {
         if text.is_ascii() && self.0.is_ascii() {
-            // The usual case allocates nothing.
+            // Fast path for ASCII, which does not allocate.
             let part = self.0.as_bytes();
             let mut windows = text.as_bytes().windows(part.len().max(1));
             return part.is_empty() || windows.any(|it| it.eq_ignore_ascii_case(part));
@@ -28,7 +28,7 @@ impl TextFilter {
     }
 }
 
-/// An internationalised name in its own script; none for any other text.
+/// The Unicode form of an internationalised name (`xn--…`); `None` for any other text.
 pub fn unicode_name(name: &str) -> Option<String> {
     if !name.contains("xn--") {
         return None;

@@ -1,6 +1,6 @@
-//! The in-memory twin of a DNS provider, with faults on demand and a record of its calls.
+//! An in-memory DNS provider for tests (the "twin"), with faults on demand and a log of its calls.
 //!
-//! It follows the port's contract exactly: it detects stale changes, applying a change twice does nothing,
+//! The twin follows the provider contract exactly: it detects stale changes, applying a change twice does nothing,
 //! extras are preserved, and TTLs are raised to [`Twin::min_ttl`].
 
 use std::collections::{BTreeMap, VecDeque};
@@ -23,45 +23,45 @@ use crate::{
 /// What goes wrong with one call of [`DnsProvider::apply`].
 #[derive(Debug, Clone)]
 pub enum ApplyFault {
-    /// Nothing is done.
+    /// The call fails with this error, and changes nothing.
     Refuse(ProviderError),
-    /// Everything is done, and the answer is lost.
+    /// All changes are made, but the answer is lost.
     LoseAnswer,
     /// This many changes are made, and the answer is lost.
     CutAfter(usize),
     /// This many changes are made, then the call hangs until it is dropped.
     HangAfter(usize),
-    /// Somebody else changes the zone just before.
+    /// Someone else writes this set just before the call.
     Overtake(Box<RecordSet>),
 }
 
 /// What goes wrong with one call of [`DnsProvider::read`].
 #[derive(Debug, Clone)]
 pub enum ReadFault {
-    /// The page fails.
+    /// The read of the page fails with this error.
     Refuse(ProviderError),
     /// The page names itself as the next one.
     Circle,
-    /// The page is empty, and the last one.
+    /// The page is empty, and claims to be the last one.
     Empty,
 }
 
-/// A false answer of a provider.
+/// A way in which the in-memory provider gives false answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lie {
-    /// It reads a set of another zone as a part of this one.
+    /// The provider returns a set of another zone as a part of the requested one.
     ReadsAnotherZone,
-    /// It reads fewer sets than it says that there are.
+    /// The provider returns fewer sets than the total that it reports.
     EndsEarly,
-    /// It reads each set twice.
+    /// The provider returns each set twice.
     ReadsTwice,
-    /// Each of its pages is empty, and names the same one as the next.
+    /// Every page is empty, and has the same cursor for the next page.
     RepeatsCursor,
-    /// Asked how a set will read back, it answers about another one.
+    /// `normalize` answers with a different set than it was asked about.
     NormalizesAnother,
-    /// It says that changes are made, and makes none.
+    /// The provider reports changes as applied, but makes none.
     ChangesNothing,
-    /// With each change it changes the zone's first other set, too.
+    /// With each change, the provider also modifies another set of the zone.
     ChangesAnother,
 }
 
@@ -72,7 +72,7 @@ struct State {
     applied: Vec<Change>,
     /// Changes that were requested although the zone was already as desired.
     repeated: Vec<RecordKey>,
-    /// How many changes of refused sets were tried.
+    /// How many changes were attempted on sets that the test has marked as refused.
     refused: usize,
     /// The calls that a real provider would receive.
     called: Vec<(&'static str, Instant)>,
@@ -94,7 +94,7 @@ pub struct Twin {
     caps: Mutex<Caps>,
     /// Lower TTLs are raised to this, in seconds.
     pub min_ttl: u32,
-    /// Record sets on one page.
+    /// The number of record sets per page.
     pub page_size: usize,
     state: Mutex<State>,
     changes: watch::Sender<u64>,
@@ -103,13 +103,13 @@ pub struct Twin {
 }
 
 impl Twin {
-    /// An empty zone, on pages of three sets, at a provider that supports everything but atomic changes of
+    /// An in-memory provider with one empty zone and three sets per page. It supports everything but atomic changes of
     /// a zone.
     pub fn new(zone: &ZoneName) -> Arc<Self> {
         Self::of(vec![zone.clone()], 3)
     }
 
-    /// The same with these zones, and this many sets on a page.
+    /// An in-memory provider with these empty zones, and `page_size` sets per page.
     pub fn of(zones: Vec<ZoneName>, page_size: usize) -> Arc<Self> {
         let types = ["A", "AAAA", "CNAME", "MX", "NS", "SRV", "TXT", "CAA"];
         let caps = Caps {
@@ -139,17 +139,17 @@ impl Twin {
         })
     }
 
-    /// Changes its capabilities.
+    /// Changes the provider's capabilities.
     pub fn set_caps(&self, change: impl FnOnce(&mut Caps)) {
         change(&mut self.caps.lock());
     }
 
-    /// Writes a set, as somebody else would.
+    /// Writes a set directly, as a change outside of Portolan would.
     pub fn put(&self, set: RecordSet) {
         self.state.lock().put(set);
     }
 
-    /// Deletes a set, as somebody else would.
+    /// Deletes a set directly, as a change outside of Portolan would.
     pub fn remove(&self, key: &RecordKey) {
         self.state.lock().sets.remove(key);
     }
@@ -184,7 +184,8 @@ impl Twin {
         self.state.lock().read_calls.clone()
     }
 
-    /// Which calls came, and when; `describe` and `validate` ask no provider and are left out.
+    /// The calls received, with their times. `describe` and `validate` are left out, because they send no request at a
+    /// real provider.
     pub fn called(&self) -> Vec<(&'static str, Instant)> {
         self.state.lock().called.clone()
     }
@@ -204,7 +205,7 @@ impl Twin {
         self.state.lock().outage = Some(error);
     }
 
-    /// Gives the fault to the next call of `apply` that has none yet.
+    /// Queues a fault. Each call of `apply` takes the next one from the queue.
     pub fn fail_apply(&self, fault: ApplyFault) {
         self.state.lock().apply_faults.push_back(fault);
     }
@@ -221,7 +222,7 @@ impl Twin {
         self.state.lock().bad.insert(key.clone(), error);
     }
 
-    /// Gives this false answer from now on.
+    /// Makes the provider give this kind of false answer until it is healed.
     pub fn lie(&self, lie: Lie) {
         self.state.lock().lie = Some(lie);
     }
@@ -241,7 +242,7 @@ impl Twin {
         self.state.lock().account.clone()
     }
 
-    /// Lets nobody connect while its plugin is being compiled.
+    /// Simulates the compilation of the plugin, during which bindings cannot be connected.
     pub fn set_compiling(&self, is_compiling: bool) {
         self.state.lock().is_compiling = is_compiling;
         self.tick();
@@ -252,7 +253,7 @@ impl Twin {
         self.changes.send_modify(|tick| *tick += 1);
     }
 
-    /// The first step of every call that is about a zone.
+    /// Logs a call about a zone, and fails during an outage or if the zone does not exist.
     fn hear(
         &self,
         call: &'static str,
@@ -471,7 +472,7 @@ fn unsupported(key: &RecordKey) -> ProviderError {
     ProviderError::Unsupported(Message::verbatim(format!("no {} records", key.rtype)))
 }
 
-/// The same name in another zone.
+/// Moves a name into another zone, by appending `elsewhere.test`.
 fn elsewhere(name: &DomainName) -> Result<DomainName, ProviderError> {
     DomainName::parse(&format!("{name}.elsewhere.test")).map_err(|it| ProviderError::Invalid(it.0))
 }

@@ -5,7 +5,8 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::de::{Deserialize, Deserializer, Error, Unexpected, Visitor};
 
-/// Its schema names only the plain form.
+/// A whole number that may also be given as a string or in scientific notation. The schema shows only the plain
+/// integer.
 #[derive(JsonSchema)]
 #[schemars(transparent, inline)]
 pub struct WholeNumber(pub(crate) i64);

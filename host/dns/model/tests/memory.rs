@@ -1,5 +1,5 @@
-//! A list without end takes no more memory than its limit says. The measure is the peak of the whole process, so this
-//! test has a program of its own.
+//! Tests that reading an endless list stays within the memory limit. It measures the peak of the whole process, so it
+//! is a separate test binary.
 
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail like tests")]
@@ -15,7 +15,8 @@ use portolan_dns::{
 
 const PAGE: usize = 2_000;
 
-/// Lists the smallest records, each under a name of its own: they take the most beyond their texts.
+/// A DNS service that lists tiny records, each under its own name. These have the most memory overhead relative to
+/// their size.
 struct Pages(usize);
 
 #[async_trait]
@@ -84,7 +85,7 @@ async fn a_read_stays_within_its_memory_whether_or_not_its_list_ends() {
     let taken = peak_mib() - before;
     assert!(taken <= 256, "a list without end took {taken} MiB");
 
-    // One that is almost as long is turned into record sets, which takes more.
+    // A list just under the limit is also converted into record sets, which takes more memory.
     assert_eq!(read(125).await.unwrap().sets.len(), 250_000);
     let taken = peak_mib() - before;
     assert!(taken <= 256, "the longest list took {taken} MiB");

@@ -15,7 +15,7 @@ const MAX_CHAIN: usize = 8;
 
 /// A client's question.
 pub(crate) struct Question<'a> {
-    /// In the client's spelling.
+    /// The queried name, in the client's spelling.
     pub(crate) name: &'a Name,
     pub(crate) rtype: RecordType,
     /// The line of the client.
@@ -45,10 +45,10 @@ pub(crate) struct Answer {
     pub(crate) additionals: Vec<Record>,
     /// Whether clients on other lines may get a different answer.
     pub(crate) differs_by_line: bool,
-    /// Whether the dice have selected a value.
+    /// Whether a weighted value was selected at random.
     pub(crate) is_random: bool,
-    /// The name under which similar answers are counted, if it is not the requested name. There can
-    /// be any number of names below a wildcard or a delegation, and of names that do not exist.
+    /// The name under which rate limiting counts this answer, if not the requested name. Any number of names can lie
+    /// below a wildcard or a delegation, or not exist, so these are counted together.
     pub(crate) source: Option<LowerName>,
 }
 
@@ -109,7 +109,7 @@ impl Search<'_> {
             };
             passed.push(name);
             name = LowerName::new(&target);
-            // Stop at a loop: a second round adds nothing.
+            // Stop at a CNAME loop, or when the target is outside of this zone.
             if passed.contains(&name) || !self.is_in_this_zone(&name) {
                 break;
             }
@@ -124,8 +124,7 @@ impl Search<'_> {
         authority.is_some_and(|(_, apex)| apex.origin == self.apex.origin)
     }
 
-    /// Records the source of the answer, if it concerns the requested name and not the target of a
-    /// CNAME.
+    /// Sets the name under which rate limiting counts the answer, unless the lookup has already followed a CNAME.
     fn comes_from(&mut self, source: &LowerName) {
         if self.answer.answers.is_empty() {
             self.answer.source = Some(source.clone());
@@ -185,8 +184,9 @@ impl Search<'_> {
         true
     }
 
-    /// Whether a name server has an address, as far as this zone decides that. Resolvers prefer the zone's NS records to
-    /// those of its parent, and some give up if they lead nowhere. Without any, they stay with the parent's.
+    /// Whether a name server has an address, or lies outside of this zone. NS records that lead nowhere are left out,
+    /// because resolvers prefer the zone's NS records to the parent's and some would give up. If none is left,
+    /// resolvers keep using the parent's.
     fn can_be_found(&self, server: &RData) -> bool {
         let RData::NS(host) = server else { return true };
         let host = LowerName::new(&host.0);

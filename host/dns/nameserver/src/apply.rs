@@ -1,4 +1,4 @@
-//! Decides the result of changes, one after another, against the record sets in the store. Pure.
+//! Applies changes to the embedded server's record sets, one after another, and decides the outcome of each. Pure.
 
 use std::collections::BTreeMap;
 
@@ -21,11 +21,11 @@ const MAX_SET_BYTES: usize = 60_000;
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct StoredSet {
     pub(crate) data: RecordData,
-    /// None if the current transaction writes it.
+    /// The revision that last wrote the set; `None` if the current transaction writes it.
     pub(crate) modified: Option<Revision>,
 }
 
-/// The record sets that a transaction changes, and those that exclude one of them.
+/// The record sets that a transaction changes, and those that could conflict with them.
 pub(crate) type Sets = BTreeMap<RecordKey, StoredSet>;
 
 /// The handle of one version of a record set: the revision that wrote it.
@@ -83,7 +83,7 @@ pub(crate) fn clash(one: &RecordKey, other: &RecordKey) -> bool {
         && (one.rtype.is("CNAME") || other.rtype.is("CNAME"))
 }
 
-/// How a record set will read back, or why it cannot be written.
+/// A record set in the form in which the embedded server stores it, or why it cannot be written.
 pub(crate) fn normal(zone: &ZoneName, set: &RecordSet) -> Result<RecordSet, ProviderError> {
     check_key(zone, &set.key)?;
     let mut normal = set.clone();
@@ -93,7 +93,7 @@ pub(crate) fn normal(zone: &ZoneName, set: &RecordSet) -> Result<RecordSet, Prov
     }
     normal.data.values.sort();
     check_values(&normal).map_err(|reason| invalid(&set.key, reason))?;
-    // The server stores neither of these.
+    // The embedded server stores neither comments nor extras.
     normal.comment = None;
     normal.extras = String::new();
     Ok(normal)
@@ -173,7 +173,8 @@ fn check_values(set: &RecordSet) -> Result<(), Message> {
     }
 }
 
-/// The set's records. Compression reduces every owner name but the first to almost nothing.
+/// The set's records, for measuring their size in a message. Their owner name is the root, because compression reduces
+/// every owner name but the first to almost nothing.
 fn records(set: &RecordSet) -> Result<Vec<Record>, Message> {
     let record = |content: &str| {
         let data = wire::rdata(&set.key.rtype, content).map_err(Message::verbatim)?;

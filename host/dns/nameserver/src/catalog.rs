@@ -17,11 +17,11 @@ use crate::signing::SignedZone;
 use crate::wire;
 use crate::zone::{Apex, Zone};
 
-/// The zones at one moment. Clones share their unchanged parts.
+/// All zones at one revision of the store. Clones share their unchanged parts.
 #[derive(Clone, Default)]
 pub(crate) struct Catalog {
     zones: HashMap<LowerName, Zone>,
-    /// Why documents are not served, by their keys.
+    /// The documents that cannot be served, by key, each with the reason.
     unusable: OrdMap<Key, String>,
 }
 
@@ -42,8 +42,8 @@ impl Catalog {
         self.zones.values().flat_map(Zone::nodes)
     }
 
-    /// Applies the current state of one document; none if it was deleted. A document that cannot be
-    /// used changes nothing, and the previous version is still served.
+    /// Updates the catalog with one document from the store; `record` is `None` if it was deleted. A document that
+    /// cannot be used changes nothing, and its previous version is still served.
     pub(crate) fn take(&mut self, key: &Key, record: Option<&Record>) -> Result<(), Unusable> {
         let taken = self.try_take(key, record);
         match &taken {
@@ -53,7 +53,7 @@ impl Catalog {
         taken
     }
 
-    /// Why some documents are not served, each after the name of its zone.
+    /// The zone name and the reason for each document that cannot be served.
     pub(crate) fn faults(&self) -> impl Iterator<Item = (Cow<'_, str>, &str)> {
         let faults = self.unusable.iter();
         faults.map(|(key, why)| (from_key_part(key.split('/').nth(1).unwrap_or(key)), why.as_str()))

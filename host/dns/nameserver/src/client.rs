@@ -42,7 +42,7 @@ impl Client {
     /// query had no such option. `scope` is 0 if the answer is valid for everyone.
     pub(crate) fn echo(&self, scope: u8) -> Option<EdnsOption> {
         let mut subnet = self.subnet?;
-        // An IPv4 network in IPv6 notation has 96 more bits in front.
+        // An IPv4-mapped IPv6 address has 96 more bits in front, which the scope must include.
         let before = match subnet.addr() {
             address @ IpAddr::V6(_) if address.to_canonical().is_ipv4() => 96,
             _ => 0,

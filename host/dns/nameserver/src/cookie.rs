@@ -13,10 +13,10 @@ pub(crate) const COOKIE: u16 = 10;
 const VERSION: [u8; 4] = [1, 0, 0, 0];
 /// A cookie is valid for an hour, and may come from a member whose clock is five minutes ahead (RFC 9018 §4.3).
 const VALID_AGES: std::ops::RangeInclusive<i32> = -300..=3_600;
-/// From this age on, the client gets a new one. Seconds.
+/// The age in seconds from which a client's server cookie is replaced with a new one.
 const RENEWED_AT: i32 = 1_800;
 
-/// The data of the option in a query: the client's cookie, and perhaps a server's.
+/// The cookie option of a query: the client cookie, and optionally a server cookie.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct CookieOption<'a> {
     client: &'a [u8; 8],
@@ -24,7 +24,7 @@ pub(crate) struct CookieOption<'a> {
 }
 
 impl<'a> CookieOption<'a> {
-    /// None if it is malformed: the response is then FORMERR (RFC 7873 §5.2.2).
+    /// Parses the cookie option. `None` if it is malformed: the response is then FORMERR (RFC 7873 §5.2.2).
     pub(crate) fn read(data: &'a [u8]) -> Option<Self> {
         let (client, server) = data.split_first_chunk()?;
         matches!(server.len(), 0 | 8..=32).then_some(Self { client, server })
@@ -35,7 +35,7 @@ impl<'a> CookieOption<'a> {
     }
 }
 
-/// What the server makes of a query's cookie.
+/// The result of checking a query's DNS cookie.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Cookie {
     /// The data of the option in the response.
@@ -44,12 +44,14 @@ pub(crate) struct Cookie {
     pub(crate) is_valid: bool,
 }
 
-/// The secrets of cookies. The first makes them. During a rotation of the cluster key, the others are accepted too.
+/// The secrets for DNS cookies. New cookies use the first. The others are also accepted, during a rotation of the
+/// cluster key.
 #[derive(Default)]
 pub(crate) struct Cookies(Vec<[u8; 16]>);
 
 impl Cookies {
-    /// The same secrets on all members, so that a client may ask any of them, also behind one anycast address.
+    /// Derives the secrets from the cluster key. All members get the same ones, so a client may ask any member, also
+    /// behind one anycast address.
     pub(crate) fn derive(cluster: &ClusterKey) -> Self {
         let secret = |id| {
             let derived = cluster.only(&[id])?.sign("nameserver/cookies", &[]);
@@ -58,7 +60,8 @@ impl Cookies {
         Self(cluster.ids().into_iter().filter_map(secret).collect())
     }
 
-    /// None if there is no secret. `now` is in seconds since 1970.
+    /// Verifies a query's cookie, and returns the cookie for the response. `None` if there is no secret. `now` is in
+    /// seconds since 1970.
     pub(crate) fn answer(
         &self,
         option: CookieOption<'_>,
@@ -74,7 +77,7 @@ impl Cookies {
         {
             data[8..].copy_from_slice(option.server);
             let age = now.wrapping_sub(u32::from_be_bytes([a, b, c, d])).cast_signed();
-            // As numbers, the two are compared in one step, whose time tells nothing about their octets.
+            // Compare the hashes as integers, which takes constant time.
             let has_made = |secret| hash(secret, &data, source) == given;
             let maker = self.0.iter().position(has_made);
             is_valid = maker.is_some() && VALID_AGES.contains(&age);
@@ -90,7 +93,7 @@ impl Cookies {
     }
 }
 
-/// The hash that ends a cookie: of all before it, and the client's address (RFC 9018 §4.4).
+/// The hash at the end of a server cookie. It covers the preceding octets and the client's address (RFC 9018 §4.4).
 fn hash(secret: &[u8; 16], data: &[u8; 24], source: IpAddr) -> u64 {
     let mut hasher = SipHasher24::new_with_key(secret);
     hasher.write(&data[..16]);
@@ -112,7 +115,7 @@ mod tests {
         cookies.answer(option, source.parse().unwrap(), now).unwrap()
     }
 
-    /// The first two exchanges are those of RFC 9018, appendix A.
+    /// The first two exchanges in this test are the examples of RFC 9018, appendix A.
     #[test]
     fn a_cookie_is_valid_for_its_client_for_an_hour() {
         let cookies = Cookies(vec![0xe5e9_73e5_a6b2_a43f_48e7_dc84_9e37_bfcf_u128.to_be_bytes()]);

@@ -30,7 +30,7 @@ const SETS: &str = "local-set/";
 pub(crate) struct ZoneDocument {
     /// Increases with every change of the zone.
     pub(crate) serial: Serial,
-    /// From the binding's settings.
+    /// The contents of the zone's SOA and NS records, from the binding's settings.
     pub(crate) authority: Authority,
 }
 
@@ -53,10 +53,10 @@ pub(crate) struct Authority {
     pub(crate) ttl: u32,
 }
 
-/// A record set. Its record key is part of the document's key.
+/// A stored record set. Its name, type, line and set ID are in the document's key.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SetDocument {
-    /// Seconds.
+    /// The TTL in seconds.
     pub(crate) ttl: u32,
     /// The values in canonical form.
     pub(crate) values: Vec<RecordValue>,
@@ -114,8 +114,8 @@ pub(crate) fn set_of(key: &str) -> Option<(ZoneName, RecordKey)> {
     Some((zone, set_near(key, None)?))
 }
 
-/// The record set that a key of a [`SetDocument`] names. If it is at the name `near`, it shares
-/// that name, which costs less than parsing it again.
+/// Parses the record key out of the store key of a [`SetDocument`]. If its name equals `near`, that name is cloned,
+/// which is cheaper than parsing it again.
 pub(crate) fn set_near(key: &str, near: Option<&DomainName>) -> Option<RecordKey> {
     let parts = key.strip_prefix(SETS)?.split('/').map(from_key_part);
     let mut parts = parts.skip(1);
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_names_its_set_whatever_its_parts_hold() {
+    fn set_key_round_trips_whatever_its_parts_contain() {
         let zone = ZoneName::parse("0/25.2.0.192.in-addr.arpa").unwrap();
         let sets = [("default", ""), ("a/b", "x/y%2Fz"), ("10=0", "%/ é")];
         for (line, set_id) in sets {

@@ -1,6 +1,7 @@
-//! The lines that the members' lines files name.
+//! Collects the line codes that the lines files of all members define.
 //!
-//! Each member has a file of its own, or none, and any member may be asked to accept a record on one of these lines.
+//! Each member has its own lines file, or none. Any member may be asked to accept a record on a line that only another
+//! member's file defines.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,19 +16,19 @@ use tokio::sync::watch;
 use crate::lines_file::{LinesFiles, Source};
 
 const TOPIC: &str = "nameserver/lines";
-/// Enough for the round trip to another city.
+/// How long to wait for another member's list of lines: enough for the round trip to another city.
 const WITHIN: Duration = Duration::from_secs(2);
 
-/// This member's lines files, and the way to those of the others.
+/// This member's lines files, and access to the line codes of the other members.
 #[derive(Clone, Default)]
 pub(crate) struct FileLines {
     files: Arc<[Source]>,
-    /// The imported data, which all members share.
+    /// The imported table of networks and their lines, which all members share.
     pub(crate) imported: Option<watch::Receiver<Arc<LineTable>>>,
 }
 
 impl FileLines {
-    /// Has the member tell the others which lines these files name.
+    /// Registers a handler that tells other members which lines this member's files define.
     pub(crate) fn share(member: &Member, files: Vec<Source>) -> Self {
         let lines = Self { files: files.into(), imported: None };
         let shared = lines.clone();
@@ -38,7 +39,7 @@ impl FileLines {
         lines
     }
 
-    /// The lines in the files of all members that answer, those of the imported data, and the lines around them.
+    /// The lines in the files of all members that answer and in the imported table, with all their parent lines.
     pub(crate) async fn all(&self, member: &Member) -> BTreeSet<LineCode> {
         let others = member.addresses().into_keys();
         let asked = others.filter(|id| *id != member.id()).map(|id| async move {
@@ -53,7 +54,8 @@ impl FileLines {
         lines.iter().flat_map(LineCode::lineage).collect()
     }
 
-    /// The files are read anew, so that a line counts as soon as it is written there. The server reports their faults.
+    /// The lines in this member's files. The files are read on every call, so a line counts as soon as it is written
+    /// there. Errors in them are left to the DNS server to report.
     async fn own(self) -> BTreeSet<LineCode> {
         if self.files.is_empty() {
             return BTreeSet::new();

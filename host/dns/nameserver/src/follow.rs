@@ -65,8 +65,8 @@ async fn take_changes(watch: &mut Watch, catalogs: &Catalogs, meter: &Meter) -> 
         };
         let mut catalog = Catalog::clone(&catalogs.borrow());
         let mut revision = None;
-        // All waiting events together make one new catalog. Events of one transaction arrive
-        // together, so no catalog shows part of a transaction.
+        // Applies all waiting events, and publishes a catalog only between revisions. The events of one transaction
+        // arrive together, so no catalog shows part of a transaction.
         while let Some(event) = next {
             if revision.is_some_and(|revision| revision != event.revision) {
                 catalogs.send_replace(Arc::new(catalog.clone()));
@@ -75,7 +75,7 @@ async fn take_changes(watch: &mut Watch, catalogs: &Catalogs, meter: &Meter) -> 
             take(&mut catalog, &event, meter);
             next = match watch.next().now_or_never() {
                 Some(Ok(event)) => Some(event),
-                // The next call returns the error again.
+                // A watch error can be ignored here, because the next call returns it again.
                 Some(Err(_)) | None => None,
             };
         }

@@ -1,4 +1,4 @@
-//! The way from a packet to its response, and from a lines file to its lists, without sockets or files.
+//! Entry points for fuzzing, without sockets or files: answering a packet, and parsing a lines file.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -53,7 +53,8 @@ pub fn answer(packet: &[u8], longest: u16) -> Option<Vec<u8>> {
     }
 }
 
-/// Reads a lines file. None if it has a fault; otherwise whether the sample client of each line is on that line.
+/// Parses a lines file. `None` if it has an error; otherwise whether a sample client of each line is located on that
+/// line.
 pub fn lines(text: &str) -> Option<bool> {
     let list = LineList::parse(text, None);
     let lines = Lines::new(&list.entries);

@@ -7,14 +7,14 @@
 //! * `local`, `providers`, `settings`: the provider. `apply` decides the result of a change (pure).
 //! * `documents`, `serial`: the data in the store.
 //! * `follow` → `catalog`, `zone`, `node`, `name_key`: the zones in memory, as a series of immutable catalogs.
-//! * `lines_file` → `lines`, `client`: identify the client and its line. `lines_view`: what others see
-//!   of that. `file_lines`: the lines of all members.
+//! * `lines_file` → `lines`, `client`: identify the client and its line. `lines_view`: read access to that mapping for
+//!   other crates. `file_lines`: the lines of all members.
 //! * `answer` → `respond` → `serve`: from the question to the packet (the first two pure).
-//! * `usual` → `prepared`: the short way for most queries over UDP. `rotation`: the order of addresses.
-//! * `listen`: the sockets. `nameserver`: the tasks; `shared`: the state that they share.
+//! * `usual` → `prepared`: the fast path for most queries over UDP. `rotation`: the order of addresses.
+//! * `listen`: the sockets. `nameserver`: the tasks. `shared`: the state that the tasks share.
 //! * `signing`: DNSSEC. `cookie`: DNS cookies. `server_keys`: the secrets of both.
 //! * `limiter`: response rate limiting. `transfer`, `notify`: support for secondaries.
-//! * `transfer_keys`: the keys of secondaries. `tsig`: requests that are signed with them.
+//! * `transfer_keys`: the TSIG keys of secondaries. `tsig`: requests that are signed with them.
 
 #![forbid(unsafe_code)]
 

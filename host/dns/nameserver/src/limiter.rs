@@ -20,11 +20,11 @@ use crate::options::RateOptions;
 const BUCKETS: usize = 1 << 16;
 const SECOND_US: u64 = 1_000_000;
 
-/// What to do with an answer.
+/// The rate limiter's decision on an answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Send,
-    /// Send it truncated, so that a real client retries over TCP.
+    /// Send the answer truncated, so that a real client retries over TCP.
     Truncate,
     Drop,
 }
@@ -112,7 +112,7 @@ mod tests {
         Limiter::new(options)
     }
 
-    /// The verdicts on a number of similar answers at one moment.
+    /// Asks for `times` similar answers at one moment. Returns how many were sent, truncated and dropped.
     fn ask(limiter: &Limiter, times: usize, client: &str, at_us: u64) -> [usize; 3] {
         let name = LowerName::default();
         let mut counts = [0; 3];
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn other_networks_and_other_answers_have_their_own() {
+    fn other_networks_and_other_answers_have_their_own_limit() {
         let limiter = limiter(|_| {});
         assert_eq!(ask(&limiter, 20, "192.0.2.1", 0)[0], 10);
         assert_eq!(ask(&limiter, 10, "198.51.100.1", 0)[0], 10);
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn it_can_be_off_exempt_or_silent() {
+    fn limiter_can_be_off_exempt_a_network_or_drop_without_truncating() {
         assert_eq!(ask(&limiter(|it| it.answers_per_second = 0), 99, "::1", 0)[0], 99);
         let exempt = limiter(|it| it.exempt = vec!["127.0.0.0/8".parse().unwrap()]);
         assert_eq!(ask(&exempt, 99, "127.0.0.1", 0)[0], 99);

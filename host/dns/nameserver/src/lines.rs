@@ -1,6 +1,6 @@
-//! Finds the line of a client: in the member's lines files, and else in the group's imported line data.
+//! Finds the line of a client: in the member's lines files, or else in the group's imported line data.
 //!
-//! In the files the longest matching prefix wins, and a network that is listed on several lines is on the first.
+//! In the lines files the longest matching prefix wins. A network that is listed on several lines belongs to the first.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use portolan_networks::{
 };
 use portolan_types::{Message, message};
 
-/// The current lists.
+/// The current mapping from client networks to lines: the member's lines files, and the imported data.
 #[derive(Debug)]
 pub(crate) struct Lines {
     files: Arc<FromFiles>,
@@ -24,33 +24,33 @@ pub(crate) struct Lines {
 #[derive(Debug)]
 struct FromFiles {
     table: LineTable,
-    /// The networks that are listed on several lines: the line that counts, and another.
+    /// The networks that are listed on several lines, each with the line that wins and one of the others.
     clashes: BTreeMap<IpNet, (LineCode, LineCode)>,
 }
 
-/// The result of a lookup.
+/// The result of looking up a client's line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Located<'a> {
     /// The client's line.
     pub(crate) line: &'a LineCode,
-    /// The address that has decided on it.
+    /// The address that determined the line: the client's, or its resolver's.
     pub(crate) by: IpAddr,
     /// All addresses that share this many leading bits with the client are on the same line.
     pub(crate) scope: u8,
 }
 
 impl Default for Lines {
-    /// Everyone is on the line `default`.
+    /// An empty mapping, in which every client is on the line `default`.
     fn default() -> Self {
         Self::new([])
     }
 }
 
 impl Lines {
-    /// The lists of files, without imported data.
+    /// Builds the mapping from the entries of lines files, without imported data.
     pub(crate) fn new<'a>(entries: impl IntoIterator<Item = &'a ListEntry>) -> Self {
         let mut entries: Vec<&ListEntry> = entries.into_iter().collect();
-        // Each network comes before those within it. Equal ones stay in their order.
+        // Sort each network before the networks within it. Equal networks keep their order in the files.
         entries.sort_by_key(|(_, network)| (network.network(), network.prefix_len()));
         let mut clashes = BTreeMap::new();
         entries.dedup_by(|(other, again), (line, network)| {
@@ -68,7 +68,7 @@ impl Lines {
         }
     }
 
-    /// The same files with other imported data.
+    /// A copy with the same lines files and different imported data.
     pub(crate) fn with_imported(&self, imported: Arc<LineTable>) -> Self {
         Self { files: Arc::clone(&self.files), imported, default: self.default.clone() }
     }
@@ -89,8 +89,8 @@ impl Lines {
         Located { line: line.unwrap_or(&self.default), by: client, scope }
     }
 
-    /// The line of a client that asks through a resolver. A private address that is on no line says nothing about
-    /// where the client is, so the resolver's counts (RFC 7871 §11.3).
+    /// The line of a client that asks through a resolver. A private client address that is on no line says nothing
+    /// about where the client is, so the resolver's address is used instead (RFC 7871 §11.3).
     pub(crate) fn locate_behind(&self, client: IpAddr, resolver: IpAddr) -> Located<'_> {
         let located = self.locate(client);
         match private_prefix(client) {
@@ -106,7 +106,7 @@ impl Lines {
         self.files.table.lines().chain(self.imported.lines())
     }
 
-    /// For each of them and for `default`, a client that is on it whichever resolver it asks.
+    /// A sample client address for each line and for `default`, which is on that line whichever resolver it uses.
     pub(crate) fn clients(&self) -> BTreeMap<LineCode, IpAddr> {
         let files = &self.files.table;
         let mut clients = self.imported.clients(|client| files.locate(client).0.is_none());
@@ -119,7 +119,7 @@ impl Lines {
         clients
     }
 
-    /// A sentence on the networks that are listed on several lines, if there are any.
+    /// A warning about the networks that are listed on several lines, if there are any.
     pub(crate) fn clashes(&self) -> Option<Message> {
         let (network, (line, other)) = self.files.clashes.first_key_value()?;
         Some(message!(
@@ -130,7 +130,7 @@ impl Lines {
         ))
     }
 
-    /// The number of ranges that the files make.
+    /// The number of address ranges in the table built from the lines files.
     pub(crate) fn len(&self) -> usize {
         self.files.table.range_count()
     }
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_private_client_on_no_line_is_where_its_resolver_is() {
+    fn private_client_on_no_line_gets_the_line_of_its_resolver() {
         let lines =
             Lines::parse("CT 203.0.113.0/24\nOFFICE 10.1.0.0/16\nCU 2001:db8::/32").unwrap();
         let behind_ct = |client: IpAddr| {
@@ -235,7 +235,7 @@ mod tests {
             networks in prop::collection::vec((any::<u8>(), 0u8..=8, 0usize..3), 0..12),
             client in any::<u8>(),
         ) {
-            // Networks that differ in the last octet. If one appears twice, its first line counts.
+            // The test networks differ only in the last octet. If a network appears twice, its first line wins.
             let mut list: Vec<(u8, u8, &str)> = Vec::new();
             for (octet, length, line) in networks {
                 let base = octet & u8::MAX.checked_shl(8 - u32::from(length)).unwrap_or(0);

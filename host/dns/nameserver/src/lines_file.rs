@@ -1,8 +1,7 @@
-//! The files of networks: read at start, and again whenever they change.
+//! The lines files, which assign networks to lines. They are read at startup, and again whenever they change.
 //!
-//! A file that is missing, empty or wrong in any row may be a download that broke off, so it changes nothing: its
-//! last good list stays in force, also after a restart. Only a file that never was good counts with the rows that
-//! can be read.
+//! A file that is missing, empty or has an invalid row may be an interrupted download, so it changes nothing: its last
+//! good list stays in force, also after a restart. Only if a file has never been good are its readable rows used.
 
 use std::cmp::Reverse;
 use std::fs::{self, File};
@@ -23,20 +22,20 @@ use tokio_util::sync::CancellationToken;
 
 use crate::lines::Lines;
 
-/// How often the files are checked. A check reads only their metadata, so it costs little.
-/// Unlike notifications, it works on every file system and with every way of replacing a file.
+/// How often the lines files are polled for changes. A poll reads only their metadata, so it is cheap. Unlike file
+/// system notifications, it works on every file system and with every way of replacing a file.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// The last good lists, in the data directory.
+/// The file in the data directory that stores the last good version of each lines file.
 const LAST_GOOD: &str = "last-good-lines.json";
 
-/// A file, with its line if it is the file of one line.
+/// The path of a lines file, with a line code if the file lists the networks of only that line.
 pub(crate) type Source = (PathBuf, Option<LineCode>);
 
-/// Distinguishes versions of a file: its inode, its size, and when its content or its rights changed.
+/// Distinguishes versions of a file: its inode, its size, and when its content or permissions last changed.
 type Stamp = (u64, u64, i64, i64);
 
-/// The current lists and their files.
+/// The lines files, and the current mapping from networks to lines that is built from them.
 pub(crate) struct LinesFiles {
     files: Mutex<Files>,
     lines: RwLock<Arc<Lines>>,
@@ -52,17 +51,17 @@ struct Files {
 
 struct Followed {
     source: Source,
-    /// The version that was read.
+    /// Identifies the version of the file that was last read.
     stamp: Option<Stamp>,
     entries: Vec<ListEntry>,
-    /// Whether the entries are those of a good version.
+    /// Whether the entries come from a version of the file that had no errors.
     is_good: bool,
     fault: Option<Message>,
 }
 
 impl LinesFiles {
-    /// Reads the files. Without any, every client is on the line `default`. `data` is where the last good lists
-    /// are kept.
+    /// Reads the lines files. Without any, every client is on the line `default`. `data` is the directory for the last
+    /// good lists.
     pub(crate) fn open(sources: Vec<Source>, data: Option<&Path>) -> Self {
         let mut files = Files {
             all: sources.into_iter().map(Followed::new).collect(),
@@ -79,17 +78,17 @@ impl LinesFiles {
         }
     }
 
-    /// The current lists.
+    /// The current mapping from networks to lines.
     pub(crate) fn current(&self) -> Arc<Lines> {
         Arc::clone(&self.lines.read())
     }
 
-    /// What is wrong with the files, and what clients get meanwhile.
+    /// The errors in the lines files, each with what clients get meanwhile.
     pub(crate) fn faults(&self) -> Vec<Message> {
         self.faults.read().clone()
     }
 
-    /// The networks of the files that have an address. The first decides.
+    /// The networks in the lines files that contain `address`, the most specific first. The first one decides the line.
     pub(crate) fn matches(&self, address: IpAddr) -> Vec<LineMatch> {
         let files = self.files.lock();
         let mut found = Vec::new();
@@ -107,7 +106,7 @@ impl LinesFiles {
         found.collect()
     }
 
-    /// Gives the addresses that no file lists the lines of this table. Call it before [`Self::follow`].
+    /// Uses the imported table for addresses that no lines file lists. Call it before [`Self::follow`].
     pub(crate) fn fall_back_to(&self, mut imported: watch::Receiver<Arc<LineTable>>) {
         self.take_in(&mut imported);
         *self.imported.lock() = Some(imported);
@@ -169,7 +168,7 @@ impl LinesFiles {
 }
 
 impl Files {
-    /// Reads the files that have changed. Returns whether a list has.
+    /// Reads the files that have changed. Returns whether any list of networks has changed.
     fn refresh(&mut self) -> bool {
         let changed = self.all.iter_mut().map(Followed::refresh);
         changed.filter(|changed| *changed).count() > 0
@@ -204,7 +203,7 @@ impl Files {
         faults.collect()
     }
 
-    /// Gives each bad file the list that it had before the restart.
+    /// Gives each file that has errors its last good list, as saved before the restart.
     fn restore(&mut self) {
         let path = self.last_good.as_ref();
         let path = path.filter(|_| self.all.iter().any(|file| !file.is_good));
@@ -237,7 +236,7 @@ impl Followed {
         Self { source, stamp: None, entries: Vec::new(), is_good: false, fault: None }
     }
 
-    /// Reads the file if it has changed. Returns whether the list has.
+    /// Reads the file if it has changed. Returns whether its list of networks has changed.
     fn refresh(&mut self) -> bool {
         let (path, line) = &self.source;
         let stamp = fs::metadata(path).ok();
@@ -249,7 +248,7 @@ impl Followed {
         let list = match portolan_types::text::read(path, Kind::Lines) {
             Ok(text) => LineList::parse(&text, line.as_ref()),
             Err(error) => {
-                // An error of the machine may pass without a change of the file.
+                // Read the file again next time, because an I/O error may go away without a change of the file.
                 let kind = error.kind();
                 if !matches!(kind, ErrorKind::InvalidData | ErrorKind::FileTooLarge) {
                     self.stamp = None;

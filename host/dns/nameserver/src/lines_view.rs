@@ -1,4 +1,4 @@
-//! The lines of clients, as others see them: the status, `config check`, and whoever verifies answers.
+//! Read access to the mapping from clients to lines, for the status, `config check`, and the verification of answers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -20,40 +20,42 @@ const NAMED: usize = 20;
 /// What is wrong with the lines files.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LinesReport {
-    /// Files that cannot be used, and what their clients get meanwhile.
+    /// The lines files that cannot be used, each with what its clients get meanwhile.
     pub faults: Vec<Message>,
-    /// What is in force, but may not be meant.
+    /// Warnings about entries that are in force, but may be mistakes.
     pub warnings: Vec<Message>,
 }
 
-/// The lists of a running server. Cheap to clone.
+/// Read access to a running server's mapping from networks to lines. Cheap to clone.
 #[derive(Clone)]
 pub struct LinesView(pub(crate) Arc<Shared>);
 
 impl LinesView {
-    /// For each line with networks, `default` included, an address that is on it when it is sent as a client subnet
-    /// of full length.
+    /// A sample address for each line that has networks, including `default`. A query with this address as a
+    /// full-length client subnet is answered for that line.
     pub fn clients(&self) -> BTreeMap<LineCode, IpAddr> {
         self.0.lines.current().clients()
     }
 
-    /// Has the server look up the clients that its files do not list in imported data. Call it before the server runs.
+    /// Makes the server look up clients in the imported data if its lines files do not list them. Call it before the
+    /// server runs.
     pub fn fall_back_to(&self, imported: watch::Receiver<Arc<LineTable>>) {
         self.0.lines.fall_back_to(imported);
     }
 
-    /// The networks in the lines files that have an address. The first decides. It blocks while a file is read.
+    /// The networks in the lines files that contain `address`. The first one decides the line. Blocks while a file is
+    /// being read.
     pub fn matches(&self, address: IpAddr) -> Vec<LineMatch> {
         self.0.lines.matches(address)
     }
 
-    /// The zones that are not served as they are stored, each with one reason.
+    /// The zones with a stored document that cannot be served, each with one reason.
     pub fn unserved(&self) -> BTreeMap<String, String> {
         let catalog = Arc::clone(&self.0.catalogs.borrow());
         catalog.faults().map(|(zone, why)| (zone.into_owned(), why.to_owned())).collect()
     }
 
-    /// What is wrong now.
+    /// The current errors and warnings about the lines files.
     pub fn report(&self) -> LinesReport {
         let catalog = Arc::clone(&self.0.catalogs.borrow());
         let mut unused = own_lines(&self.0.lines.current());
@@ -77,7 +79,7 @@ impl LinesView {
 }
 
 impl LinesReport {
-    /// Reads the files that the options name, as a server would that has never seen them.
+    /// Checks the lines files that the options name, as a new server without last good lists would read them.
     pub fn check(options: &Options) -> Self {
         let files = match options.lines_files() {
             Ok(sources) => LinesFiles::open(sources, None),

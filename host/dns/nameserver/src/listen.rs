@@ -14,7 +14,7 @@ use crate::StartError;
 const PORTS_TRIED: usize = 16;
 const BACKLOG: i32 = 1_024;
 
-/// One address or several: a list, or a text with commas between them.
+/// The addresses to listen on, written as a list or as one comma-separated string.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Written", into = "Written")]
 pub struct Listen(Vec<SocketAddr>);
@@ -57,7 +57,7 @@ impl From<SocketAddr> for Listen {
 /// The sockets of all addresses, in order.
 #[derive(Default)]
 pub(crate) struct Sockets {
-    /// Never empty once they are bound.
+    /// The bound addresses. Never empty once the sockets are bound.
     pub(crate) addresses: Vec<SocketAddr>,
     pub(crate) udp: Vec<UdpSocket>,
     pub(crate) tcp: Vec<TcpListener>,
@@ -75,7 +75,7 @@ impl Listen {
                 let address = udp.local_addr().map_err(failed("UDP"))?;
                 match self.tcp(address) {
                     Ok(tcp) => sockets.tcp.push(tcp),
-                    // The port was free for UDP only.
+                    // The port that the system picked for UDP is taken for TCP, so try another.
                     Err(_) if listen.port() == 0 && attempt < PORTS_TRIED => continue,
                     Err(error) => return Err(failed("TCP")(error)),
                 }
@@ -89,7 +89,8 @@ impl Listen {
 
     fn udp(&self, address: SocketAddr) -> io::Result<UdpSocket> {
         let socket = self.socket(address, Type::DGRAM)?;
-        // The kernel would choose the sender of a response by its routes, and clients drop one from another address.
+        // On a wildcard address, ask for each query's destination address, to reply from it. Otherwise the kernel picks
+        // the source by its routes, and clients drop a response from another address.
         match (address.ip().is_unspecified(), address.is_ipv4()) {
             (true, true) => setsockopt(&socket, sockopt::Ipv4PacketInfo, &true)?,
             (true, false) => setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &true)?,
@@ -110,7 +111,7 @@ impl Listen {
     fn socket(&self, address: SocketAddr, kind: Type) -> io::Result<Socket> {
         let socket = Socket::new(Domain::for_address(address), kind, None)?;
         socket.set_nonblocking(true)?;
-        // Otherwise `[::]` also takes the port in IPv4.
+        // Make the socket IPv6-only, or `[::]` would also take the port from the IPv4 listener.
         if address.is_ipv6() && self.0.iter().any(SocketAddr::is_ipv4) {
             socket.set_only_v6(true)?;
         }

@@ -28,7 +28,7 @@ use crate::wire;
 const PAGE: usize = 1_000;
 /// The most changes in one call and in one transaction.
 const CHANGES: usize = 500;
-/// The most bytes of contents in one transaction. JSON takes up to six times as much, and a
+/// The most bytes of record contents in one transaction. JSON escaping can make them six times as large, and a
 /// transaction holds 8 MiB.
 const CONTENT_BYTES: usize = 1 << 20;
 /// The most keys that one transaction deletes. A key has at most 4 KiB.
@@ -119,16 +119,16 @@ impl Local {
         Ok(Stored { document, created: created.unwrap_or(modified), modified })
     }
 
-    /// Decides changes against the record sets in the store, and commits the result in one
-    /// transaction with the zone's next serial. Writes nothing if nothing changes.
+    /// Applies changes to the record sets in the store, and commits the result in one transaction with the zone's next
+    /// serial. Writes nothing if nothing changes.
     async fn apply_once(
         &self,
         zone: &ZoneName,
         changes: &[Change],
     ) -> Result<PerItem<Outcome>, Failed> {
         let stored = self.ensure(zone).await?;
-        // This read is not older than the zone, which the same member has read before. If it is
-        // newer, the zone is newer too, and the guard fails.
+        // A local read of the sets is safe: it is at least as new as the zone document that this member has just read.
+        // If it is newer, the zone has changed too, and the transaction's guard fails.
         let before = self.current(zone, changes).await?;
         let mut after = before.clone();
         let outcomes: PerItem<Outcome> =
@@ -148,7 +148,7 @@ impl Local {
         Ok(outcomes)
     }
 
-    /// The record sets that `changes` mention, and those that exclude one of them.
+    /// Reads the record sets that `changes` refer to, and those that conflict with them.
     async fn current(&self, zone: &ZoneName, changes: &[Change]) -> Result<Sets, Failed> {
         let mut mentioned: BTreeMap<&DomainName, Vec<&RecordKey>> = BTreeMap::new();
         for Change { key, .. } in changes {
@@ -188,7 +188,7 @@ fn portions(mut changes: &[Change]) -> impl Iterator<Item = &[Change]> {
             bytes += content(change);
             bytes <= CONTENT_BYTES
         });
-        // A single change always fits.
+        // Take at least one change: a single change always fits into a transaction.
         let count = fits.count().clamp(1, changes.len().max(1));
         let (some, rest) = changes.split_at_checked(count)?;
         changes = rest;
@@ -196,7 +196,7 @@ fn portions(mut changes: &[Change]) -> impl Iterator<Item = &[Change]> {
     })
 }
 
-/// The puts and deletes that lead from one state to the other.
+/// The transaction whose puts and deletes turn the record sets `before` into `after`.
 fn write(zone: &ZoneName, before: &Sets, after: &Sets) -> Txn {
     let mut txn = Txn::new();
     for (key, current) in after {
@@ -304,7 +304,8 @@ impl DnsProvider for Local {
         name: Option<&DomainName>,
         cursor: Option<&str>,
     ) -> Result<RecordPage, ProviderError> {
-        // Names are read in great numbers, and only after the zone as a whole.
+        // Create the zone only when all of it is read. Reads of single names are frequent, and always follow a read of
+        // the whole zone.
         if name.is_none() {
             self.ensure(zone).await?;
         }
@@ -313,13 +314,13 @@ impl DnsProvider for Local {
             after: cursor.map(Arc::from),
             limit: Some(PAGE),
         };
-        // This read is not older than that of `ensure`.
+        // A local read suffices: it is at least as new as the linearizable read in `ensure`.
         let page = self.member.scan(Space::Steering, scan, Consistency::Stale);
         let page = page.await.map_err(store_failed)?;
         let mut sets: Vec<RecordSet> = Vec::with_capacity(page.items.len());
         for (key, record) in &page.items {
             let near = sets.last().map(|set| &set.key.name).or(name);
-            // A key that names no record set is never written.
+            // Skip a key that does not name a record set. The server never writes such a key.
             let Some(set) = documents::set_near(key, near) else {
                 continue;
             };
@@ -367,7 +368,8 @@ impl DnsProvider for Local {
             match until_settled(|| self.apply_once(zone, some)).await {
                 Ok(some) => outcomes.extend(some),
                 Err(failed) => {
-                    // Earlier parts are done. This part has failed, or its outcome is unknown.
+                    // The earlier parts of the changes stay applied. Only this part has failed, or has an unknown
+                    // outcome.
                     let error = ProviderError::from(failed);
                     outcomes.extend(some.iter().map(|_| Err(error.clone())));
                 }

@@ -89,14 +89,14 @@ impl Meter {
         self.zones.set(zones);
     }
 
-    /// One zone has come, has changed or is gone.
+    /// Updates the zone count and the serial after one zone was added, changed or removed.
     pub(crate) fn zone_changed(&self, before: Option<&Apex>, after: Option<&Apex>) {
         self.zones.add(i64::from(after.is_some()) - i64::from(before.is_some()));
         if let Some(apex) = after {
             let serial = self.serial.with_label_values(&[&apex.origin.to_string()]);
             serial.set(apex.serial.0.into());
         } else if let Some(apex) = before {
-            // It fails if there is nothing to remove.
+            // Ignore the error, which only means that the zone had no metric to remove.
             let _ = self.serial.remove_label_values(&[&apex.origin.to_string()]);
         }
     }
@@ -114,7 +114,7 @@ fn mnemonic(rcode: ResponseCode) -> &'static str {
         ResponseCode::NotAuth => "NOTAUTH",
         ResponseCode::BADVERS => "BADVERS",
         ResponseCode::BADCOOKIE => "BADCOOKIE",
-        // The server sends no others.
+        // The server sends no other response codes.
         _ => "OTHER",
     }
 }

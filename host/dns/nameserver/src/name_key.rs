@@ -6,13 +6,13 @@ use hickory_proto::rr::Name;
 use portolan_memtable::Row;
 use smol_str::{SmolStr, SmolStrBuilder};
 
-/// Ends each label. It is less than any character in one.
+/// The character that ends each label in a key. It sorts before any character within a label.
 const END: char = '\0';
-/// Goes before the octets 0 and 1, which are written as 1 and 2.
+/// The escape character for the octets 0 and 1 in a label. It is followed by 1 or 2 respectively.
 const ESCAPE: char = '\u{1}';
 
-/// A name's labels from the root down, in lower case. Keys compare as texts do, which is the canonical order of names
-/// (RFC 4034 §6.1), and the key of a name begins with those of its ancestors. Short ones need no allocation.
+/// A name as a map key: its labels from the root down, in lower case. String order of keys is the canonical order of
+/// names (RFC 4034 §6.1), and the keys of a name's ancestors are prefixes of its own. Short keys need no allocation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct NameKey(SmolStr);
 
@@ -25,7 +25,7 @@ impl Deref for NameKey {
 }
 
 impl NameKey {
-    /// The key under which a row was put.
+    /// The key under which a row is stored in the map.
     pub(crate) fn of_row(row: &Row<'_>) -> Self {
         Self(row.key().into())
     }
@@ -57,7 +57,7 @@ impl NameKey {
         other.0.starts_with(self.0.as_str())
     }
 
-    /// The name again.
+    /// Converts the key back to a name.
     pub(crate) fn name(&self) -> Name {
         let labels = self.0.split_terminator(END).rev().map(|label| {
             let (mut characters, mut octets) = (label.chars(), Vec::new());
@@ -69,7 +69,7 @@ impl NameKey {
             }
             octets
         });
-        // They were the labels of a name.
+        // This cannot fail, because the labels came from a valid name.
         Name::from_labels(labels).unwrap_or_default()
     }
 }
@@ -82,7 +82,7 @@ mod tests {
 
     use super::*;
 
-    /// Of few octets, so that names often begin alike.
+    /// Generates names from a few distinct octets, so that they often share a prefix.
     fn name() -> impl Strategy<Value = Name> {
         let octet = select(vec![0, 1, 2, b'.', b'A', b'a', 0xc1, 0xe1]);
         vec(vec(octet, 1..3), 0..4).prop_map(|labels| Name::from_labels(labels).unwrap())
@@ -90,7 +90,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn keys_are_related_as_their_names_are(one in name(), other in name()) {
+        fn keys_keep_the_order_and_ancestry_of_their_names(one in name(), other in name()) {
             let (key, others_key) = (NameKey::of(&one), NameKey::of(&other));
             prop_assert_eq!(key.cmp(&others_key), one.cmp(&other));
             prop_assert_eq!(key.contains(&others_key), one.zone_of(&other));

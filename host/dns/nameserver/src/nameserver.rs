@@ -24,7 +24,7 @@ use crate::{LinesView, Options, StartError, TransferKeys, notify, serve};
 pub struct Nameserver {
     shared: Arc<Shared>,
     member: Member,
-    /// The store's revision in the first catalog.
+    /// The store revision at which the initial catalog was read.
     revision: Revision,
     sockets: Sockets,
 }
@@ -65,7 +65,7 @@ impl Nameserver {
         self.sockets.addresses[0]
     }
 
-    /// The lines of clients, and what is wrong with their files.
+    /// Access to the mapping from clients to lines, and to the errors in the lines files.
     pub fn lines(&self) -> LinesView {
         LinesView(Arc::clone(&self.shared))
     }
@@ -77,7 +77,7 @@ impl Nameserver {
 
     /// Answers queries and follows the store until `shutdown`.
     pub fn run(self, shutdown: CancellationToken) -> BoxFuture<'static, ()> {
-        // Behind `dyn`, the server is compiled in this crate, which is built for speed.
+        // Return a boxed future so that the server's code is compiled in this crate, which is optimized for speed.
         Box::pin(self.serve(shutdown))
     }
 

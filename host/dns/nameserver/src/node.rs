@@ -1,4 +1,4 @@
-//! The record sets at one name, packed into bytes, and what a client on a line sees of them.
+//! The record sets at one name, packed into bytes, and the view of them that a client on a line gets.
 
 use bytes::Bytes;
 use hickory_proto::rr::{Name, Record, RecordType};
@@ -15,18 +15,18 @@ pub(crate) struct Node(pub(crate) Bytes);
 #[derive(Clone, Copy, Serialize, Deserialize)]
 struct ServedSet<'a> {
     code: u16,
-    /// None stands for `default`.
+    /// The set's line; `None` stands for `default`.
     line: Option<&'a str>,
     set_id: &'a str,
     ttl: u32,
-    /// One [`ServedValue`] after the other, and at least one.
+    /// The packed values: one [`ServedValue`] after the other, and at least one.
     values: &'a [u8],
 }
 
 /// An enabled value.
 #[derive(Serialize, Deserialize)]
 struct ServedValue<'a> {
-    /// As on the wire.
+    /// The record data in wire format.
     data: &'a [u8],
     weight: Option<u32>,
 }
@@ -48,7 +48,8 @@ fn packed_line(line: &LineCode) -> Option<&str> {
 }
 
 impl Node {
-    /// The same with one record set replaced. Without a document, or without an enabled value, it is removed.
+    /// A copy of the node with one record set replaced. The set is removed if `document` is `None` or has no enabled
+    /// value.
     pub(crate) fn with(
         &self,
         key: &RecordKey,
@@ -81,7 +82,7 @@ impl Node {
         unpack(&self.0)
     }
 
-    /// Whether it has this type on any line.
+    /// Whether the name has a record set of this type on any line.
     pub(crate) fn has(&self, rtype: RecordType) -> bool {
         self.types_on_all_lines().any(|it| it == rtype)
     }
@@ -101,7 +102,8 @@ impl Node {
         self.lines().next().is_some()
     }
 
-    /// The sets on a line. Lines files read `电信` as `CT`, and records may be on either.
+    /// The sets on exactly this line, whether they are stored under its code (`CT`) or its Chinese name (`电信`). Lines
+    /// files treat both as the same line.
     fn on(&self, line: &LineCode) -> Vec<ServedSet<'_>> {
         let on = |code| Vec::from_iter(self.sets().filter(|set| set.line == code));
         let own = on(packed_line(line));
@@ -114,8 +116,8 @@ impl Node {
 
     /// The sets that a client on `line` sees.
     ///
-    /// For each type, those on the nearest line count. But no client sees a CNAME beside other records: if lines
-    /// conflict, the nearer one wins.
+    /// For each type, the client gets the sets of the nearest line that has any. But no client sees a CNAME beside
+    /// other records: if lines conflict, the nearer one wins.
     fn seen(&self, line: &LineCode) -> Vec<ServedSet<'_>> {
         if !self.differs_by_line() {
             return self.sets().collect();
@@ -157,7 +159,7 @@ impl Node {
 pub(crate) struct View<'a> {
     rtype: RecordType,
     ttl: u32,
-    /// Never empty.
+    /// The values. There is at least one.
     values: Vec<ServedValue<'a>>,
 }
 
@@ -185,7 +187,7 @@ impl View<'_> {
         }
     }
 
-    /// Whether the dice select the answer.
+    /// Whether the answer is one value picked at random by weight.
     pub(crate) fn is_weighted(&self) -> bool {
         self.pick(0).is_some()
     }
@@ -203,7 +205,7 @@ impl View<'_> {
     }
 
     fn record(&self, owner: &Name, value: &ServedValue<'_>) -> Option<Record> {
-        // It was read once before it was packed.
+        // This cannot fail: the data was parsed once before it was packed.
         let data = wire::read(self.rtype, value.data).ok()?;
         Some(Record::from_rdata(owner.clone(), self.ttl, data))
     }

@@ -1,7 +1,7 @@
 //! Notifies secondaries of new serials (RFC 1996).
 //!
-//! Only the leader does this. All changes go through the leader, and one notification is enough. A
-//! new leader notifies of all serials again, so that none is lost in the change of leader.
+//! Only the leader sends notifications, because all changes go through it and one notification is enough. A new leader
+//! announces all serials again, so that none is lost in the change of leader.
 //!
 //! If a zone has TSIG keys, its notifications are signed with the first one that the secondary accepts.
 
@@ -71,7 +71,7 @@ pub(crate) async fn run(
             notify_secondary(shared, of_family.unwrap_or(&listen[0]).ip(), *it, worker.part(it))
         });
         let all = join_all(all);
-        // Only its parts have something to report.
+        // Drop the parent worker: only the per-secondary parts report a status.
         drop(worker);
         tokio::select! {
             () = term.cancelled() => {}
@@ -115,7 +115,7 @@ async fn notify_secondary(shared: &Shared, listen: IpAddr, secondary: SocketAddr
         }
         tokio::select! {
             changed = catalogs.changed() => {
-                // The sender lives as long as `shared`.
+                // This cannot fail, because the catalog's sender lives as long as `shared`.
                 if changed.is_err() {
                     return;
                 }
@@ -126,7 +126,7 @@ async fn notify_secondary(shared: &Shared, listen: IpAddr, secondary: SocketAddr
     }
 }
 
-/// Announces one serial, with each key that the secondary may have until it accepts one.
+/// Notifies a secondary of one serial. Tries each TSIG key that the secondary may have, until it accepts one.
 async fn notify_once(
     shared: &Shared,
     listen: IpAddr,
@@ -182,8 +182,8 @@ fn notify(notice: &SerialNotice) -> DnsMessage {
     message
 }
 
-/// Warns if the secondary has a later serial: it then ignores changes. It may have the serial from
-/// another primary.
+/// Warns if the secondary has a later serial, because it then ignores changes. It may have got that serial from another
+/// primary.
 async fn warn_of_a_later_serial(listen: IpAddr, secondary: SocketAddr, notice: &SerialNotice) {
     let mut query = DnsMessage::new(rand::random(), MessageType::Query, OpCode::Query);
     query.add_query(Query::query(Name::from(&notice.zone), RecordType::SOA));

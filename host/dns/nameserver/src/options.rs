@@ -24,7 +24,7 @@ pub struct Options {
     pub lines: Option<PathBuf>,
     /// By line code: files that list only the networks of that line, as public lists do.
     pub line_files: BTreeMap<String, Paths>,
-    /// The directory in which the last good lists outlive a restart. The daemon sets it.
+    /// The directory in which the last good version of each lines file is kept across restarts. The daemon sets it.
     #[serde(skip)]
     pub data: Option<PathBuf>,
     /// Networks that may transfer zones (AXFR). None by default.
@@ -35,7 +35,8 @@ pub struct Options {
     /// client retries over TCP. 1232 passes every network without fragmentation (DNS flag day
     /// 2020).
     pub udp_bytes: u16,
-    /// The most open TCP connections. A further one replaces the one that has been idle for longest.
+    /// The maximum number of open TCP connections. A further connection replaces the one that has been idle for
+    /// longest.
     pub tcp_connections: usize,
     /// How long a TCP connection may be idle or take for one message. Milliseconds.
     pub tcp_idle_ms: u64,
@@ -47,9 +48,9 @@ pub struct Options {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged, expecting = "a path, or a list of paths")]
 pub enum Paths {
-    /// One.
+    /// A single file.
     One(PathBuf),
-    /// Several, such as one for each family.
+    /// Several files, such as one for each address family.
     Several(Vec<PathBuf>),
 }
 
@@ -105,7 +106,7 @@ impl Default for RateOptions {
 }
 
 impl Options {
-    /// All files of networks, in the order in which they count.
+    /// All lines files, in their order of precedence.
     pub(crate) fn lines_files(&self) -> Result<Vec<Source>, String> {
         let mut sources: Vec<Source> = self.lines.iter().map(|it| (it.clone(), None)).collect();
         for (code, paths) in &self.line_files {

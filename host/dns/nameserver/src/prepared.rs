@@ -1,7 +1,7 @@
-//! Responses that are encoded once for each name, type and line, and kept until the zones change or their
-//! signatures are to be renewed.
+//! A cache of encoded responses, one for each name, type and line. It is cleared when the zones change or signatures
+//! are due for renewal.
 //!
-//! `respond` makes each of them, so there is no second opinion on what a zone answers.
+//! Each cached response is built by `respond`, so the fast path cannot disagree with the general one.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -19,10 +19,11 @@ use crate::rotation::{Rotation, addresses};
 use crate::server_keys::ServerKeys;
 use crate::usual::Usual;
 
-/// About how many bytes one worker keeps. Then it begins anew.
+/// The approximate size limit of one worker's response cache, in bytes. A full cache is cleared.
 const ROOM: usize = 8 << 20;
 
-/// The response to a bare query.
+/// A cached response to a bare query: one without the parts that differ between clients, such as its ID and EDNS
+/// options.
 struct Prepared {
     bytes: Box<[u8]>,
     rotation: Option<Rotation>,
@@ -31,23 +32,23 @@ struct Prepared {
     subject: LowerName,
 }
 
-/// The prepared responses of one worker.
+/// The response cache of one UDP worker.
 #[derive(Default)]
 pub(crate) struct Responses {
-    /// What they were made of, and the period of their signatures.
+    /// The catalog that the cached responses were built from, and the signing period of their signatures.
     catalog: Weak<Catalog>,
     period: u32,
-    /// By the bare query, followed by the line if the response differs by it. For such a response, the bare query alone
-    /// has none.
+    /// The cached responses, keyed by the bare query. If a response differs by line, the line is appended to its key,
+    /// and the bare query alone maps to `None`.
     kept: HashMap<Box<[u8]>, Option<Arc<Prepared>>>,
     bytes: usize,
     key: Vec<u8>,
 }
 
 impl Responses {
-    /// Writes the response to a usual query into `out`, and returns its code. None for other packets, and if it is
-    /// longer than `longest` or than the client allows. A response that the rate limit does not `admit` is neither
-    /// signed nor written.
+    /// Writes the response to an ordinary query into `out`, and returns its response code. `None` for any other packet,
+    /// or if the response is longer than `longest` or than the client allows. A response that the rate limit does not
+    /// `admit` is neither signed nor written.
     pub(crate) fn respond(
         &mut self,
         (catalog, lines, keys): (&Arc<Catalog>, &Lines, &ServerKeys),
@@ -107,13 +108,14 @@ impl Responses {
         (out.len() <= query.longest(longest)).then_some(prepared.rcode)
     }
 
-    /// Encodes the response to the bare query in the key, for a client on this line, and keeps it if it can.
+    /// Encodes the response to the bare query in `self.key` for a client on this line, and caches it if possible.
     fn prepare(&mut self, reply: Reply, line: &str) -> Arc<Prepared> {
         let bytes = reply.encode();
         let rotation = Rotation::of(reply.message(), &bytes);
         let is_random =
             reply.is_random || (rotation.is_none() && addresses(&reply.message().answers) > 1);
-        // Anybody can invent names without end. They must not push the others out.
+        // Do not cache NXDOMAIN, errors or random answers. Anyone can invent endless names, which must not evict the
+        // real ones.
         let is_kept = !is_random && !matches!(reply.kind, Kind::NoName | Kind::Error);
         let prepared = Arc::new(Prepared {
             bytes: bytes.into(),

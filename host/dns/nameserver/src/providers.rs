@@ -15,7 +15,7 @@ use crate::options::Options;
 use crate::settings::Settings;
 use crate::transfer_keys::BindingKeys;
 
-/// The plugin's name in a binding.
+/// The plugin name that selects the embedded DNS server in a binding.
 pub const PLUGIN: &str = "local";
 
 /// [`Providers`] that connect the plugin `local` to the embedded DNS server's zones, and pass all
@@ -32,7 +32,7 @@ impl LocalProviders {
         Self { member, next, files: FileLines::default() }
     }
 
-    /// Has `local` list the lines in this member's lines files, on all members.
+    /// Shares this member's lines files, so that the provider `local` lists their lines on every member.
     #[must_use]
     pub fn with_lines_files(self, options: &Options) -> Self {
         Self {
@@ -41,7 +41,7 @@ impl LocalProviders {
         }
     }
 
-    /// Has `local` list the lines of imported data, too. Call it after [`Self::with_lines_files`].
+    /// Makes the provider `local` list the lines of the imported data too. Call it after [`Self::with_lines_files`].
     #[must_use]
     pub fn with_imported_lines(mut self, imported: watch::Receiver<Arc<LineTable>>) -> Self {
         self.files.imported = Some(imported);

@@ -32,14 +32,15 @@ pub(crate) const COMPACT_OK: u16 = 0x4000;
 /// How a query arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Transport {
-    /// The longest response in bytes, whatever the client accepts.
+    /// The query came over UDP. `longest` is the server's limit on the response in bytes, even if the client accepts
+    /// more.
     Udp {
         longest: u16,
     },
     Tcp,
 }
 
-/// The data for answers.
+/// The zones, lines and keys from which queries are answered.
 pub(crate) struct AnswerSources<'a> {
     pub(crate) catalog: &'a Catalog,
     pub(crate) lines: &'a Lines,
@@ -51,7 +52,7 @@ pub(crate) struct AnswerSources<'a> {
 /// What to do with a packet.
 #[derive(Debug)]
 pub(crate) enum Response {
-    /// Not a query. Answering it could start a loop between two servers.
+    /// Send nothing, because the packet is not a query. Answering it could start a loop between two servers.
     Silence,
     /// Send this response.
     Reply(Reply),
@@ -63,9 +64,9 @@ pub(crate) enum Response {
 #[derive(Debug)]
 pub(crate) struct Reply {
     message: Message,
-    /// In bytes.
+    /// The size limit of the response, in bytes.
     longest: u16,
-    /// What signs it, until that is done.
+    /// The signer for the response, while it has not been signed yet.
     unsigned: Option<Unsigned>,
     /// Whether a cookie proves the client's address.
     pub(crate) is_proven: bool,
@@ -75,7 +76,7 @@ pub(crate) struct Reply {
     pub(crate) subject: LowerName,
     /// Whether clients on other lines may get another answer.
     pub(crate) differs_by_line: bool,
-    /// Whether the next client may get another answer.
+    /// Whether the answer was picked at random, so that the next client may get another.
     pub(crate) is_random: bool,
 }
 
@@ -116,7 +117,7 @@ impl Reply {
             .unwrap_or_else(|| self.encode_truncated())
     }
 
-    /// The same response with its signatures and without its OPT, as it is kept for other clients.
+    /// This response signed and without its OPT record, in the form in which it is cached for other clients.
     pub(crate) fn into_bare(mut self) -> Self {
         if let Some(signed) = self.signed() {
             (self.message, self.unsigned) = (signed, None);
@@ -129,7 +130,7 @@ impl Reply {
     fn signed(&self) -> Option<Message> {
         let (unsigned, mut message) = (self.unsigned.as_ref()?, self.message.clone());
         if unsigned.sign(&mut message).is_none() {
-            // Without records, and so that the resolver asks another server.
+            // If signing fails, answer SERVFAIL without records, so that the resolver asks another server.
             message = message.truncate();
             (message.metadata.truncation, message.metadata.response_code) =
                 (false, ResponseCode::ServFail);
@@ -142,21 +143,21 @@ impl Reply {
         self.try_encode(&self.message.truncate()).unwrap_or_default()
     }
 
-    /// The same response with another code and without records.
+    /// Turns this response into a non-authoritative one with the code `rcode`.
     pub(crate) fn refuse(mut self, rcode: ResponseCode) -> Self {
         self.message.metadata.response_code = rcode;
         self.message.metadata.authoritative = false;
         self
     }
 
-    /// The same response as authoritative, with one record.
+    /// Marks this response as authoritative, and adds one record to its answer.
     pub(crate) fn with_answer(mut self, record: Record) -> Self {
         self.message.metadata.authoritative = true;
         self.message.add_answer(record);
         self
     }
 
-    /// The message, without signatures that are still due.
+    /// The response message. If it is still to be signed, it has no signatures yet.
     pub(crate) fn message(&self) -> &Message {
         &self.message
     }
@@ -166,8 +167,8 @@ impl Reply {
         let mut encoder = BinEncoder::new(&mut bytes);
         encoder.set_max_size(self.longest);
         message.emit(&mut encoder).ok()?;
-        // Records that do not fit are left out, and the TC bit is set. Then send no records at all:
-        // a client could mistake a partial answer for the complete one (RFC 2181 §9).
+        // The encoder leaves out records that do not fit, and sets the TC bit. Reject that result, so that no records
+        // are sent at all: a client could mistake a partial answer for the complete one (RFC 2181 §9).
         let cut = bytes.get(2).is_some_and(|flags| flags & 0x02 != 0);
         (!cut || message.metadata.truncation).then_some(bytes)
     }
@@ -228,7 +229,8 @@ pub(crate) fn respond(
         return Response::Reply(reply.refuse(ResponseCode::Refused));
     }
     match query.query_type {
-        // A secondary could only serve it without signatures, which validators reject.
+        // Refuse to transfer a signed zone: a secondary could only serve it without signatures, which validators
+        // reject.
         RecordType::AXFR | RecordType::IXFR if sources.catalog.is_signed(&reply.subject) => {
             Response::Reply(reply.refuse(ResponseCode::Refused))
         }
@@ -237,11 +239,10 @@ pub(crate) fn respond(
     }
 }
 
-/// The same packet, with an empty client subnet changed to family IPv4. `dig +subnet=0` sends
-/// family 0, which the parser does not support. It means the same as a query without the option
-/// (RFC 7871 §7.1.2).
+/// A copy of the packet with the family of an empty client subnet changed to IPv4. `dig +subnet=0` sends family 0,
+/// which the parser does not support. It means the same as a query without the option (RFC 7871 §7.1.2).
 fn without_family(packet: &[u8]) -> Option<Vec<u8>> {
-    /// The option's code, its length, the family and both prefix lengths.
+    /// The bytes of an empty client subnet option: its code, its length, family 0, and two prefix lengths of 0.
     const NOBODY: [u8; 8] = [0, 8, 0, 4, 0, 0, 0, 0];
     let mut places = HEADER..packet.len();
     let at = places.find(|at| packet[*at..].starts_with(&NOBODY))?;
@@ -273,9 +274,9 @@ impl Head {
         })
     }
 
-    /// A query has at most one question, no answer, at most one authority record (the SOA of an IXFR), and
-    /// an OPT and a signature. Check this first: the parser allocates room for as many records as
-    /// the header announces.
+    /// Whether the header's counts fit a query: at most one question, no answer, at most one authority record (the SOA
+    /// of an IXFR), and an OPT and a signature. Check this before parsing, because the parser allocates room for as
+    /// many records as the header announces.
     fn has_counts_of_a_query(&self) -> bool {
         let [questions, answers, authorities, additionals] = self.counts;
         questions <= 1 && answers == 0 && authorities <= 1 && additionals <= 3
@@ -289,7 +290,7 @@ fn bare(head: &Head, rcode: ResponseCode) -> Response {
     Response::Reply(Reply::new(message, SMALLEST))
 }
 
-/// A response without records.
+/// Starts the response to a request: its header, question and EDNS record, without answers.
 fn begin(request: &Message, transport: Transport) -> Reply {
     let mut message = Message::response(request.metadata.id, OpCode::Query);
     message.metadata.recursion_desired = request.metadata.recursion_desired;
@@ -325,7 +326,7 @@ fn fill(mut reply: Reply, sources: &AnswerSources<'_>, query: &Query, client: &C
         && let Some(signed) = &zone.signed
     {
         match signed.unsigned(sources.keys) {
-            // It only marks names in NSEC records (RFC 9824 §3.5).
+            // The type NXNAME cannot be queried: it only marks names in NSEC records (RFC 9824 §3.5).
             _ if question.rtype == NXNAME => answer = Answer::error(ResponseCode::FormErr),
             None => answer = Answer::error(ResponseCode::ServFail),
             unsigned => {

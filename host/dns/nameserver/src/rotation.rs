@@ -1,16 +1,17 @@
-//! Rotates the addresses of an answer. Many clients take the first one, so each gets its turn there.
+//! Rotates the addresses of an answer. Many clients use the first address, so each address takes its turn at the front.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use hickory_proto::op::Message;
 use hickory_proto::rr::{RData, Record, RecordType};
 
-/// A record before its data, if its owner is a pointer: owner, type, class, TTL, length (RFC 1035 §4.1.3).
+/// The bytes of a record before its data, if its owner name is a compression pointer: owner, type, class, TTL and
+/// length (RFC 1035 §4.1.3).
 const BEFORE_DATA: usize = 12;
-/// The bits that mark a pointer (RFC 1035 §4.1.4).
+/// The bits that mark a name compression pointer (RFC 1035 §4.1.4).
 const POINTER: u8 = 0xc0;
 
-/// The answers without a signature at their end, and the bytes that it takes.
+/// The answer records without their trailing RRSIG, and the encoded length of that RRSIG.
 fn before_signature(answers: &[Record]) -> (&[Record], usize) {
     match answers.split_last().map(|(last, rest)| (&last.data, rest)) {
         Some((RData::Unknown { code: RecordType::RRSIG, rdata }, rest)) => {
@@ -20,7 +21,8 @@ fn before_signature(answers: &[Record]) -> (&[Record], usize) {
     }
 }
 
-/// How many addresses end these answers, apart from their signature. CNAMEs before them keep their place.
+/// The number of address records at the end of these answers, not counting a trailing RRSIG. Only these are rotated,
+/// not the CNAMEs before them.
 pub(crate) fn addresses(answers: &[Record]) -> usize {
     let (answers, _) = before_signature(answers);
     let is_address = |it: &&Record| matches!(it.record_type(), RecordType::A | RecordType::AAAA);
@@ -38,15 +40,16 @@ pub(crate) fn rotate(answers: &mut [Record], dice: u64) {
 /// Rotates the addresses at the end of an encoded response, without encoding it again.
 pub(crate) struct Rotation {
     count: usize,
-    /// The length of each record.
+    /// The encoded length of each address record.
     length: usize,
-    /// The length of the signature after them, which holds for any order.
+    /// The encoded length of the RRSIG after the addresses. The signature is valid for any order.
     after: usize,
     turn: AtomicUsize,
 }
 
 impl Rotation {
-    /// None unless the response ends in several addresses whose records can change places.
+    /// The rotation for an encoded response. `None` unless the response ends in several address records that can be
+    /// swapped.
     pub(crate) fn of(message: &Message, encoded: &[u8]) -> Option<Self> {
         let count = Some(addresses(&message.answers)).filter(|count| *count > 1)?;
         let (answers, after) = before_signature(&message.answers);

@@ -12,12 +12,12 @@ use crate::cookie::Cookies;
 /// How often a member that has not joined a group looks for the cluster key.
 const POLL: Duration = Duration::from_millis(250);
 
-/// The secrets of one second.
+/// The current time and the secrets for cookies and signatures. They are rebuilt each second.
 #[derive(Default)]
 pub(crate) struct ServerKeys {
     /// Seconds since 1970. They wrap around, as the times in cookies and signatures do.
     pub(crate) now: u32,
-    /// None until the member has joined a group.
+    /// The cluster key; `None` until the member has joined a group.
     pub(crate) cluster: Option<ClusterKey>,
     pub(crate) cookies: Cookies,
     pub(crate) signatures: Arc<SignatureCache>,
@@ -38,7 +38,8 @@ impl ServerKeys {
     }
 }
 
-/// Derives the secrets anew in each second in which there is a query, and so follows a rotation of the cluster key.
+/// Provides the server's secrets. It derives them again in each second in which a query arrives, and so follows a
+/// rotation of the cluster key.
 #[derive(Default)]
 pub(crate) struct KeySource {
     cluster: OnceLock<ClusterKey>,
@@ -56,7 +57,7 @@ impl KeySource {
         Arc::clone(&latest)
     }
 
-    /// Takes the cluster key as soon as the member has it.
+    /// Waits until the member has the cluster key, and stores it.
     pub(crate) async fn await_cluster_key(&self, member: &Member) {
         loop {
             if let Some(key) = member.cluster_key() {

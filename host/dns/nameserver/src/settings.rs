@@ -12,7 +12,7 @@ use crate::documents::Authority;
 use crate::transfer_keys::KeySettings;
 use crate::wire;
 
-/// The settings. All have defaults. Times are in seconds.
+/// The settings of the provider `local`. All have defaults. Times are in seconds.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Settings {
@@ -20,12 +20,11 @@ pub(crate) struct Settings {
     ns: Vec<String>,
     /// The contact for the zones: a mail address, or an RNAME as in the SOA.
     contact: Option<String>,
-    /// Lines beyond the common ones, with the codes of the lines file.
+    /// Additional line codes beyond the common ones, as the lines files spell them.
     pub(crate) lines: Vec<String>,
-    /// The lowest serial of the zones. Set it when secondaries already have a later serial from
-    /// another primary.
+    /// The minimum serial of the zones. Set it when secondaries already have a later serial from another primary.
     pub(crate) serial: Option<u32>,
-    /// The keys of secondaries, by the names of the credentials that hold their secrets.
+    /// The TSIG keys of secondaries, by the names of the credentials that hold their secrets.
     pub(crate) tsig: BTreeMap<String, KeySettings>,
     /// How often a secondary checks for a new serial.
     refresh: u32,
@@ -117,7 +116,7 @@ impl Settings {
     pub(crate) fn authority(&self, zone: &ZoneName) -> Result<Authority, Message> {
         let server = |written: &String| match written.contains('.') {
             true => DomainName::parse(written),
-            // The longest zones have no room for a name below them.
+            // Fall back to the zone's own name if it is too long to have a name below it.
             false => DomainName::parse(&format!("{written}.{zone}"))
                 .or_else(|_| DomainName::parse(zone.as_str())),
         };
@@ -166,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_say_what_soa_and_ns_are() {
+    fn settings_determine_the_soa_and_ns_records() {
         let zone = ZoneName::parse("example.com").unwrap();
         let authority = |settings| Settings::parse(settings).unwrap().authority(&zone).unwrap();
         let plain = authority(json!({}));
@@ -183,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_with_its_path() {
+    fn invalid_setting_is_refused_with_its_path() {
         let cases = [
             (json!({"ns": []}), "settings.ns: is empty"),
             (json!({"ns": ["a", "b c"]}), "settings.ns[1]: `b c`"),

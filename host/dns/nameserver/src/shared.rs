@@ -42,7 +42,7 @@ impl Shared {
         respond(&sources, packet, source, transport)
     }
 
-    /// Whether a response may be sent over UDP.
+    /// Applies the response rate limit to a response over UDP.
     pub(crate) fn admit(&self, source: IpAddr, kind: Kind, subject: &LowerName) -> Verdict {
         // The conversion cannot fail within a process's lifetime.
         let now_us = u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX);

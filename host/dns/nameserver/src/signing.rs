@@ -1,9 +1,9 @@
 //! DNSSEC by online signing. `portolan-dnssec` has the keys, the signatures and the steps of a rollover.
 //!
 //! * `signed_zone`: the keys of a zone in the catalog, and the signing of a response.
-//! * `denial`: the proofs of what does not exist (pure).
-//! * `orders`: [`ZoneSigning`] takes the orders of operators. `leader` takes the steps that follow from them, for which
-//!   it asks the parent zone and the `members`.
+//! * `denial`: proofs that a name or type does not exist (pure).
+//! * `orders`: [`ZoneSigning`] accepts the commands of operators. `leader` advances the signing phases that follow from
+//!   them, for which it queries the parent zone and the `members`.
 
 mod denial;
 mod leader;

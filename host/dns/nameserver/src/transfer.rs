@@ -1,8 +1,7 @@
 //! Zone transfers (RFC 5936): one version of the zone, for clients that may transfer it.
 //!
-//! A transfer contains only the line `default`, because DNS has no notation for lines. So a
-//! secondary gives every client the answers of that line. An IXFR gets the whole zone (RFC 1995 §4
-//! allows this).
+//! A transfer contains only the line `default`, because DNS has no notation for lines. So a secondary gives every
+//! client the answers of that line. An IXFR request gets the whole zone (RFC 1995 §4 allows this).
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -16,16 +15,16 @@ use crate::respond::{Reply, Transfer};
 use crate::shared::Shared;
 use crate::zone::{Apex, Zone};
 
-/// The records of one message, in bytes before compression. Compression pointers reach 16 KiB (RFC
-/// 1035 §4.1.4), so names up to the end of the message can be compressed.
+/// The size limit of the records in one transfer message, in bytes before compression. Compression pointers reach 16
+/// KiB (RFC 1035 §4.1.4), so names up to the end of the message can be compressed.
 const MESSAGE_BYTES: usize = 16 * 1024;
 
-/// Who asks for a zone.
+/// The client that requests a zone transfer.
 #[derive(Clone, Copy)]
 pub(crate) enum Requester {
-    /// Somebody who is known only by this address.
+    /// A client whose request has no TSIG signature, so that it is known only by its address.
     Unsigned(IpAddr),
-    /// Somebody at this address who has signed with one of the zone's keys.
+    /// A client at this address that has signed its request with one of the zone's TSIG keys.
     Signed(IpAddr),
 }
 
@@ -56,7 +55,7 @@ impl Transfer {
         }
     }
 
-    /// The messages to send.
+    /// The messages that answer a transfer request over TCP: the zone, or a refusal.
     pub(crate) fn over_tcp(self, shared: &Shared, requester: Requester) -> Vec<Vec<u8>> {
         let (zone, client) = (self.zone.to_string(), requester.address());
         let refuse = |reply: Reply, rcode: ResponseCode| {
@@ -79,7 +78,8 @@ impl Transfer {
         messages
     }
 
-    /// Why the zone may not be transferred. A zone with keys needs a signature, and any other a listed address.
+    /// Why the requester may not transfer the zone. A zone with TSIG keys requires a signed request; any other zone
+    /// requires an address in `dns.transfer`.
     fn objection(&self, shared: &Shared, requester: Requester) -> Option<&'static str> {
         let Requester::Unsigned(client) = requester else {
             return None;
@@ -98,7 +98,7 @@ impl Transfer {
         }
     }
 
-    /// None if the zone is not served.
+    /// The encoded messages of the transfer; `None` if the zone is not served.
     fn messages(&self, catalog: &Catalog) -> Option<Vec<Vec<u8>>> {
         let (zone, apex) = catalog.zone(&self.zone)?;
         let current = self.have.is_some_and(|have| !apex.serial.is_after(have));

@@ -1,5 +1,5 @@
-//! The TSIG keys that secondaries sign with (RFC 8945). A binding's setting `tsig` names them, and its credentials of
-//! the same names are their secrets. They are valid for all zones of that binding.
+//! The TSIG keys that secondaries sign with (RFC 8945). A binding's setting `tsig` names the keys, and the binding's
+//! credentials of the same names hold their secrets. The keys are valid for all zones of that binding.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -17,19 +17,20 @@ use tokio::sync::watch;
 use crate::settings::{Settings, wrong};
 use crate::wire;
 
-/// The most keys of a binding. A secondary that rejects a notification is offered each of them.
+/// The maximum number of TSIG keys of a binding. It is limited because a secondary that rejects a notification is tried
+/// with each key.
 const MAX_KEYS: usize = 16;
 const MAX_NETWORKS: usize = 64;
 
-/// One member of the setting `tsig`.
+/// The settings of one key in the binding's setting `tsig`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct KeySettings {
-    /// The key's name at the secondaries, if it is not that of the credential.
+    /// The key's name at the secondaries, if it differs from the credential's name.
     name: Option<String>,
-    /// `hmac-sha256` if none.
+    /// The TSIG algorithm. Defaults to `hmac-sha256`.
     algorithm: Option<String>,
-    /// The networks of the secondaries that use the key; all if empty.
+    /// The networks of the secondaries that may use the key; any network if empty.
     networks: Vec<IpNet>,
 }
 
@@ -114,15 +115,16 @@ impl KeySettings {
 
 /// A binding of the provider `local` that has credentials.
 pub struct KeyedBinding {
-    /// The zones that it serves.
+    /// The zones that the binding serves.
     pub zones: Vec<ZoneName>,
-    /// None if its credentials cannot be opened. Nobody may transfer its zones then.
+    /// The binding with its credentials decrypted. `None` if they cannot be decrypted; then nobody may transfer its
+    /// zones.
     pub unsealed: Option<UnsealedBinding>,
 }
 
 pub(crate) type KeysByZone = HashMap<LowerName, Arc<BindingKeys>>;
 
-/// The keys of the server's zones. Clones share them.
+/// The TSIG keys of the server's zones. Clones share them.
 #[derive(Clone, Default)]
 pub struct TransferKeys(pub(crate) watch::Sender<KeysByZone>);
 
@@ -138,7 +140,7 @@ impl TransferKeys {
         self.0.send_replace(by_zone);
     }
 
-    /// None if the zone's binding has no keys.
+    /// The TSIG keys of a zone; `None` if the zone's binding has none.
     pub(crate) fn of(&self, zone: &LowerName) -> Option<Arc<BindingKeys>> {
         self.0.borrow().get(zone).cloned()
     }
@@ -165,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_with_networks_is_valid_only_there() {
+    fn key_with_networks_is_valid_only_from_those_networks() {
         let tsig = json!({
             "a": {},
             "b": {"name": "b.example.", "algorithm": "HMAC-SHA512", "networks": ["192.0.2.0/24"]},
@@ -181,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_with_its_path_and_without_the_secret() {
+    fn invalid_key_is_refused_with_its_path_and_without_the_secret() {
         let secrets = [("a", "YQ=="), ("b", "top secret")];
         for (tsig, given, words) in [
             (json!({"a": {}}), 0, "credentials.a: is missing"),

@@ -16,7 +16,7 @@ use crate::shared::Shared;
 use crate::transfer::Requester;
 use crate::transfer_keys::BindingKeys;
 
-/// Seconds since 1970.
+/// The current time in seconds since 1970.
 pub(crate) fn now() -> u64 {
     portolan_types::now_ms() / 1_000
 }
@@ -43,7 +43,7 @@ impl Keyed {
         Some(Self { request, query, keys })
     }
 
-    /// Answers the request only if its signature is right.
+    /// Verifies the request's TSIG signature, and answers the request only if it is valid.
     fn respond(
         &self,
         shared: &Shared,
@@ -76,7 +76,7 @@ fn with_room(reply: &Reply, signer: &AnswerSigner<'_>, longest: u16) -> Vec<u8> 
     }
 }
 
-/// The messages that answer a request over TCP; none if it is not signed.
+/// The messages that answer a TSIG-signed request over TCP; `None` if the request is not signed.
 pub(crate) fn over_tcp(shared: &Shared, packet: &[u8], client: IpAddr) -> Option<Vec<Vec<u8>>> {
     let keyed = Keyed::read(shared, packet)?;
     let (mut signer, response) = keyed.respond(shared, client, Transport::Tcp);
@@ -114,7 +114,7 @@ pub(crate) fn over_udp(shared: &Shared, packet: &[u8], client: IpAddr, out: &mut
     };
     let rcode = reply.as_ref().map_or(ResponseCode::NotAuth, Reply::rcode);
     shared.meter.answered("udp", rcode);
-    // A signed request can be recorded and sent again from a forged address, so it is limited like others.
+    // Rate-limit signed requests too, because one can be captured and replayed from a forged address.
     let verdict = match &reply {
         Some(reply) => shared.admit(client, reply.kind, &reply.subject),
         None => shared.admit(client, Kind::Error, &LowerName::default()),

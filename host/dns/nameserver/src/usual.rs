@@ -1,6 +1,6 @@
-//! Reads the queries that resolvers usually send, without copying: one question of class IN, and perhaps an OPT with a
-//! client subnet or a cookie. Any other packet, any with an error, and a request for a transfer are left to
-//! `respond`.
+//! A zero-copy parser for the queries that resolvers usually send: one question of class IN, and optionally an OPT
+//! record with a client subnet or a cookie. Any other packet, including malformed ones and transfer requests, is left
+//! to `respond`.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -9,7 +9,7 @@ use ipnet::IpNet;
 use crate::cookie::{self, Cookie, CookieOption};
 use crate::respond::{COMPACT_OK, HEADER, OFFERED, SMALLEST};
 
-/// The root's name and the type OPT (RFC 6891 §6.1.2).
+/// The start of an OPT record: the root name and the type OPT (RFC 6891 §6.1.2).
 const OPT: [u8; 3] = [0, 0, 41];
 const SUBNET: [u8; 2] = [0, 8];
 const COOKIE: [u8; 2] = cookie::COOKIE.to_be_bytes();
@@ -18,15 +18,16 @@ const TRANSFERS: [[u8; 2]; 2] = [[0, 251], [0, 252]];
 /// The bits QR and OPCODE, and the bit RD, in a header's third byte.
 const NOT_A_QUERY: u8 = 0xf8;
 const RECURSION_DESIRED: u8 = 0x01;
-/// In the fourth byte. A response repeats it (RFC 4035 §3.1.6).
+/// The bit CD in a header's fourth byte. A response repeats it (RFC 4035 §3.1.6).
 const CHECKING_DISABLED: u8 = 0x10;
 const DNSSEC_OK: u8 = 0x80;
 const LONGEST_LABEL: u8 = 63;
 
-/// A usual query.
+/// An ordinary query that the fast path can answer: one question of class IN, and optionally a client subnet or a
+/// cookie.
 pub(crate) struct Usual<'a> {
     header: &'a [u8; HEADER],
-    /// In the client's spelling.
+    /// The queried name in wire format, in the client's spelling.
     name: &'a [u8],
     rtype: [u8; 2],
     opt: Option<Opt<'a>>,
@@ -34,9 +35,9 @@ pub(crate) struct Usual<'a> {
 
 struct Opt<'a> {
     payload: u16,
-    /// Those that the response repeats: DO, and with it CO.
+    /// The EDNS flags that the response repeats: DO, and CO if DO is set.
     flags: u8,
-    /// The data of the option, and its network.
+    /// The raw data of the client subnet option, and the network that it names.
     subnet: Option<(&'a [u8], IpNet)>,
     cookie: Option<CookieOption<'a>>,
 }
@@ -66,11 +67,12 @@ impl<'a> Usual<'a> {
         })
     }
 
-    /// Appends the same question as a query without options, in lower case. It has an OPT only to ask for signatures.
+    /// Appends the bare query, which is the cache key: the same question in lower case, without ID or EDNS options. It
+    /// has an OPT record only if the client asks for signatures.
     pub(crate) fn write_bare(&self, out: &mut Vec<u8>) {
         let flags = self.opt.as_ref().map_or(0, |opt| opt.flags);
         out.extend([0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, u8::from(flags != 0)]);
-        // The length of a label is less than any letter.
+        // Lower-casing the whole name is safe, because a label's length byte is smaller than any letter.
         out.extend(self.name.iter().map(u8::to_ascii_lowercase));
         out.extend(self.rtype);
         out.extend(CLASS_IN);
@@ -95,8 +97,8 @@ impl<'a> Usual<'a> {
         of_client.min(of_server).max(SMALLEST).into()
     }
 
-    /// Makes the response to the bare query the response to this one. Owner names point to the question, so they
-    /// get its spelling.
+    /// Adapts the cached response to the bare query to this client's query: its ID, flags, spelling and EDNS options.
+    /// Owner names are pointers to the question, so they get its spelling too.
     pub(crate) fn adapt(
         &self,
         response: &mut Vec<u8>,
@@ -112,7 +114,7 @@ impl<'a> Usual<'a> {
             return Some(());
         };
         header[HEADER - 1] = header[HEADER - 1].checked_add(1)?;
-        // An option has four bytes before its data, and none of these has more than 24 of data.
+        // The lengths fit into a `u8`: each option has a four-byte header and at most 24 bytes of data.
         let of_cookie = cookie.map_or(0, |it| 4 + it.data.len() as u8);
         let of_subnet = opt.subnet.map_or(0, |(data, _)| 4 + data.len() as u8);
         write_opt(response, opt.flags, of_cookie + of_subnet);
@@ -164,7 +166,7 @@ fn write_opt(out: &mut Vec<u8>, flags: u8, length: u8) {
     out.extend([0, 0, flags, 0, 0, length]);
 }
 
-/// The bytes that have their length before them, and the rest.
+/// Splits off a field that is prefixed with its 16-bit length. Returns the field and the remaining bytes.
 fn counted(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (&length, rest) = bytes.split_first_chunk()?;
     rest.split_at_checked(u16::from_be_bytes(length).into())

@@ -11,7 +11,7 @@ pub(crate) fn record_types() -> impl Iterator<Item = &'static str> {
     types().chain([GENERIC])
 }
 
-/// The type on the wire, if the server serves it.
+/// The numeric record type for the wire format, if the server serves this type.
 pub(crate) fn wire_type(rtype: &RecordType) -> Option<WireType> {
     code(rtype.as_str()).map(WireType::from)
 }
@@ -22,7 +22,7 @@ pub(crate) fn name(text: &str) -> Result<Name, String> {
     Name::from_labels(name::labels(&encoded)).map_err(|error| error.to_string())
 }
 
-/// Converts a content in canonical form ([`portolan_dns::canonical`]).
+/// Converts a record's content in canonical form ([`portolan_dns::canonical`]) to record data.
 ///
 /// Three groups of types are parsed: those that the server itself evaluates, those that may be
 /// compressed (RFC 3597 §4), and those that people read in a log. All others are sent as plain
@@ -33,12 +33,12 @@ pub(crate) fn rdata(rtype: &RecordType, content: &str) -> Result<RData, String> 
     read(code, &data).map_err(|error| format!("`{content}`: {error}"))
 }
 
-/// The content of a record, as it is on the wire.
+/// Encodes a record's content in wire format.
 pub(crate) fn bytes(rtype: &RecordType, content: &str) -> Result<Vec<u8>, String> {
     encode(rtype.as_str(), content, &as_written)
 }
 
-/// The data of a record, from its [`bytes`].
+/// Parses record data from the wire format that [`bytes`] produces.
 pub(crate) fn read(code: WireType, data: &[u8]) -> Result<RData, String> {
     match code {
         WireType::A
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn contents_take_the_form_of_the_wire() {
+    fn contents_are_encoded_in_wire_format() {
         let cases: [(&str, &str, &[u8]); 13] = [
             ("A", "192.0.2.1", &[192, 0, 2, 1]),
             ("AAAA", "::1", &[0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]),
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_server_does_not_serve_is_refused() {
+    fn unsupported_type_or_content_is_refused() {
         for (rtype, content) in [("ALIAS", "a.b"), ("URL", "a"), ("A", "a")] {
             let rtype = RecordType::parse(rtype).unwrap();
             assert!(rdata(&rtype, content).is_err(), "{rtype} {content}");

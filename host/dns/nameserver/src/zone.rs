@@ -20,11 +20,11 @@ use crate::wire;
 /// A zone: its SOA and NS, and its names.
 #[derive(Clone, Default)]
 pub(crate) struct Zone {
-    /// None while only record sets of the zone have been read. The zone is not served then.
+    /// The zone's SOA and NS. `None` while only its record sets have been read; the zone is not served then.
     pub(crate) apex: Option<Arc<Apex>>,
-    /// The same by the binding's settings alone.
+    /// The SOA and NS according to the binding's settings alone, without the zone's own NS records.
     configured: Option<Arc<Apex>>,
-    /// Its keys, if it is signed.
+    /// The zone's DNSSEC keys, if it is signed.
     pub(crate) signed: Option<Arc<SignedZone>>,
     /// Each [`Node`] by its [`NameKey`], whose order puts the descendants of a name directly after it.
     nodes: Table,
@@ -54,7 +54,7 @@ pub(crate) enum Found {
     Node(Node),
     /// The name matches this wildcard.
     Wildcard(LowerName, Node),
-    /// The name exists but has no record sets: it is the apex, or a name below it has some.
+    /// The name exists but has no record sets: it is the apex, or an empty non-terminal.
     Empty,
     /// The zone has no such name.
     Missing,
@@ -65,16 +65,16 @@ pub(crate) enum Found {
 }
 
 impl Apex {
-    /// Converts the document to wire format.
+    /// Builds the SOA and NS data from the zone's stored document.
     pub(crate) fn new(zone: &ZoneName, document: &ZoneDocument) -> Result<Self, String> {
         let authority = &document.authority;
         let hosts: Result<Vec<Name>, String> =
             authority.ns.iter().map(|host| wire::name(host.as_str())).collect();
         let hosts = hosts?;
         let primary = hosts.first().cloned().ok_or("it has no name server")?;
-        // `hostmaster` does not fit before the longest zones.
+        // Fall back to the zone's own name if it is too long for the label `hostmaster` to fit in front.
         let contact = wire::name(&authority.contact).or_else(|_| wire::name(zone.as_str()))?;
-        // All of them are checked to be below 2³¹ when they are set.
+        // The conversion cannot overflow: the SOA timers are checked to be below 2³¹ when they are set.
         let seconds = |value: u32| i32::try_from(value).unwrap_or(i32::MAX);
         let soa = SOA::new(
             primary,
@@ -97,7 +97,8 @@ impl Apex {
         })
     }
 
-    /// The same with what the record sets at the zone's own name say. Their NS records replace those of the settings.
+    /// Applies the record sets at the zone's own name to the apex. NS records there replace the name servers of the
+    /// settings.
     fn with(mut self, node: &Node) -> Self {
         self.is_redirected = node.has(RecordType::DNAME);
         let own = node.get(&LineCode::default_line(), RecordType::NS);
@@ -128,7 +129,7 @@ impl Apex {
 }
 
 impl Zone {
-    /// Sets what the zone's own document says. Without that, the zone is not served.
+    /// Sets the SOA and NS from the zone's stored document. With `None`, the zone is not served.
     pub(crate) fn configure(&mut self, apex: Option<Apex>) {
         self.configured = apex.map(Arc::new);
         self.complete_apex();
@@ -223,8 +224,8 @@ impl Zone {
         found.unwrap_or(Found::Missing)
     }
 
-    /// All records on the line `default`, in canonical order of their names, without the zone's own
-    /// SOA and NS. Of weighted values, all that have a share are included.
+    /// All records on the line `default`, in canonical order of their names, without the zone's own SOA and NS.
+    /// Weighted values are included if their weight is above 0.
     pub(crate) fn default_line(&self) -> impl Iterator<Item = Record> {
         let line = LineCode::default_line();
         self.nodes.rows_from("").flat_map(move |row| {

@@ -26,7 +26,7 @@ use serde_json::json;
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 
-/// A question for both clients.
+/// A question that is asked with both `dig` and dnspython.
 #[derive(Debug, Clone, Default, Serialize)]
 struct Question {
     name: &'static str,
@@ -271,7 +271,8 @@ fn answer(records: &[&str]) -> Seen {
     Seen { status: "NOERROR".to_owned(), aa: true, answer, ..Seen::default() }
 }
 
-/// Asks both clients and expects the same answer from both. `SERIAL` stands for the zone's serial.
+/// Asks each question with `dig` and dnspython, and expects the same answer from both. `SERIAL` stands for the zone's
+/// serial.
 fn check(world: &World, cases: &[(Question, Seen)]) {
     let questions: Vec<Question> = cases.iter().map(|(question, _)| question.clone()).collect();
     let by_dnspython: Vec<Seen> = world.by_dnspython(&questions);
@@ -308,9 +309,10 @@ fn denied(status: &str) -> Seen {
     }
 }
 
-/// The server sends these types as plain octets; both clients can parse them.
+/// The server sends types such as DS, HTTPS and TLSA as plain octets. Both `dig` and dnspython must be able to parse
+/// them.
 #[tokio::test(flavor = "multi_thread")]
-async fn types_that_need_nothing_but_to_be_looked_up_are_understood() {
+async fn types_sent_as_plain_octets_are_parsed_by_both_clients() {
     let world = World::start().await;
     let cases = [
         (plain("sub.example.com.", "DS"), "60485 5 1 abababababababababababababababababababab"),
@@ -329,7 +331,7 @@ async fn types_that_need_nothing_but_to_be_looked_up_are_understood() {
         let expected =
             format!("{} 300 in {} {content}", question.name, question.rtype.to_lowercase());
         for seen in [world.by_dig(question), second] {
-            // The clients write hexadecimal digits in different cases.
+            // Compare in lower case, because `dig` and dnspython write hexadecimal digits in different cases.
             let found: Vec<String> =
                 seen.answer.iter().map(|record| record.to_lowercase()).collect();
             assert_eq!(found, [expected.as_str()], "{question:?}");
@@ -338,7 +340,7 @@ async fn types_that_need_nothing_but_to_be_looked_up_are_understood() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn dig_and_dnspython_see_what_stands_there() {
+async fn dig_and_dnspython_see_the_stored_records() {
     let world = World::start().await;
     let soa = format!("example.com. 3600 {SOA}");
     let ns =
@@ -414,7 +416,7 @@ async fn dig_and_dnspython_see_what_stands_there() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn they_get_the_answer_of_the_line_that_they_ask_for() {
+async fn dig_and_dnspython_get_the_answer_of_their_client_subnets_line() {
     let world = World::start().await;
     let scoped = |scope, seen: Seen| Seen { scope: Some(scope), ..seen };
     let www = |host: u8| answer(&[&format!("www.example.com. 300 IN A 192.0.2.{host}")]);
@@ -439,7 +441,7 @@ async fn they_get_the_answer_of_the_line_that_they_ask_for() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_too_long_for_udp_comes_over_tcp() {
+async fn answer_too_long_for_udp_comes_over_tcp() {
     let world = World::start().await;
     let question = plain("many.example.com.", "A");
     let truncated = Seen { tc: true, ..answer(&[]) };
@@ -452,7 +454,7 @@ async fn what_is_too_long_for_udp_comes_over_tcp() {
         (Question { tcp: true, ..question.clone() }, answer(&all)),
     ];
     check(&world, &cases);
-    // And automatically, as a resolver does it.
+    // `dig` also retries over TCP by itself, as a resolver does.
     let printed = world.dig(&[question.name.to_owned(), "A".to_owned()]);
     assert!(printed.contains("Truncated, retrying in TCP mode"), "{printed}");
     assert_eq!(
@@ -462,7 +464,7 @@ async fn what_is_too_long_for_udp_comes_over_tcp() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn both_transfer_the_same_zone() {
+async fn dig_and_dnspython_transfer_the_same_zone() {
     #[derive(Deserialize)]
     struct Transferred {
         records: Vec<String>,
@@ -483,11 +485,11 @@ async fn both_transfer_the_same_zone() {
     let mut second = second.into_iter().next().unwrap().records;
     second.sort();
     for (of_dig, of_dnspython) in first.iter().zip(&second) {
-        // The clients write hexadecimal digits in different cases.
+        // Compare in lower case, because `dig` and dnspython write hexadecimal digits in different cases.
         assert_eq!(of_dig.to_lowercase(), of_dnspython.to_lowercase());
     }
     assert_eq!(first.len(), second.len());
-    // 200 addresses of many, two of www, and nothing of the other lines.
+    // The transfer has the 200 addresses of `many` and the two of `www`, and nothing of lines other than `default`.
     assert!(first.iter().any(|record| record == "www.example.com. 300 IN A 192.0.2.81"));
     assert!(
         !first.iter().any(|record| record.ends_with("192.0.2.82") || record.starts_with("ct."))

@@ -1,4 +1,4 @@
-//! Files as their publishers pack them: DB-IP with gzip, MaxMind with tar and gzip.
+//! Unpacks the archives in which network data is published: gzip for DB-IP, tar and gzip for MaxMind.
 
 use std::io::Read as _;
 
@@ -14,7 +14,7 @@ const ZIP: &[u8] = b"PK\x03\x04";
 /// The size of a header in a tar archive. Contents are padded to a multiple of it.
 const BLOCK: usize = 512;
 
-/// The file itself, if it is not packed.
+/// Unpacks a gzip or tar file. A file that is not packed is returned unchanged.
 pub(crate) fn unpack(mut bytes: Vec<u8>) -> Result<Vec<u8>, NetworksError> {
     if bytes.starts_with(ZIP) {
         let reason = message!(
@@ -70,7 +70,7 @@ fn mmdb_in_tar(mut rest: &[u8]) -> Option<&[u8]> {
         let size = usize::from_str_radix(size.trim_matches(['\0', ' ']), 8).ok()?;
         let content = rest.split_off(..size.checked_next_multiple_of(BLOCK)?)?;
         let name = header[..100].split(|byte| *byte == 0).next()?;
-        // The tar of macOS puts the attributes of a file before it, under a similar name.
+        // Check the content too, because the tar of macOS stores a file's attributes before it, under a similar name.
         if name.ends_with(b".mmdb") && crate::mmdb::is_mmdb(&content[..size]) {
             return Some(&content[..size]);
         }

@@ -33,7 +33,7 @@ pub(crate) fn read(text: &str, networks: &mut Networks) -> Result<(), NetworksEr
                 }
             }
             [_, _, "asn", ..] => {}
-            // The version of the format begins each file, also within files that were joined.
+            // Skip the version header that begins each file. It can appear again if several files were concatenated.
             [version, _, _, _, _, _, _, ..] if version.parse::<f32>().is_ok() => {}
             _ => {
                 return Err(wrong(message!(

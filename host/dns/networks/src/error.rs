@@ -2,7 +2,7 @@
 
 use portolan_types::{Message, ToMessage, message};
 
-/// How many characters of a wrong word are shown.
+/// How many characters of an invalid word an error message shows.
 const SHOWN: usize = 60;
 
 /// Why a file of networks cannot be used. The caller adds the name of the file.
@@ -14,7 +14,7 @@ pub struct NetworksError {
 }
 
 impl NetworksError {
-    /// An error of the file as a whole. It quotes nothing of the file.
+    /// An error about the file as a whole. Its message quotes nothing from the file.
     pub(crate) fn new(reason: impl ToMessage) -> Self {
         Self::with_row(reason.to_message(), None)
     }
@@ -27,13 +27,13 @@ impl NetworksError {
         Self { message, row }
     }
 
-    /// The number of the wrong row, if it is about one. Only then does the message quote the file.
+    /// The number of the invalid row, if the error is about a row. Only such errors quote the file's content.
     pub fn row(&self) -> Option<usize> {
         self.row
     }
 }
 
-/// A word of a file, for a message.
+/// Quotes a word from a file for an error message, shortened and escaped.
 pub(crate) fn quoted(word: &str) -> String {
     let word: String = word.chars().take(SHOWN).collect();
     format!("`{}`", word.escape_debug())

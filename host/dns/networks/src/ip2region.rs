@@ -20,10 +20,10 @@ use crate::range::AddressRange;
 use crate::read::rows;
 
 const SHAPE: &str = "write `first|last|country|province|city|ISP|code`";
-/// What stands for the country of addresses that are nowhere.
+/// The values of the country field for addresses without a location, such as reserved or private ones.
 const NOWHERE: [&str; 6] = ["", "0", "Reserved", "保留", "保留地址", "内网IP"];
 
-/// How many places are remembered with their lines.
+/// How many place strings are cached with their lines while a file is read.
 const MAX_PLACES: usize = 100_000;
 
 pub(crate) fn read(text: &str, networks: &mut Networks) -> Result<(), NetworksError> {
@@ -33,7 +33,8 @@ pub(crate) fn read(text: &str, networks: &mut Networks) -> Result<(), NetworksEr
         let wrong = |reason: Message| NetworksError::in_row(number, &reason);
         let (range, place) = split(row).map_err(|why| wrong(Message::verbatim(why)))?;
         let fields = place.matches('|').count() + 3;
-        // A row that is cut short would put its network on another line.
+        // Require the same number of fields in every row, because a truncated row would put its network on the wrong
+        // line.
         let expected = *width.get_or_insert(fields.max(6));
         if fields < expected {
             return Err(wrong(message!(
@@ -69,7 +70,8 @@ fn split(row: &str) -> Result<(AddressRange, &str), String> {
 fn line_of(place: &str) -> Option<LineCode> {
     let fields: Vec<&str> = place.trim_end_matches(['|', ' ']).split('|').map(str::trim).collect();
     let (country, last) = (*fields.first()?, *fields.last()?);
-    // The oldest edition names all countries in Chinese, and ends with the ISP: `BT` there is not Bhutan.
+    // The last field is a country code, except in the oldest edition, which names countries in Chinese and ends with
+    // the ISP: `BT` there is not Bhutan.
     let is_oldest = !country.is_ascii() && fields.get(1) == Some(&"0");
     let code = Some(last).filter(|_| fields.len() > 4 && !is_oldest);
     let is_china = |name: &&str| name.starts_with("中国") || *name == "China";

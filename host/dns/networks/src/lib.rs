@@ -1,10 +1,11 @@
 //! Which networks are on which line: readers of the published formats, a compact form, and the table for lookups.
 //! Nothing here does I/O.
 //!
-//! * `read` recognises a file and unpacks it (`archive`). `list`, `ip2region`, `delegated` and `mmdb` read one format
-//!   each, and `place` gives a country, a province and an ISP their line.
-//! * `networks` collects what they read, as `range`s of addresses. `packed` is the form that is sent and stored.
-//! * `merge` settles the networks of several sources into one `table`. `lookup` explains the result for one address.
+//! * `read` recognises a file's format and unpacks it (`archive`). `list`, `ip2region`, `delegated` and `mmdb` read one
+//!   format each, and `place` maps a country, a province and an ISP to a line.
+//! * `networks` collects the results of the readers, as `range`s of addresses. `packed` is the form that is sent and
+//!   stored.
+//! * `merge` combines the networks of several sources into one `table`. `lookup` explains the result for one address.
 
 #![forbid(unsafe_code)]
 

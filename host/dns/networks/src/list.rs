@@ -1,7 +1,7 @@
 //! Reads one file of networks, as people write it and as public lists have it.
 //!
-//! A row has a line code and networks, in any order, between blanks or commas. In the file of one line it needs no
-//! code. `#` begins a comment, and so does `;` unless data follows.
+//! A row has a line code and networks, in any order, separated by spaces or commas. A file for a single line needs no
+//! codes. `#` begins a comment, and so does `;` unless data follows.
 
 use std::net::IpAddr;
 
@@ -12,27 +12,27 @@ use portolan_types::{Message, message};
 use crate::error::quoted;
 use crate::packed::MAX_NETWORKS;
 
-/// The longest row of any text with networks.
+/// The length limit of a row in any text file of networks, in MiB.
 const MAX_ROW_MIB: usize = 1;
-/// Reading ends at this many wrong rows.
+/// Parsing stops after this many invalid rows.
 const MAX_WRONG: usize = 100_000;
 
 /// A network on a line.
 pub type ListEntry = (LineCode, IpNet);
 
-/// What a file says.
+/// The parsed content of a lines file.
 #[derive(Debug, Default)]
 pub struct LineList {
-    /// Those of the rows that can be read.
+    /// The networks of all valid rows, with their lines.
     pub entries: Vec<ListEntry>,
     /// Why the file as a whole cannot be trusted.
     pub fault: Option<Message>,
-    /// The number of the first row that is wrong.
+    /// The number of the first invalid row.
     pub(crate) wrong_row: Option<usize>,
 }
 
 impl LineList {
-    /// Parses a file. `line` is given if it is the file of one line.
+    /// Parses a lines file. `line` is given if the file lists the networks of only that line.
     pub fn parse(text: &str, line: Option<&LineCode>) -> Self {
         let (mut list, mut wrong) = (Self::default(), 0);
         if let Some((row, fault)) = overlong_row(text) {
@@ -75,7 +75,7 @@ impl LineList {
     }
 }
 
-/// The number of the first row that is too long to be split, and that fault.
+/// The number of the first row that exceeds the length limit, and the error message for it.
 pub(crate) fn overlong_row(text: &str) -> Option<(usize, Message)> {
     let number = 1 + text.lines().position(|row| row.len() > MAX_ROW_MIB << 20)?;
     Some((
@@ -87,7 +87,7 @@ pub(crate) fn overlong_row(text: &str) -> Option<(usize, Message)> {
     ))
 }
 
-/// A line code, with or without a colon after it.
+/// Parses a line code, with or without a colon after it.
 pub fn line_code(word: &str) -> Result<LineCode, Message> {
     let word = word.trim_end_matches([':', '：']);
     // Chinese input methods can write letters at full width.
@@ -107,7 +107,7 @@ pub fn line_code(word: &str) -> Result<LineCode, Message> {
     }
 }
 
-/// Whether a row before the data says nothing, or names the columns of a table.
+/// Whether a row before the data can be skipped: it is empty, or a table's header with column names.
 fn is_heading(row: &str) -> bool {
     let (words, data) = (words(row), row.split('#').next().unwrap_or_default());
     let is_table = words.len() > 1 || data.contains(';');
@@ -121,7 +121,8 @@ fn words(row: &str) -> Vec<&str> {
         words.filter(|word| !word.is_empty()).collect::<Vec<_>>()
     });
     let mut words = fields.next().unwrap_or_default();
-    // Spreadsheets separate their fields by semicolons, too.
+    // Text after a semicolon is a comment only if it is not data, because spreadsheets use semicolons to separate
+    // fields.
     let is_common = |word| line_code(word).is_ok_and(|it| it.is_known());
     let (mut has_code, mut looked_at) = (false, 0);
     for field in fields {
@@ -172,7 +173,8 @@ fn entries(row: &[&str], of_file: Option<&LineCode>) -> Result<Vec<ListEntry>, M
     }
     let entry = |word: &&str| match network(word) {
         None => Err(no_network(word)),
-        // It may as well be a wrong prefix, which would take in far too many clients.
+        // Refuse host bits instead of clearing them: the prefix length may be the mistake, and would then cover far too
+        // many clients.
         Some(network) if network.trunc() != network => Err(message!(
             "networks-bits-beyond-prefix",
             "`{word}` has bits beyond its prefix; write `{trunc}`",
@@ -209,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_plain_is_understood() {
+    fn common_ways_of_writing_a_list_are_accepted() {
         for text in [
             "cu 192.0.2.8/32",
             "中国联通\t192.0.2.8 ; one host",
@@ -229,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_with_its_line() {
+    fn invalid_row_is_reported_with_its_line_number() {
         let cases = [
             ("CT", None, "line 1: write `<line code> <network>`"),
             ("\n\nCT 1.2.3", None, "line 3: `1.2.3` is not a network"),

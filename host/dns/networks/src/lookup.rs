@@ -1,4 +1,4 @@
-//! Why a client is on its line.
+//! Explains why a client address is on its line.
 
 use std::net::IpAddr;
 
@@ -12,34 +12,36 @@ use crate::range::private_prefix;
 /// The line of a client, and the reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LineLookup {
-    /// The client.
+    /// The client's address.
     pub address: IpAddr,
-    /// Its line.
+    /// The client's line.
     pub line: LineCode,
-    /// The lines whose records it gets if a name has none on its own, in the order in which they are tried.
+    /// The lines whose records the client gets if a name has none on the client's own line, in the order in which they
+    /// are tried.
     pub fallback: Vec<LineCode>,
-    /// Whether it is a private address on no line. As a client subnet it then gets the line of its resolver.
+    /// Whether the address is private and on no line. If it is sent as a client subnet, the query gets the line of its
+    /// resolver.
     pub follows_resolver: bool,
-    /// All networks that have the address. The first decides.
+    /// All networks that contain the address. The first one decides the line.
     pub matches: Vec<LineMatch>,
 }
 
-/// A network that has an address.
+/// A network that contains the address that was looked up.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LineMatch {
     /// The name of the line source, or the path of a lines file of the member that answers.
     pub source: String,
-    /// The priority of the line source. Lines files have none: they come first.
+    /// The priority of the line source. Lines files have none, because they always take precedence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<u32>,
-    /// A network with its prefix, or the first and the last address with a hyphen.
+    /// The network in CIDR notation, or its first and last address joined by a hyphen.
     pub network: String,
-    /// The line that the source gives it.
+    /// The line that the source assigns to the network.
     pub line: LineCode,
 }
 
 impl LineLookup {
-    /// The result of these matches, of which the first decides.
+    /// The lookup result for an address with these matching networks. The first match decides the line.
     pub fn new(address: IpAddr, matches: Vec<LineMatch>) -> Self {
         let first = matches.first();
         let line = first.map_or_else(LineCode::default_line, |it| it.line.clone());
@@ -54,8 +56,8 @@ impl LineLookup {
 }
 
 impl LineMatch {
-    /// The networks of named sources that have an address, in the order by which [`merge`](crate::merge) decides. It
-    /// reads through all of them.
+    /// The networks of the named sources that contain `address`, in the order by which [`merge`](crate::merge) decides.
+    /// This scans all networks.
     pub fn all<'a>(
         sources: impl IntoIterator<Item = (&'a str, RankedNetworks<'a>)>,
         address: IpAddr,

@@ -1,7 +1,7 @@
-//! Settles the networks of several sources into one table.
+//! Merges the networks of several sources into one table.
 //!
-//! An address is on the line of the network with the lowest priority. Among those the narrowest wins, then the one of
-//! the earlier source, then the one that its source lists first.
+//! An address gets the line of the matching network with the lowest priority number. Ties go to the narrowest network,
+//! then to the earlier source, then to the network that its source lists first.
 
 use std::collections::HashMap;
 
@@ -15,22 +15,23 @@ use crate::table::{LineTable, NO_LINE, Partition};
 /// The networks of a source, with its priority.
 #[derive(Debug, Clone, Copy)]
 pub struct RankedNetworks<'a> {
-    /// The lowest wins.
+    /// The source's priority. The lowest number wins.
     pub priority: u32,
     pub networks: &'a PackedNetworks,
 }
 
-/// A network that has the address that the sweep is at.
+/// A network that contains the current address of the merge's sweep.
 struct Open {
-    /// The priority, the size and the source.
+    /// The network's precedence, lowest first: its source's priority, its size, and its source's index.
     rank: (u32, u128, usize),
     last: u128,
     line: u32,
     is_overruled: bool,
 }
 
-/// The table, and for each source how many of its networks are overruled: wholly or in part on another line than it
-/// says. A line within its own is no other one, and a narrower network of the same source overrules nothing.
+/// Merges the sources into a table. Also returns, for each source, how many of its networks are overruled: put wholly
+/// or partly on a different line. A line nested within the network's own does not count as different, and neither does
+/// a narrower network of the same source.
 pub fn merge(sources: &[RankedNetworks<'_>]) -> (LineTable, Vec<usize>) {
     let (mut lines, mut known) = (Vec::new(), HashMap::new());
     let mut numbers = Vec::new();
@@ -56,13 +57,13 @@ pub fn merge(sources: &[RankedNetworks<'_>]) -> (LineTable, Vec<usize>) {
     (LineTable::new(v4, v6, lines), overruled)
 }
 
-/// Goes through all addresses in order, and stops wherever a network begins or the winning one ends.
+/// The state of a sweep over all addresses in order, which stops wherever a network begins or the winning network ends.
 struct Sweep<'a> {
     sources: &'a [RankedNetworks<'a>],
     lines: &'a [LineCode],
     /// For each source, the numbers that its lines have in the table.
     numbers: Vec<Vec<u32>>,
-    /// The winner first.
+    /// The networks that contain the current address, the winner first.
     open: Vec<Open>,
     overruled: Vec<usize>,
 }

@@ -13,7 +13,7 @@ use crate::networks::Networks;
 use crate::place;
 use crate::range::AddressRange;
 
-/// Begins the metadata, which is within the last 128 KiB.
+/// The marker that begins a MaxMind DB's metadata, which is within the file's last 128 KiB.
 const MARKER: &[u8] = b"\xab\xcd\xefMaxMind.com";
 const METADATA_BYTES: usize = 128 << 10;
 
@@ -44,18 +44,19 @@ pub(crate) fn is_mmdb(bytes: &[u8]) -> bool {
     end.windows(MARKER.len()).rev().any(|it| it == MARKER)
 }
 
-/// Neighbours on one line become one range: a database of cities has many for each province.
+/// Reads the networks of a MaxMind DB. Adjacent networks on the same line are joined into one range, because a city
+/// database has many for each province.
 pub(crate) fn read(bytes: &[u8], networks: &mut Networks) -> Result<(), NetworksError> {
     let damaged = |error: MaxMindDbError| {
         NetworksError::new(message!("networks-mmdb-is-damaged", "the MMDB is damaged: {error}"))
     };
     let reader = Reader::from_source(bytes).map_err(damaged)?;
     let all = WithinOptions::default().include_networks_without_data();
-    // By the offset of the record, which many networks share.
+    // Cache each record's line by the record's offset, because many networks share a record.
     let mut known = HashMap::new();
     for (count, found) in reader.networks(all).map_err(damaged)?.enumerate() {
-        // A tree has one leaf more than nodes, and a node takes six bytes or more. A file whose nodes are shared
-        // could have leaves without end.
+        // Limit the number of networks, because a damaged file with shared tree nodes could yield them endlessly. A
+        // real tree has one more leaf than nodes, and a node takes at least six bytes.
         if count > bytes.len() {
             return Err(NetworksError::new(message!(
                 "networks-mmdb-damaged",
@@ -84,7 +85,7 @@ pub(crate) fn read(bytes: &[u8], networks: &mut Networks) -> Result<(), Networks
 }
 
 fn line_of(record: &LookupResult<'_, &[u8]>) -> Option<LineCode> {
-    // A field of another type is one that this publisher uses for something else.
+    // Ignore a field that is not a string: this publisher uses its name for something else.
     let texts = |fields: &[Field]| -> Vec<&str> {
         let fields = fields.iter();
         fields.filter_map(|field| record.decode_path(field).ok()?).collect()

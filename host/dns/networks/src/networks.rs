@@ -1,4 +1,4 @@
-//! The networks of one source, while they are read.
+//! Collects the networks of one source while its files are read.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -13,7 +13,7 @@ use crate::packed::{MAX_LINES, MAX_NETWORKS, PackedNetworks};
 use crate::range::{AddressRange, highest, index};
 use crate::read::LineFormat;
 
-/// Where no client on the internet is. An inverted list leaves these out.
+/// The address ranges in which no client on the internet can be. An inverted list leaves these out.
 const NOT_PUBLIC: [&str; 11] = [
     "0.0.0.0/8",
     "10.0.0.0/8",
@@ -28,8 +28,8 @@ const NOT_PUBLIC: [&str; 11] = [
     "8000::/1",
 ];
 
-/// A range of addresses, with the number of its line among those of its source. A million of them take 36 MB, and
-/// would take 48 with the usual alignment.
+/// A range of addresses, with the index of its line among the lines of its source. It is packed so that a million
+/// ranges take 36 MB instead of 48.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(C, packed(4))]
 pub(crate) struct Span {
@@ -39,7 +39,7 @@ pub(crate) struct Span {
 }
 
 impl Span {
-    /// Sorts each range before those within it.
+    /// The sort key that puts each range before the ranges within it.
     pub(crate) fn order(&self) -> (u128, Reverse<u128>) {
         (self.first, Reverse(self.last))
     }
@@ -48,12 +48,12 @@ impl Span {
 /// The networks of one source, from one file or several.
 #[derive(Debug, Default)]
 pub struct Networks {
-    /// That of the first file.
+    /// The format of the source's first file.
     pub(crate) format: Option<LineFormat>,
     pub(crate) is_inverted: bool,
     pub(crate) lines: Vec<LineCode>,
     numbers: HashMap<LineCode, u32>,
-    /// By family.
+    /// The address ranges, for IPv4 and for IPv6.
     pub(crate) spans: [Vec<Span>; 2],
 }
 
@@ -68,12 +68,12 @@ impl<'a> FromIterator<&'a ListEntry> for Networks {
 }
 
 impl Networks {
-    /// How many there are.
+    /// The number of networks.
     pub fn count(&self) -> usize {
         self.spans.iter().map(Vec::len).sum()
     }
 
-    /// Adds one, unless that passes the limit.
+    /// Adds a range. Fails if that exceeds the limit on networks or on lines.
     pub(crate) fn add(
         &mut self,
         range: AddressRange,
@@ -93,7 +93,7 @@ impl Networks {
         }
     }
 
-    /// The same, but a range that continues the last one on the same line becomes a part of it.
+    /// Adds a range, or extends the previous range if the new one directly follows it on the same line.
     pub(crate) fn join(
         &mut self,
         range: AddressRange,
@@ -132,7 +132,8 @@ impl Networks {
         for family in Family::ALL.into_iter().filter(|it| is_listed[index(*it)]) {
             let spans = &mut self.spans[index(family)];
             spans.sort_unstable_by_key(Span::order);
-            // The first and the last addresses are not public, so each gap has a range on both sides.
+            // Each gap has a range on both sides, because the lowest and highest addresses are among the non-public
+            // ranges that were just added.
             let mut covered = 0;
             for &Span { first, last, .. } in spans.iter() {
                 if covered < highest(family) && covered + 1 < first {
@@ -145,7 +146,8 @@ impl Networks {
         outside
     }
 
-    /// The compact form. Equal ranges keep their order, and those that are also on the same line count once.
+    /// Converts the networks to their compact form. Equal ranges keep their order, and are deduplicated if they are
+    /// also on the same line.
     pub fn pack(mut self) -> PackedNetworks {
         for spans in &mut self.spans {
             if !spans.is_sorted_by_key(Span::order) {

@@ -1,9 +1,9 @@
 //! The compact form of a source's networks, in which they are sent and stored: about five bytes for each.
 //!
-//! All numbers have seven bits per byte, the lowest first. After the signature come the format, whether the list is
-//! inverted, the number of lines, and each code with its length. Then, for IPv4 and for IPv6, the number of ranges
-//! and the ranges in order. A range is four numbers: how many low bits it spans entirely and, without those bits, its
-//! distance from the start of the range before it and its length less one; then the number of its line.
+//! All numbers are varints: seven bits per byte, the lowest first. After the signature come the format, whether the
+//! list is inverted, the number of lines, and each line code with its length. Then, for IPv4 and for IPv6, come the
+//! number of ranges and the ranges in order. A range is four numbers: how many low bits it spans entirely; without
+//! those bits, its distance from the start of the previous range, and its length minus one; and the index of its line.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -17,9 +17,9 @@ use crate::networks::{Networks, Span};
 use crate::range::{AddressRange, address, highest, index, number};
 use crate::read::LineFormat;
 
-/// No text begins like this. The last byte is the version.
+/// The magic bytes of the packed form, which no text file begins with. The last byte is the format version.
 pub(crate) const SIGNATURE: &[u8] = b"\x89lines\x00\x01";
-/// By their numbers, so new ones go at the end.
+/// The formats by the numbers that the packed form stores. New ones must go at the end.
 const FORMATS: [LineFormat; 4] =
     [LineFormat::List, LineFormat::Ip2region, LineFormat::Delegated, LineFormat::Mmdb];
 
@@ -27,7 +27,8 @@ const FORMATS: [LineFormat; 4] =
 pub const MAX_NETWORKS: usize = 4_000_000;
 /// The most lines in one source.
 pub(crate) const MAX_LINES: usize = 1_000;
-/// The most networks of one source at one address. All prefixes of an IPv6 address are 129.
+/// The most networks of one source that may overlap at one address. That exceeds the 129 prefixes that an IPv6 address
+/// has.
 const MAX_DEPTH: usize = 200;
 
 /// The networks of one source, sorted and compact.
@@ -37,7 +38,7 @@ pub struct PackedNetworks {
     format: LineFormat,
     is_inverted: bool,
     pub(crate) lines: Vec<LineCode>,
-    /// By family: where its ranges begin, and their number.
+    /// For each address family, the offset at which its ranges begin, and their number.
     sections: [(usize, usize); 2],
 }
 
@@ -69,7 +70,7 @@ impl PackedNetworks {
         Self { bytes, format, is_inverted: networks.is_inverted, lines: networks.lines, sections }
     }
 
-    /// Reads what [`Self::bytes`] has given, and checks all of it.
+    /// Parses and fully validates the encoding that [`Self::bytes`] returns.
     pub fn parse(bytes: Vec<u8>) -> Result<Self, NetworksError> {
         let damaged = message!(
             "networks-packed-damaged-later-release",
@@ -112,7 +113,7 @@ impl PackedNetworks {
         })
     }
 
-    /// Refuses what is too much for one source.
+    /// Checks the limits for one source: the number of networks, of lines, and of networks that overlap.
     pub fn check_limits(&self) -> Result<(), NetworksError> {
         let networks = self.counts().iter().sum();
         let limits = [("networks", networks, MAX_NETWORKS), ("lines", self.lines.len(), MAX_LINES)];
@@ -144,17 +145,17 @@ impl PackedNetworks {
         Ok(())
     }
 
-    /// The bytes.
+    /// The encoded form, as it is sent and stored.
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// The format that they were read from.
+    /// The format of the file that the networks were read from.
     pub fn format(&self) -> LineFormat {
         self.format
     }
 
-    /// The priority of a source that has none of its own: what tells more about a client comes first.
+    /// The default priority of a source. Formats that locate a client more precisely get a lower number, and so win.
     pub fn usual_priority(&self) -> u32 {
         match self.format {
             _ if self.is_inverted => 500,
@@ -165,7 +166,7 @@ impl PackedNetworks {
         }
     }
 
-    /// The number of networks: of IPv4, and of IPv6.
+    /// The number of IPv4 networks and of IPv6 networks.
     pub fn counts(&self) -> [usize; 2] {
         self.sections.map(|(_, count)| count)
     }
@@ -190,7 +191,7 @@ impl PackedNetworks {
         })
     }
 
-    /// The ranges that have an address.
+    /// The ranges that contain `client`, with their lines.
     pub(crate) fn around(&self, client: IpAddr) -> impl Iterator<Item = (AddressRange, &LineCode)> {
         let (family, client) = (Family::of(client), number(client));
         let begun = self.spans(family).take_while(move |it| { it.first } <= client);

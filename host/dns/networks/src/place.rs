@@ -1,4 +1,4 @@
-//! The line of a place that a database describes.
+//! Maps the country, province and ISP in a geolocation database to a line.
 
 use portolan_dns::LineCode;
 
@@ -10,14 +10,16 @@ const ISPS: [(&str, &[&str]); 4] = [
     ("CNEdu", &["教育网", "cernet", "china education and research"]),
 ];
 
-/// Some databases have these as provinces of `CN`. Their networks are not those of the mainland's ISPs.
+/// The regions that some databases list as provinces of `CN`. They get their own country lines, because their networks
+/// do not belong to the mainland's ISPs.
 const REGIONS: [(&str, &[&str]); 3] = [
     ("HK", &["香港", "Hong Kong"]),
     ("MO", &["澳门", "Macao", "Macau"]),
     ("TW", &["台湾", "Taiwan"]),
 ];
 
-/// The line of an ISO 3166 code, or of what the registries write for a whole region. None for `ZZ` and the like.
+/// The line for an ISO 3166 country code, or for a registry's region code (`EU`, `AP`). `None` for `ZZ` and other
+/// unknown codes.
 pub(crate) fn of_country(code: &str) -> Option<LineCode> {
     match code {
         "EU" => LineCode::of_continent(code),

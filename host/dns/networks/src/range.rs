@@ -1,4 +1,4 @@
-//! Ranges of addresses. Published data has ranges that are no networks, such as 768 addresses.
+//! Ranges of addresses. Published data has ranges that are not CIDR networks, such as one of 768 addresses.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -15,7 +15,7 @@ pub(crate) struct AddressRange {
 }
 
 impl AddressRange {
-    /// None if the addresses are of two families, or in the wrong order.
+    /// The range from `first` to `last`. `None` if they are of different families, or in the wrong order.
     pub(crate) fn between(first: IpAddr, last: IpAddr) -> Option<Self> {
         (first.is_ipv4() == last.is_ipv4() && first <= last).then(|| Self {
             family: Family::of(first),
@@ -47,7 +47,7 @@ impl fmt::Display for AddressRange {
     }
 }
 
-/// The place of a family in [`Family::ALL`].
+/// The index of a family in [`Family::ALL`].
 pub(crate) fn index(family: Family) -> usize {
     usize::from(family == Family::Ipv6)
 }

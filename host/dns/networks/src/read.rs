@@ -16,11 +16,11 @@ use crate::networks::Networks;
 use crate::packed::{PackedNetworks, SIGNATURE};
 use crate::{delegated, ip2region, mmdb};
 
-/// The largest file, before and after it is unpacked.
+/// The size limit of a file, in bytes, both before and after it is unpacked.
 pub const MAX_FILE_BYTES: usize = 256 << 20;
-/// How many rows tell the format of a text.
+/// How many rows at the start of a text are examined to detect its format.
 const FIRST_ROWS: usize = 20;
-/// Tables are published with the first, and spreadsheets save them with the others.
+/// The column separators of tables. They are published with `|`, and spreadsheets save them with the others.
 const SEPARATORS: [char; 4] = ['|', '\t', ';', ','];
 
 /// A format in which line data is published.
@@ -48,10 +48,10 @@ impl fmt::Display for LineFormat {
     }
 }
 
-/// How the files of a source are read. Their format shows in their content.
+/// The options for reading the files of a source. The file format is detected from the content.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReadOptions {
-    /// The line of a list that has only networks.
+    /// The line of all networks in a list that has no line codes.
     pub line: Option<LineCode>,
     /// Whether `line` gets all public addresses that the list does not have.
     pub invert: bool,
@@ -69,7 +69,7 @@ impl ReadOptions {
         }
     }
 
-    /// Reads the only file of a source, which may also be packed networks.
+    /// Reads the only file of a source, which may also be in the packed form.
     pub fn read(&self, bytes: Vec<u8>) -> Result<PackedNetworks, NetworksError> {
         if bytes.starts_with(&SIGNATURE[..SIGNATURE.len() - 1]) && *self == Self::default() {
             let packed = PackedNetworks::parse(bytes)?;
@@ -113,7 +113,7 @@ impl ReadOptions {
         }
     }
 
-    /// Ends the reading of a source's files.
+    /// Packs the networks after all files of a source have been added, and inverts them if the options say so.
     pub fn pack(&self, networks: Networks) -> Result<PackedNetworks, NetworksError> {
         let packed = match self.line.as_ref().filter(|_| self.invert) {
             Some(line) => networks.inverted(line).pack(),
@@ -143,8 +143,8 @@ impl ReadOptions {
     }
 }
 
-/// The rows of a table, with their numbers. Comments and rows without content are left out, and so are a title and the
-/// names of columns: whatever comes before the first row with a digit and several fields.
+/// The data rows of a table, with their numbers. Comments and empty rows are skipped. So are a title and column names:
+/// everything before the first row with several fields and a digit.
 pub(crate) fn rows(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let rows = (1..).zip(text.lines().map(str::trim));
     let is_data = |row: &str| {
@@ -155,7 +155,7 @@ pub(crate) fn rows(text: &str) -> impl Iterator<Item = (usize, &str)> {
         .skip_while(move |(_, row)| !is_data(row))
 }
 
-/// The format of a text that is a table of many columns, and what separates those.
+/// Detects whether a text is an ip2region or registry table. Returns its format and its column separator.
 fn table_format(text: &str) -> Option<(LineFormat, char)> {
     let rows = text.lines().filter(|row| !row.trim_start().starts_with('#'));
     let mut rows = rows.take(FIRST_ROWS);
@@ -176,9 +176,9 @@ fn table_format(text: &str) -> Option<(LineFormat, char)> {
     })
 }
 
-/// A table as it is published, whatever a spreadsheet has made of it.
+/// Restores a table that a spreadsheet has saved to its published form: `|` as the separator, and no quotation marks.
 fn with_bars(text: String, separator: char) -> String {
-    // In place, because it may be large. Both marks are ASCII, so it stays UTF-8.
+    // Edit in place, because the text may be large. The replaced characters are ASCII, so it stays valid UTF-8.
     let mut bytes = text.into_bytes();
     bytes.retain(|byte| *byte != b'"');
     for byte in bytes.iter_mut().filter(|it| char::from(**it) == separator) {

@@ -10,17 +10,19 @@ use portolan_dns::{Family, LineCode};
 
 use crate::range::{address, private_prefix};
 
-/// An address that is not private, and that no published data has. So it stays on `default` whatever is imported.
+/// An address that is not private, and that no published data lists. It is therefore on the line `default` whatever is
+/// imported.
 pub const UNASSIGNED: IpAddr = IpAddr::V4(Ipv4Addr::new(240, 0, 0, 1));
 
-/// The number of the line of addresses that no source lists.
+/// The line index that marks addresses which no source lists.
 pub(crate) const NO_LINE: u32 = u32::MAX;
-/// The index has the start of every so many ranges. It fits into the processor's cache when the ranges do not.
+/// The index holds the start of one range in this many, so that it fits into the processor's cache when the ranges do
+/// not.
 const BLOCK: usize = 16;
 /// How many addresses of each line are kept as examples.
 const EXAMPLES: usize = 8;
 
-/// The line of every address.
+/// A lookup table from addresses to lines.
 #[derive(Debug)]
 pub struct LineTable {
     v4: Partition<u32>,
@@ -30,10 +32,10 @@ pub struct LineTable {
     examples: Vec<Vec<IpAddr>>,
 }
 
-/// All addresses of one family, in order.
+/// A division of all addresses of one family into consecutive ranges, each with its line.
 #[derive(Debug)]
 pub(crate) struct Partition<A: Copy> {
-    /// Never empty; the first is at 0.
+    /// The start of each range, in order. Never empty; the first range starts at address 0.
     starts: Vec<Start<A>>,
     index: Vec<A>,
 }
@@ -47,7 +49,7 @@ struct Start<A: Copy> {
 }
 
 impl Default for LineTable {
-    /// No address is on a line.
+    /// An empty table, in which no address is on a line.
     fn default() -> Self {
         Self::new(Partition::new(0), Partition::new(0), Vec::new())
     }
@@ -99,7 +101,7 @@ impl LineTable {
         lines.filter_map(|(line, examples)| (!examples.is_empty()).then_some(line))
     }
 
-    /// For each line, an address on it that `is_usable`, if one of its first few is. That of `default` is not
+    /// A sample address for each line: the first of its few examples that `is_usable`. The sample for `default` is not
     /// private, so it is on that line whichever resolver asks for it.
     pub fn clients(&self, is_usable: impl Fn(IpAddr) -> bool) -> BTreeMap<LineCode, IpAddr> {
         let lines = self.lines.iter().zip(&self.examples);
@@ -113,15 +115,15 @@ impl LineTable {
 }
 
 impl<A: Copy + Default + Ord + Into<u128>> Partition<A> {
-    /// No address is on a line yet. There is room for the ranges that so many networks can make: a vector that grows
-    /// would for a moment take thrice its size.
+    /// A partition in which no address is on a line yet. It reserves room for all ranges that `networks` networks can
+    /// produce, because a growing vector would briefly take three times its size.
     pub(crate) fn new(networks: usize) -> Self {
         let mut starts = Vec::with_capacity(2 * networks + 1);
         starts.push(Start { first: A::default(), line: NO_LINE });
         Self { starts, index: Vec::new() }
     }
 
-    /// Puts all addresses from `first` on, which is not before the last start, on a line.
+    /// Puts all addresses from `first` upwards on a line. `first` must not be before the start of the last range.
     pub(crate) fn begin(&mut self, first: A, line: u32) {
         self.starts.pop_if(|last| { last.first } == first);
         if self.starts.last().is_none_or(|last| { last.line } != line) {
@@ -142,11 +144,13 @@ impl<A: Copy + Default + Ord + Into<u128>> Partition<A> {
     fn locate(&self, client: A) -> (u32, u8) {
         // The first range begins at 0, so every address has a block and a range.
         let block = (self.index.partition_point(|first| *first <= client) - 1) * BLOCK;
-        // Unlike a binary search, counting has the processor fetch all parts of the block at once.
+        // Count linearly within the block: unlike a binary search, this lets the processor fetch the whole block at
+        // once.
         let within = self.starts[block..].iter().take(BLOCK);
         let after = block + within.filter(|it| { it.first } <= client).count();
         let Start { first, line } = self.starts[after - 1];
-        // The scope ends with the first bit that tells the client from the addresses on both sides of its range.
+        // The scope is the shortest prefix that separates the client from the addresses just below and just above its
+        // range.
         let unused = 128 - 8 * size_of::<A>() as u32;
         let client: u128 = client.into();
         let telling = |other: u128| (client ^ other).leading_zeros() - unused + 1;

@@ -50,7 +50,7 @@ fn lines_at(networks: &PackedNetworks, clients: &str) -> String {
     Vec::from_iter(lines).join(" ")
 }
 
-/// A database of IPv4 in which the eighths of all addresses have these records.
+/// Builds an IPv4 MaxMind DB in which each eighth of the address space has one of these records.
 fn mmdb(records: [&[(&str, &str)]; 8]) -> Vec<u8> {
     let text = |text: &str| match text.len() {
         short @ ..29 => [&[0x40 | short as u8], text.as_bytes()].concat(),
@@ -127,7 +127,7 @@ fn every_edition_of_ip2region_gives_the_most_exact_line() {
 }
 
 #[test]
-fn a_table_may_have_been_through_a_spreadsheet() {
+fn table_saved_by_a_spreadsheet_reads_the_same() {
     for text in [IP2REGION, DELEGATED] {
         for separator in ["|", "\t", ";", ","] {
             let quoted = |row: &str| format!("\"{}\"|\n||\n", row.replace('|', "\"|\""));
@@ -139,7 +139,7 @@ fn a_table_may_have_been_through_a_spreadsheet() {
 }
 
 #[test]
-fn a_delegation_need_not_be_a_network() {
+fn delegated_range_need_not_be_a_cidr_network() {
     let networks = read(DELEGATED, None).unwrap();
     assert_eq!(
         lines_at(&networks, "198.18.2.255 198.18.3.0 203.0.113.1 192.0.2.1 2001:db8::1"),
@@ -176,7 +176,7 @@ fn an_inverted_list_has_the_other_public_addresses_of_its_families() {
 }
 
 #[test]
-fn what_is_wrong_is_named_with_its_row() {
+fn invalid_file_is_refused_with_its_row() {
     let overlapping = (0..=200).map(|it| format!("192.0.2.{it}|192.0.2.255|Japan|0|0|0|JP\n"));
     let cut = |text: &str, bytes: usize| text.as_bytes()[..text.len() - bytes].to_vec();
     let cases: [(Vec<u8>, &str); 12] = [
@@ -202,7 +202,7 @@ fn what_is_wrong_is_named_with_its_row() {
 }
 
 #[test]
-fn networks_in_several_sources_are_settled_and_counted() {
+fn overlapping_sources_are_merged_and_overruled_networks_counted() {
     let texts = [
         "CT 198.18.0.0/16\nCT 192.0.2.0/24\nCT 192.0.2.0/24\nCMCC 198.18.9.0/24",
         "CU 198.18.1.0/24\nCU 192.0.2.0/24\nCU 203.0.113.0/24",
@@ -219,7 +219,7 @@ fn networks_in_several_sources_are_settled_and_counted() {
     assert_eq!(lines, ["CT", "CU", "CT", "CU", "country-JP"]);
 }
 
-/// Every later release must read these bytes.
+/// The packed form is stored, so every later release must still read the bytes in this test.
 #[test]
 fn the_packed_form_stays_as_it_is() {
     let stored = b"\x89lines\0\x01\0\0\x01\x02CT\x01\x08\x82\x80\x80\x06\0\0\x01\x7f\0\x01\0";
@@ -239,7 +239,7 @@ proptest! {
             1..4,
         ),
     ) {
-        // The last addresses, so that a range may end with the very last one.
+        // Use the highest IPv4 addresses, so that a range may end with the very last one.
         let address = |low: u8| IpAddr::from([255, 255, 255, 192 + low]);
         let packed = Vec::from_iter(sources.iter().map(|(priority, ranges)| {
             let rows = ranges.iter().map(|&(one, other, line)| {

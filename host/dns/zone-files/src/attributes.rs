@@ -1,4 +1,4 @@
-//! Leaves out the attributes of a file that the zone's providers do not have.
+//! Drops the record attributes of an imported file that the zone's providers do not support.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,8 @@ use portolan_types::message;
 use crate::file_records::FileRecords;
 
 impl FileRecords {
-    /// Each record whose clients get something else afterwards is noted. Other attributes are noted once.
+    /// Drops the attributes that `schemas` does not allow. A lost attribute that changes what clients get, such as
+    /// `proxied`, is noted for each record. Any other is noted only once.
     pub(crate) fn fit_attributes(&mut self, schemas: &AttributeSchemas) {
         let mut noted = BTreeSet::new();
         for (key, it) in &mut self.sets {

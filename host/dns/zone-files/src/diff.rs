@@ -1,4 +1,4 @@
-//! What a new list of desired record sets changes.
+//! Compares the old and the new desired record sets of a zone.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,17 +10,17 @@ use serde::Serialize;
 
 use crate::ZoneSets;
 
-/// So few deletions need no question, however small the zone is.
+/// Up to this many deletions never cause a warning, however small the zone is.
 const FEW: usize = 2;
 
 /// The difference between two lists of record sets.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct ZoneDiff {
-    /// Deletions first.
+    /// The record sets that change, deletions first.
     pub changes: Vec<SetDiff>,
     /// How many record sets change, and how.
     pub counts: DiffCounts,
-    /// The number of old record sets on the lines that lose one.
+    /// The number of old record sets on the lines from which at least one set is deleted.
     #[serde(skip)]
     exposed: usize,
 }
@@ -28,16 +28,16 @@ pub struct ZoneDiff {
 /// A record set that is added, changed or deleted.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct SetDiff {
-    /// Which one.
+    /// The name, type and line of the record set.
     #[serde(flatten)]
     pub key: RecordKey,
-    /// Its TTL and values; null if it is added.
+    /// The set's TTL and values before the change; null if it is added.
     pub before: Option<String>,
-    /// The same afterwards; null if it is deleted.
+    /// The set's TTL and values after the change; null if it is deleted.
     pub after: Option<String>,
 }
 
-/// Numbers of record sets.
+/// How many record sets are added, changed, deleted and unchanged.
 #[derive(Debug, Default, Serialize, JsonSchema)]
 pub struct DiffCounts {
     added: usize,
@@ -72,7 +72,7 @@ impl ZoneDiff {
         Self { changes, counts, exposed }
     }
 
-    /// Says how much is deleted, if that is most of the zone or of the lines that are affected.
+    /// A warning with the number of deleted sets, if the change deletes most sets of the zone or of the affected lines.
     pub fn warning(&self, zone: &ZoneName) -> Option<Message> {
         let (deleted, all) = (self.counts.deleted, self.exposed);
         (deleted > FEW && deleted * 2 > all).then(|| {
@@ -85,7 +85,7 @@ impl ZoneDiff {
 }
 
 impl fmt::Display for ZoneDiff {
-    /// A line for each change, and one with the counts.
+    /// Writes one line for each change, and then one with the counts.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for SetDiff { key, before, after } in &self.changes {
             match (before, after) {

@@ -18,8 +18,8 @@ pub enum ExportFormat {
     Json,
 }
 
-/// The name servers of a zone of the embedded DNS server, from the plugin of its provider and that one's setting `ns`.
-/// None for other plugins, which do not report them.
+/// The name servers of a zone of the embedded DNS server, from its provider's setting `ns`. Empty for other plugins,
+/// which do not report them.
 pub fn name_servers(zone: &ZoneName, plugin: &str, setting: Option<&Value>) -> Vec<DomainName> {
     if plugin != "local" {
         return Vec::new();
@@ -34,7 +34,8 @@ pub fn name_servers(zone: &ZoneName, plugin: &str, setting: Option<&Value>) -> V
     }
 }
 
-/// Whether a provider with this plugin and this setting `ns` depends on the zone's own NS records.
+/// Whether a provider has no configured name servers, and so depends on the zone's own NS records. That is the plugin
+/// `local` without the setting `ns`.
 pub fn lacks_name_servers(plugin: &str, setting: Option<&Value>) -> bool {
     plugin == "local" && setting.is_none()
 }

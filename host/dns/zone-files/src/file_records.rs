@@ -1,4 +1,4 @@
-//! The record sets of a file, whatever its format, and what was wrong in it.
+//! The record sets read from an imported file of any format, with the problems found in it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,21 +8,21 @@ use portolan_types::{Message, message};
 use crate::note::Place;
 use crate::{DesiredSet, ImportNote};
 
-/// The content of a file.
+/// The record sets of an imported file, with the notes and problems about its entries.
 #[derive(Debug, Default)]
 pub(crate) struct FileRecords {
     pub(crate) sets: BTreeMap<RecordKey, FileSet>,
-    /// Whether it is an export of Portolan, which has all desired records of its zone.
+    /// Whether the file is an export of Portolan, and so has all desired records of its zone.
     pub(crate) is_complete: bool,
-    /// Whether it would have the records of any line, if there were some.
+    /// Whether the file covers all lines, so that a line without records in it really has none.
     pub(crate) has_all_lines: bool,
-    /// The types at the zone's own name that are left to the provider.
+    /// The record types at the zone's apex that are not imported, because the provider manages them.
     pub(crate) providers_own: BTreeSet<String>,
     pub(crate) left_out: Vec<ImportNote>,
-    /// Where the meaning changes, or may not be the intended one.
+    /// Notes on entries whose meaning changes in the import, or may not be the intended one.
     pub(crate) notes: Vec<ImportNote>,
     pub(crate) problems: Vec<ImportNote>,
-    /// What the entries with problems are about.
+    /// The names and types of the entries that cannot be imported.
     pub(crate) doubts: BTreeSet<Doubt>,
 }
 
@@ -30,9 +30,9 @@ pub(crate) struct FileRecords {
 #[derive(Debug)]
 pub(crate) struct FileSet {
     pub(crate) set: DesiredSet,
-    /// Where the set begins.
+    /// Where the set's first record is in the file.
     pub(crate) place: Place,
-    /// Whether it is an ALIAS that the file has as a CNAME.
+    /// Whether the set is a CNAME in the file, and is imported as an ALIAS.
     pub(crate) was_cname: bool,
 }
 
@@ -46,7 +46,7 @@ impl FileRecords {
         self.doubts.insert(about);
     }
 
-    /// Turns a set into a problem.
+    /// Removes a set from the import, and reports it as a problem with this reason.
     pub(crate) fn refuse(&mut self, key: &RecordKey, reason: Message) {
         if let Some(FileSet { place, .. }) = self.sets.remove(key) {
             let about = (Some(key.name.clone()), Some(key.rtype.clone()));
@@ -54,7 +54,8 @@ impl FileRecords {
         }
     }
 
-    /// Adds a record to its set. A set has one TTL (RFC 2181 §5.2): the lowest, as resolvers take it.
+    /// Adds a record to its set. A set has one TTL (RFC 2181 §5.2), so it gets the lowest of its records, as resolvers
+    /// would.
     pub(crate) fn join(&mut self, key: RecordKey, more: FileSet) {
         let Some(FileSet { set, .. }) = self.sets.get_mut(&key) else {
             self.sets.insert(key, more);

@@ -16,7 +16,8 @@ use crate::merge::{Merged, merge};
 use crate::read::{ImportContext, ReadOptions, read_file};
 use crate::{ImportError, ImportNote, ZoneDiff, ZoneSets, to_specs};
 
-/// The server names one wrong set or line per check. After so many checks, its refusal ends the import.
+/// The most dry runs of one import. The server names only one invalid set or line per dry run. After this many, its
+/// refusal ends the import.
 const MAX_CHECKS: usize = 100;
 
 /// How to import a file.
@@ -29,15 +30,16 @@ pub struct ImportOptions {
     pub replace: bool,
     /// Take over record sets that already exist at the provider.
     pub adopt: bool,
-    /// Import the rest if some entries cannot be imported. The sets that these may belong to lose nothing.
+    /// Import the rest if some entries cannot be imported. An existing record set that such an entry may belong to
+    /// loses no values.
     pub skip: bool,
     /// Import the zone's own NS records, too, which most providers manage themselves.
     pub with_ns: bool,
-    /// The line of the records that name none.
+    /// The line for records that do not name one.
     pub line: Option<LineCode>,
 }
 
-/// A file that has been read.
+/// An import whose file has been parsed, but not yet checked by the server.
 #[derive(Debug)]
 pub struct FileImport {
     zone: ZoneName,
@@ -46,9 +48,9 @@ pub struct FileImport {
     file: FileRecords,
 }
 
-/// What the server says to a dry run with all desired records. `E` is the caller's error.
+/// The server's answer to a dry run with all desired records. `E` is the caller's error type.
 pub enum CheckAnswer<E> {
-    /// It would store them.
+    /// The server would store the records.
     Accepted {
         /// The types that no provider of the zone can hold.
         unsupported: BTreeSet<RecordType>,
@@ -57,11 +59,11 @@ pub enum CheckAnswer<E> {
         /// The attributes that the providers of the zone have.
         attributes: AttributeSchemas,
     },
-    /// It has refused the request with this message, which may name a set as `records[3]`.
+    /// The server refused the request with this message, which may name a set as `records[3]`.
     Refused(String, E),
-    /// It has not answered.
+    /// The server did not answer.
     Failed(E),
-    /// It is of a release that has no dry run.
+    /// The server runs a release that has no dry run.
     Unchecked,
 }
 
@@ -70,33 +72,33 @@ pub enum CheckAnswer<E> {
 pub struct CheckedImport {
     /// All desired record sets of the zone afterwards.
     pub sets: ZoneSets,
-    /// What to tell the operator.
+    /// The report for the operator.
     pub report: ImportReport,
 }
 
 /// What an import changes, and what it does not take from its file.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct ImportReport {
-    /// The changes.
+    /// The changes to the zone's desired record sets.
     #[serde(flatten)]
     pub diff: ZoneDiff,
     /// Set if the import deletes most record sets of the lines that it affects.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<Message>,
-    /// What has no place among desired records.
+    /// The entries and details of the file that are left out, because desired records have no place for them.
     pub left_out: Vec<ImportNote>,
-    /// Where the meaning changes, or may not be the intended one.
+    /// Notes on entries whose meaning changes in the import, or may not be the intended one.
     pub notes: Vec<ImportNote>,
     /// The entries that cannot be imported.
     pub problems: Vec<ImportNote>,
-    /// The sets that stay as they are, because such an entry may belong to them.
+    /// The existing record sets that stay as they are, because an entry that cannot be imported may belong to them.
     pub kept: Vec<RecordKey>,
     /// Whether this is only a preview.
     pub dry_run: bool,
 }
 
 impl FileImport {
-    /// Reads a file in any format. Fails if it has nothing to import, and no entry that is wrong either.
+    /// Parses a file in any supported format. Fails if it has neither records to import nor invalid entries to report.
     pub fn read(
         zone: &ZoneName,
         bytes: &[u8],
@@ -105,7 +107,7 @@ impl FileImport {
         Self::read_in(ImportContext::default(), zone, bytes, options)
     }
 
-    /// The same, with what the caller knows beyond the file.
+    /// Parses a file like `read`, using the caller's knowledge about the zone and about included files.
     pub fn read_in(
         context: ImportContext<'_>,
         zone: &ZoneName,
@@ -121,7 +123,7 @@ impl FileImport {
             file: FileRecords::default(),
         };
         let mut file = read_file(bytes, import.read_options(), context)?;
-        // The zone that such a file describes is empty, which an import does not bring about.
+        // A valid zone file without records is accepted, except with `replace`: an import never empties a zone.
         let is_a_zone = file.is_complete || !file.providers_own.is_empty();
         if file.sets.is_empty() && file.problems.is_empty() && (options.replace || !is_a_zone) {
             return Err(ImportError::NoRecord);
@@ -133,7 +135,7 @@ impl FileImport {
         Ok(import)
     }
 
-    /// Leaves out the records at all other names, if any is given. Fails for a name that the file does not have.
+    /// Keeps only the records at `names`, unless that is empty. Fails for a name that the file does not have.
     pub fn keep_names(&mut self, names: &[String]) -> Result<(), InvalidValue> {
         let mut wanted = BTreeSet::new();
         for name in names {
@@ -152,8 +154,8 @@ impl FileImport {
         Ok(())
     }
 
-    /// Merges the file into the zone's records, and has the server check the result with `dry_run`. What it refuses
-    /// of the file becomes a problem of the file.
+    /// Merges the file into the zone's records, and has the server check the result with `dry_run`. A set that the
+    /// server refuses is reported as a problem of the file.
     pub async fn check<E, F: Future<Output = CheckAnswer<E>>>(
         mut self,
         existing: &ZoneSets,
@@ -163,7 +165,8 @@ impl FileImport {
         loop {
             let merged = self.merge(existing);
             checks += 1;
-            // An older server refuses attributes, so they wait for its answer.
+            // Send the dry run without attributes, because an older server refuses them. They are added once its answer
+            // says which it supports.
             let (mut specs, mut schemas) = (to_specs(&merged.sets), AttributeSchemas::new());
             specs.iter_mut().for_each(|it| it.attributes.0.clear());
             let refusals = match dry_run(specs).await {
@@ -198,7 +201,7 @@ impl FileImport {
         }
     }
 
-    /// The import as it is without a server's check.
+    /// Finishes the import without a check by the server.
     pub fn unchecked(self, existing: &ZoneSets) -> CheckedImport {
         self.finish(existing, &AttributeSchemas::new())
     }
@@ -216,7 +219,8 @@ impl FileImport {
         self.file.sets.contains_key(key) && !merged.kept.contains(key)
     }
 
-    /// The sets of the file that a refusal is about: the one that it names, or all on the line that it names.
+    /// The sets of the file that the server's refusal is about: the set that it names, or all sets on the line that it
+    /// names.
     fn named_in(&self, message: &str, merged: &Merged) -> Vec<(RecordKey, Message)> {
         let (keys, message) = with_keys(message, &merged.sets);
         if let Some(key) = keys.into_iter().rfind(|key| self.is_new(key, merged)) {
@@ -224,14 +228,15 @@ impl FileImport {
         }
         let unlisted = message.split_once("lists the line ");
         let unlisted = unlisted.and_then(|(_, rest)| rest.split([' ', ';']).next());
-        // The line of the option is the operator's mistake, not the file's.
+        // Do not blame the file for the line that the import option names: that is the operator's mistake.
         let is_on_it =
             |key: &&RecordKey| Some(key.line.as_str()) == unlisted && key.line != self.line;
         let keys = self.file.sets.keys().filter(is_on_it);
         keys.map(|key| (key.clone(), Message::verbatim(&message))).collect()
     }
 
-    /// The CNAMEs at the zone's own name, if the provider cannot hold the ALIAS that they have become.
+    /// The CNAMEs at the zone's apex that must be refused, because the provider does not support the ALIAS to which
+    /// they were converted.
     fn refused_aliases(
         &self,
         is_unsupported: impl Fn(&RecordType) -> bool,
@@ -245,7 +250,7 @@ impl FileImport {
         refusals.collect()
     }
 
-    /// Notes the sets whose type changes, or is one that the provider cannot hold.
+    /// Adds a note for each set whose type is converted, or is not supported by the provider.
     fn note_types(&mut self, unsupported: &BTreeSet<RecordType>) {
         for (key, it) in &self.file.sets {
             let reason = match it.was_cname {
@@ -285,7 +290,7 @@ impl FileImport {
 }
 
 impl fmt::Display for ImportReport {
-    /// What changes, what is left out, and what is wrong, with a line for each.
+    /// Writes one line for each change, each entry that is left out, each note and each problem.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.diff.fmt(f)?;
         for (kind, notes) in [
@@ -307,7 +312,7 @@ impl fmt::Display for ImportReport {
     }
 }
 
-/// The sets that a refusal names as `records[3]`, and the refusal with their keys instead.
+/// Replaces each `records[3]` in a server's refusal with the key of that set. Returns the keys and the new text.
 fn with_keys<'a>(message: &str, sets: &'a ZoneSets) -> (Vec<&'a RecordKey>, String) {
     let mut parts = message.split("records[");
     let (mut keys, mut text) = (Vec::new(), parts.next().unwrap_or_default().to_owned());

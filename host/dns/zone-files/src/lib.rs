@@ -1,15 +1,15 @@
-//! The files in which zones come and go: zone files, the tables of vendors, and JSON. The command line and the server
-//! both use it. It does no I/O.
+//! Imports and exports zones as zone files, vendors' tables, and JSON. The command line and the server both use this
+//! crate. It does no I/O.
 //!
 //! ```text
 //! bytes ──> read ──> FileRecords ──> merge ──> the server's check ──> diff ──> ImportReport
 //! ```
 //!
-//! * `import`: the whole way above; `export`: the way back.
-//! * `read`: tells the format of a file. `zone_file`, `table`, `json` and `route53` read one each, into `file_records`,
-//!   with the remarks of `note`.
+//! * `import`: the whole import, from bytes to report. `export`: the export formats.
+//! * `read`: detects the format of a file. `zone_file`, `table`, `json` and `route53` each read one format into
+//!   `file_records`, with remarks from `note`.
 //! * [`tables`]: CSV, xlsx and xls as rows of cells.
-//! * `sets`: the desired record sets of a zone; `merge` adds those of a file, and `diff` compares two states.
+//! * `sets`: the desired record sets of a zone. `merge` adds those of a file, and `diff` compares two states.
 
 #![forbid(unsafe_code)]
 

@@ -16,9 +16,9 @@ pub(crate) struct Merged {
     pub(crate) kept: Vec<RecordKey>,
 }
 
-/// Replaces the sets that the file has, too. With `replace`, other sets are deleted where the file would have
-/// them if they were desired: everywhere for an export of Portolan, on all lines for a table that names lines,
-/// otherwise on the lines that it has.
+/// Merges a file's sets into the existing ones; a set in the file replaces the existing set with the same key. With
+/// `replace`, existing sets that the file lacks are deleted within its scope: the whole zone for an export of Portolan,
+/// all lines for a table that names lines, and otherwise the lines that occur in the file.
 pub(crate) fn merge(
     existing: &ZoneSets,
     file: &FileRecords,
@@ -61,14 +61,15 @@ fn loses_a_value(old: &DesiredSet, new: &DesiredSet) -> bool {
     old.values.iter().any(|it| !contents.contains(&it.content))
 }
 
-/// Whether an entry that cannot be imported has the name of the set, and no other type.
+/// Whether an entry that cannot be imported may be a value of this set: it has the set's name, and the set's type or an
+/// unknown one.
 fn may_lack_a_value(file: &FileRecords, key: &RecordKey) -> bool {
     let mut types = [None, Some(key.rtype.clone())].into_iter();
     types.any(|rtype| file.doubts.contains(&(Some(key.name.clone()), rtype)))
 }
 
-/// Whether such an entry has the name of the set, with any type, because the type may be the mistake. Or its name is
-/// the mistake, and it has no other type.
+/// Whether an entry that cannot be imported may have been meant as this set. It may if it has the set's name and any
+/// type, since the type may be the mistake, or if its name is unreadable and its type is the set's or unknown.
 fn may_lack_the_set(file: &FileRecords, key: &RecordKey) -> bool {
     let next = file.doubts.range((Some(key.name.clone()), None)..).next();
     let mut types = [None, Some(key.rtype.clone())].into_iter();

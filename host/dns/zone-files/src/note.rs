@@ -11,11 +11,11 @@ use serde::Serialize;
 /// An entry of a file, and a remark on it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 pub struct ImportNote {
-    /// The number of its line or row, or its index in JSON.
+    /// The number of the entry's line or row, or its index in JSON.
     pub line: usize,
-    /// Where it is, for people: `line 3`, `row 3, column D`, `records[3]`.
+    /// Where the entry is, for people: `line 3`, `row 3, column D`, `records[3]`.
     pub place: Message,
-    /// The remark.
+    /// The remark on the entry.
     pub reason: Message,
 }
 
@@ -29,9 +29,9 @@ impl fmt::Display for ImportNote {
 #[derive(Debug, Clone)]
 pub(crate) enum Place {
     Line(usize),
-    /// With the name of its sheet, if the file has several.
+    /// A row of a table, with the name of its sheet if the file has several.
     Row(Option<Arc<str>>, usize),
-    /// Of a list in JSON.
+    /// An index in a JSON list.
     Item(usize),
 }
 
@@ -65,7 +65,8 @@ impl ToMessage for Place {
 
 portolan_types::display_message!(Place);
 
-/// Remarks that would be the same for many entries. Each is made once, at the first of them.
+/// Collects remarks that repeat for many entries. Each is reported once, at its first entry, with a count of the
+/// others.
 #[derive(Default)]
 pub(crate) struct RepeatedNotes(BTreeMap<Message, (ImportNote, usize)>);
 

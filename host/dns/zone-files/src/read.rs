@@ -1,4 +1,4 @@
-//! Tells the format of a file by its content, and has it read.
+//! Detects the format of a file from its content, and passes it to the reader for that format.
 
 use std::io;
 
@@ -12,9 +12,11 @@ use crate::table::{delimited_sheet, no_header, read_sheets, resembles_table};
 use crate::tables::{TableError, WorkbookFormat};
 use crate::zone_file::read_zone_file;
 
-/// The most records of a JSON document, and the most lines of a zone file that is not larger for them.
+/// The most records of a JSON document, and the most lines of a zone file. A large zone file may have more lines, in
+/// proportion to its size.
 pub(crate) const MAX_ENTRIES: usize = 500_000;
-/// A large zone file may have a line for so many bytes. Signed zones have many lines for each record.
+/// A large zone file may have one line for every this many bytes. The allowance is for signed zones, which have many
+/// lines for each record.
 const LINE_BYTES: usize = 32;
 
 pub(crate) fn too_many() -> InvalidValue {
@@ -28,41 +30,41 @@ pub(crate) fn too_many() -> InvalidValue {
 /// Why nothing of a file can be imported. The caller adds the name of the file.
 #[derive(Debug, thiserror::Error, ToMessage)]
 pub enum ImportError {
-    /// It is not text.
+    /// The file is not text.
     #[error(transparent)]
     Text(#[from] io::Error),
-    /// It cannot be split into cells.
+    /// The file is a table that cannot be split into cells.
     #[error(transparent)]
     Table(#[from] TableError),
-    /// It is in another format, or about another zone; or an option is wrong.
+    /// The file is in an unsupported format or describes another zone, or an option is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidValue),
-    /// It is empty, or all of it is left out.
+    /// The file is empty, or all of its entries are left out.
     #[error("no record found")]
     #[message("import-no-record-found")]
     NoRecord,
 }
 
-/// What the operator says about a file.
+/// The operator's options for reading a file.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ReadOptions<'a> {
     pub(crate) zone: &'a ZoneName,
-    /// The line of the records that name none.
+    /// The line for records that do not name one.
     pub(crate) line: &'a LineCode,
     /// Whether to take the zone's own NS records as well.
     pub(crate) with_ns: bool,
 }
 
-/// What the caller knows about the zone, and about the place of the file.
+/// The caller's context for an import: a fact about the zone's provider, and access to included files.
 #[derive(Clone, Copy, Default)]
 pub struct ImportContext<'a> {
     /// Whether the zone's provider has no name servers to publish unless the file names them.
     pub lacks_name_servers: bool,
-    /// Reads the file of an `$INCLUDE`. Without it, that directive is a problem.
+    /// Reads the file of an `$INCLUDE` directive. If `None`, the directive is reported as a problem.
     pub include: Option<&'a ReadIncluded<'a>>,
 }
 
-/// Gives the text of a file, or says why it cannot.
+/// Reads a file named by `$INCLUDE`, and returns its text or the reason why it cannot be read.
 pub type ReadIncluded<'a> = dyn Fn(&str) -> Result<&'static str, Message> + 'a;
 
 pub(crate) fn read_file(

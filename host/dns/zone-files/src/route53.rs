@@ -1,4 +1,5 @@
-//! Reads the output of `aws route53 list-resource-record-sets`. Its sets mean what cli53's zone files mean by theirs.
+//! Reads the output of `aws route53 list-resource-record-sets`. Routing policies are interpreted as in the zone files
+//! of cli53.
 
 use portolan_dns::InvalidValue;
 use portolan_rdata::zonefile::{Entry, Problem, Record};
@@ -11,7 +12,7 @@ use crate::read::{ImportContext, MAX_ENTRIES, ReadOptions, too_many};
 use crate::table::whole_number;
 use crate::zone_file::read_entries;
 
-/// The field that shows each routing policy, and the policy's name.
+/// For each Route 53 routing policy, the JSON field that indicates it and the policy's name.
 const POLICIES: [(&str, &str); 7] = [
     ("Weight", "WEIGHTED"),
     ("MultiValueAnswer", "MULTIVALUE"),
@@ -78,13 +79,13 @@ fn records(
     values.and_then(|it| it.iter().map(record).collect()).ok_or(INCOMPLETE)
 }
 
-/// Tools that convert the list write numbers as texts.
+/// Reads a whole number that may also be a JSON string, as tools that convert Route 53's list write it.
 fn number(value: &Value) -> Option<u32> {
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     whole_number(text.trim()).ok()
 }
 
-/// The routing policy of a set, as cli53's comment has it.
+/// The routing policy of a set, written as the comment that cli53 puts in zone files.
 fn routing(set: &Value) -> String {
     let Some((_, policy)) = POLICIES.iter().find(|(field, _)| !set[field].is_null()) else {
         return String::new();
@@ -102,7 +103,7 @@ fn routing(set: &Value) -> String {
     })
 }
 
-/// Route 53 writes escapes in octal, and everybody else in decimal.
+/// Converts Route 53's octal escapes to the decimal escapes of zone files.
 fn decimal(mut text: &str) -> String {
     let mut converted = String::new();
     while let Some((before, after)) = text.split_once('\\') {

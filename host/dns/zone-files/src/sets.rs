@@ -1,4 +1,4 @@
-//! A zone's desired record sets, as the server lists and takes them.
+//! A zone's desired record sets, and their conversion to and from the API's form.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,21 +10,21 @@ use portolan_steering_store::records::{RecordSpec, ValueSpec};
 /// All desired record sets of a zone.
 pub type ZoneSets = BTreeMap<RecordKey, DesiredSet>;
 
-/// What is desired under one key.
+/// The desired TTL, values and attributes of one record set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredSet {
-    /// Seconds.
+    /// The TTL in seconds.
     pub ttl: u32,
-    /// Sorted, with canonical contents.
+    /// The values, sorted and with canonical contents.
     pub values: Vec<RecordValue>,
-    /// Whether it takes over a set that the provider has already.
+    /// Whether the set takes over an unmanaged set that the provider already has.
     pub adopt: bool,
-    /// Those of all its records.
+    /// The attributes that apply to all records of the set.
     pub attributes: Attributes,
 }
 
 impl fmt::Display for DesiredSet {
-    /// `300 192.0.2.1 (weight 3), 192.0.2.2 (weight 1)`.
+    /// Writes the set as `300 192.0.2.1 (weight 3), 192.0.2.2 (weight 1)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.ttl)?;
         for (place, value) in self.values.iter().enumerate() {
@@ -44,11 +44,11 @@ impl fmt::Display for DesiredSet {
     }
 }
 
-/// The record sets of an answer, by their keys.
+/// Converts the records of an API response to record sets by key.
 pub fn from_specs(records: Vec<RecordSpec>) -> Result<ZoneSets, InvalidValue> {
     let sets = records.into_iter().map(|set| {
         let values = set.values.into_iter().map(|ValueSpec(mut value)| {
-            // The server ends a host of one label with a dot.
+            // Canonicalize the content, because the server adds a final dot to a host name of one label.
             value.content = canonical(&set.rtype, &value.content).unwrap_or(value.content);
             value
         });
@@ -64,12 +64,12 @@ pub fn from_specs(records: Vec<RecordSpec>) -> Result<ZoneSets, InvalidValue> {
     sets.collect()
 }
 
-/// The record sets of a request, in the order of the keys.
+/// Converts record sets to the records of an API request, in the order of their keys.
 pub fn to_specs(sets: &ZoneSets) -> Vec<RecordSpec> {
     let mut records = Vec::with_capacity(sets.len());
     for (key, set) in sets {
         let values = set.values.iter().map(|value| {
-            // Without its dot, the server would take `localhost` for a name in the zone.
+            // Add final dots to host names, or the server would take `localhost` for a name within the zone.
             let content = with_dots(key.rtype.as_str(), &value.content);
             ValueSpec(RecordValue { content, ..*value })
         });

@@ -1,8 +1,8 @@
 //! Tables with a row for each record: the exports of Alibaba Cloud DNS and DNSPod, and Portolan's own.
 //!
-//! * `header`: which column has what. `sheets`: which rows are records of the zone.
+//! * `header`: the meaning of each column. `sheets`: which rows are records of the zone.
 //! * `row`: one record; `cells` and `lines` read its cells. `sets`: from records to record sets.
-//! * `write`: Portolan's own table.
+//! * `write`: writes Portolan's own table.
 
 mod cells;
 mod header;

@@ -1,4 +1,4 @@
-//! Tables as spreadsheets save them. It knows nothing of what the cells mean.
+//! Reads and writes tables as spreadsheets save them. This module knows nothing about what the cells mean.
 //!
 //! * `sheet`: sheets, rows and cells, and their limits.
 //! * `delimited`: CSV with any delimiter, read and written.

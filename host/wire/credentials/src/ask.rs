@@ -1,4 +1,4 @@
-//! What a manifest says about a credential.
+//! The declaration of a credential in a plugin's manifest.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,18 +12,19 @@ use crate::token::TokenAsk;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CredentialAsk {
-    /// Letters, digits, `-` and `_`.
+    /// The credential's name: letters, digits, `-` and `_`.
     pub name: String,
     /// What the credential is and where the operator finds it.
     #[serde(default)]
     pub description: String,
-    /// Whether a binding must have it. It means nothing for a token.
+    /// Whether a binding must supply the credential. This is ignored for a token.
     #[serde(default = "yes")]
     pub required: bool,
-    /// What the plugin may do with it; `header` and `hmac` unless the manifest names others.
+    /// What the plugin may do with the credential. Defaults to `header` and `hmac`.
     #[serde(default = "usual", skip_serializing_if = "is_usual")]
     pub uses: BTreeSet<Use>,
-    /// Where the service hands it out; none if the operator gives it.
+    /// Set if the credential is a token that the remote service issues, and says where the service's response has it.
+    /// Absent if the operator supplies the credential.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<TokenAsk>,
 }
@@ -34,19 +35,19 @@ pub struct CredentialAsk {
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Use {
-    /// Send it in a header.
+    /// Send the credential in a header.
     Header,
-    /// Send it in the path of a URL.
+    /// Send the credential in the path of a URL.
     Path,
-    /// Send it in the query of a URL.
+    /// Send the credential in the query of a URL.
     Query,
-    /// Send it in a body.
+    /// Send the credential in a request body.
     Body,
-    /// Compute an HMAC with it, which includes TSIG.
+    /// Compute an HMAC with the credential as the key. This includes TSIG.
     Hmac,
-    /// Compute a plain hash of it.
+    /// Compute a plain hash of the credential.
     Digest,
-    /// Sign with it as a private key.
+    /// Sign with the credential as a private key.
     Sign,
 }
 
@@ -63,7 +64,7 @@ fn is_usual(uses: &BTreeSet<Use>) -> bool {
 }
 
 impl CredentialAsk {
-    /// A required credential with the usual uses.
+    /// A required credential with the default uses, `header` and `hmac`.
     pub fn named(name: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -74,10 +75,10 @@ impl CredentialAsk {
         }
     }
 
-    /// Checks what its form does not.
+    /// Validates the declaration: its name, its uses and its token.
     ///
     /// # Errors
-    /// A sentence for the author.
+    /// If the declaration is invalid. The message is for the plugin's author.
     pub fn check(&self) -> Result<(), String> {
         let name = &self.name;
         let fits = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
@@ -95,7 +96,7 @@ impl CredentialAsk {
 }
 
 impl fmt::Display for CredentialAsk {
-    /// `secret (header, hmac)`, or `session (header; a token from the cookie "sid")`.
+    /// Writes the declaration as `secret (header, hmac)`, or `session (header; a token from the cookie "sid")`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let uses: Vec<String> = self.uses.iter().map(Use::to_string).collect();
         write!(f, "{} ({}", self.name, uses.join(", "))?;
@@ -107,7 +108,7 @@ impl fmt::Display for CredentialAsk {
 }
 
 impl fmt::Display for Use {
-    /// As in a manifest.
+    /// Writes the use as a manifest spells it.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&format!("{self:?}").to_lowercase())
     }

@@ -16,7 +16,7 @@ use crate::part::{Encoding, Part, Word};
 use crate::token::{Header, LONGEST_TOKEN, TokenAsk};
 use crate::tokens::Tokens;
 
-/// The credentials of one binding: those of the operator, and the tokens of its service.
+/// The credentials of one binding: those that the operator supplies, and the tokens that the remote service issues.
 #[derive(Default)]
 pub struct Credentials {
     asks: Vec<CredentialAsk>,
@@ -27,17 +27,18 @@ pub struct Credentials {
 #[derive(Default)]
 struct Learned {
     tokens: Tokens,
-    /// For all values; made when it is needed.
+    /// The mask for all credentials and tokens. It is built when it is first needed.
     mask: Option<Arc<Mask>>,
 }
 
 impl Credentials {
-    /// The values that the operator has given, for a plugin with these credentials in its manifest.
+    /// Creates the credentials of a binding from the manifest's declarations (`asks`) and the values that the operator
+    /// has supplied (`given`).
     pub fn new(asks: Vec<CredentialAsk>, given: BTreeMap<String, SecretString>) -> Self {
         Self { asks, given, learned: Mutex::default() }
     }
 
-    /// Adds a value. It gets the usual uses if it is not declared.
+    /// Adds a credential's value. If the manifest does not declare it, it gets the default uses.
     pub fn give(&mut self, name: &str, value: &str) {
         if self.asks.iter().all(|ask| ask.name != name) {
             self.asks.push(CredentialAsk::named(name));
@@ -46,7 +47,7 @@ impl Credentials {
         self.learned.get_mut().mask = None;
     }
 
-    /// The declared credentials that the binding has, without tokens that are to be renewed.
+    /// The names of the declared credentials that the binding has, without tokens that are due for renewal.
     pub fn names(&self, now: Instant) -> Vec<String> {
         let tokens = &self.learned.lock().tokens;
         let is_held = |ask: &&CredentialAsk| match ask.token {
@@ -56,15 +57,16 @@ impl Credentials {
         self.asks.iter().filter(is_held).map(|ask| ask.name.clone()).collect()
     }
 
-    /// Has the plugin renew a token. It is still masked.
+    /// Marks a token as due for renewal, so that the plugin logs in again. Its value stays masked in responses.
     pub fn forget(&self, token: &str, now: Instant) {
         self.learned.lock().tokens.expire(token, now);
     }
 
-    /// The value of a credential for this use. Every use begins here.
+    /// The value of a credential, if the manifest allows this use of it. Every use of a credential goes through this
+    /// method.
     ///
     /// # Errors
-    /// If the manifest does not allow it, or there is no value.
+    /// If the manifest does not allow this use, or the credential has no value.
     pub fn value(&self, name: &str, purpose: Use) -> Result<SecretString, CredentialError> {
         let Some(ask) = self.asks.iter().find(|ask| ask.name == name) else {
             return Err(CredentialError::Undeclared(name.to_owned()));
@@ -86,10 +88,10 @@ impl Credentials {
         }
     }
 
-    /// Puts a text together.
+    /// Joins the parts into one text, with the values of credentials filled in.
     ///
     /// # Errors
-    /// If it has too many parts, a credential that is not for this use, or one that would complete an escape.
+    /// If there are too many parts, or a credential is not allowed for this use or follows an unfinished escape.
     pub fn join(
         &self,
         parts: &[Part],
@@ -117,7 +119,8 @@ impl Credentials {
                     (pair.into(), Encoding::Base64)
                 }
             };
-            // A server would read `%` and the beginning of the value as one character, and return the rest unmasked.
+            // Refuse a credential directly after an unfinished escape. A server would decode `%` and the start of the
+            // value as one character, and could echo the rest unmasked.
             let is_sent = matches!(purpose, Use::Header | Use::Path | Use::Query | Use::Body);
             if is_sent && ends_within_escape(&text) {
                 let text = "a credential follows an unfinished escape, such as `%` or `\\`";
@@ -129,8 +132,8 @@ impl Credentials {
         Ok(text)
     }
 
-    /// Takes the declared tokens out of a response, and keeps them for nine tenths of their lifetimes. A response that
-    /// has one is masked.
+    /// Takes the declared tokens out of a response, and keeps each for nine tenths of its lifetime. If the response has
+    /// a token, all secrets in it are masked.
     pub fn take_tokens(&self, headers: &mut [Header], body: &mut Vec<u8>, now: Instant) {
         let declared = self.asks.iter();
         let declared = declared.filter_map(|ask| Some((&ask.name, ask.token.as_ref()?)));
@@ -144,7 +147,7 @@ impl Credentials {
         if found.is_empty() {
             return;
         }
-        // The mask comes first: taking a token out can cut a secret in two, and neither half would be recognised.
+        // Mask before removing the tokens: removing one can cut a secret in two, and neither half would be recognised.
         let mask = self.mask();
         for bytes in headers.iter_mut().map(|(_, value)| value).chain([&mut *body]) {
             *bytes = mask.apply(std::mem::take(bytes));
@@ -154,10 +157,10 @@ impl Credentials {
         }
     }
 
-    /// Keeps a token, unless there is a secret in it, or a piece of one.
+    /// Stores a token, unless it contains another secret or a piece of one.
     ///
-    /// A plugin can have a service echo a secret into the place of a token. Kept, that would give the secret the uses
-    /// of the token, and one more encoding with each round, until the mask no longer knows it.
+    /// A plugin could make a service echo a secret in the place of a token. Storing that would give the secret the
+    /// token's uses, and one more layer of encoding with each round, until the mask no longer recognises it.
     fn learn(
         &self,
         name: &str,
@@ -172,7 +175,7 @@ impl Credentials {
         let mut learned = self.learned.lock();
         if !learned.tokens.has_had(name, value) {
             let mask = learned.mask(&self.given);
-            // A digit keeps JSON valid, whether the secret is in a string or a number.
+            // Replace secrets with a digit, which keeps JSON valid whether the secret is in a string or a number.
             let without_secrets = token.find(headers, body, |bytes| mask.replace(bytes, "1"));
             let is_untouched = without_secrets.is_some_and(|it| *it == value);
             if !is_untouched || mask.covers(value.as_bytes()) {
@@ -185,7 +188,7 @@ impl Credentials {
         learned.tokens.keep(name, value, renew_at);
     }
 
-    /// The mask for all values that there are now, and for the tokens that they have replaced.
+    /// The mask for all current credentials and tokens, and for the tokens that have been replaced.
     pub fn mask(&self) -> Arc<Mask> {
         self.learned.lock().mask(&self.given)
     }
@@ -194,7 +197,8 @@ impl Credentials {
 impl Learned {
     fn mask(&mut self, given: &BTreeMap<String, SecretString>) -> Arc<Mask> {
         let tokens = self.tokens.all().map(|(_, value)| value);
-        // A plugin may be able to choose its token. In one pass, it could find out whether a credential begins so.
+        // Mask credentials and tokens in separate passes. A plugin may be able to choose its token, and in a single
+        // pass it could use that to test guesses of how a credential begins.
         let both = || Arc::new(mask_of(given.values()).then(mask_of(tokens)));
         self.mask.get_or_insert_with(both).clone()
     }
@@ -224,14 +228,14 @@ mod tests {
             Encoding::ALL.map(|it| joined(&credentials, &[Part::Secret("key".into(), it)]));
         assert_eq!(written, ["a ?\"", "YSA/Ig==", "YSA_Ig", "61203f22", "a ?\\\"", "a%20%3F%22"]);
 
-        // RFC 7617, 2.
+        // The expected value is the example of RFC 7617, section 2.
         credentials.give("key", "open sesame");
         let pair = Part::BasicPair([Word::Text("Aladdin".into()), Word::Credential("key".into())]);
         assert_eq!(joined(&credentials, &[pair]), "QWxhZGRpbjpvcGVuIHNlc2FtZQ==");
     }
 
     #[test]
-    fn a_chosen_token_tells_nothing_about_a_credential() {
+    fn token_chosen_by_a_plugin_reveals_nothing_about_a_credential() {
         let asks = json!([{"name": "guess", "token": {"from": {"header": "x-echo"}}}]);
         let mut credentials =
             Credentials::new(serde_json::from_value(asks).unwrap(), BTreeMap::new());
@@ -247,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_login_may_name_a_credential_beside_its_token() {
+    fn login_response_may_contain_a_credential_beside_its_token() {
         let asks = json!([{"name": "access", "token": {"from": {"json": "/token"}}}]);
         let mut credentials =
             Credentials::new(serde_json::from_value(asks).unwrap(), BTreeMap::new());

@@ -3,7 +3,8 @@
 use crate::ask::Use;
 use crate::token::Place;
 
-/// Why a credential was not used. No text has a value of one. All but [`Self::Invalid`] have the plugin as their subject.
+/// Why a credential was not used. No message contains a credential's value. All messages but that of [`Self::Invalid`]
+/// are worded to follow the plugin's name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CredentialError {
     /// The manifest does not declare the credential.
@@ -17,7 +18,7 @@ pub enum CredentialError {
     /// The operator has not given the credential.
     #[error("asked for the credential `{0}`, which the binding does not hold")]
     NotHeld(String),
-    /// No response has had the token.
+    /// No response has contained the token yet.
     #[error("asked for the token `{0}`, but no response has had {1} so far")]
     NoToken(String, Place),
     /// The input is malformed.

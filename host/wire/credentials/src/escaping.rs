@@ -1,7 +1,8 @@
 //! The ways in which texts spell single characters: `%2f`, `\u0026`, `&amp;`.
 //!
-//! Servers differ in which characters they escape, and how, so the spellings of a secret cannot be listed. The mask
-//! undoes the escapes of a response instead, and traces what it finds there back to the response.
+//! Servers differ in which characters they escape, and how, so the spellings of a secret cannot be listed. Instead, the
+//! mask undoes the escapes in a response, searches the result, and maps each match back to its position in the
+//! response.
 
 use std::io::BufRead as _;
 use std::iter;
@@ -10,11 +11,11 @@ use std::ops::Range;
 /// A family of escapes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Escaping {
-    /// Of URLs and forms (RFC 3986, 2.1).
+    /// The percent-encoding of URLs and forms (RFC 3986, 2.1).
     Percent,
-    /// Of JSON (RFC 8259, 7), and of string literals in most languages.
+    /// The backslash escapes of JSON (RFC 8259, 7), and of string literals in most languages.
     Backslash,
-    /// Of XML and HTML.
+    /// The character entities of XML and HTML.
     Entity,
 }
 
@@ -59,11 +60,11 @@ impl Escaping {
         Some(plain)
     }
 
-    /// Turns places in what [`Self::undo`] has made of `text` into places in `text`. They are in order, and do not
-    /// overlap.
+    /// Maps byte ranges in the output of [`Self::undo`] back to ranges in the original `text`. The ranges must be in
+    /// order, and must not overlap.
     pub(crate) fn trace_back(self, text: &[u8], spans: &mut [Range<usize>]) {
         let mut escapes = self.escapes(text).peekable();
-        // How many bytes the escapes so far take more than what they stand for.
+        // How many bytes longer the escapes so far are than the characters that they stand for.
         let mut shift = 0;
         for span in spans {
             for at in [&mut span.start, &mut span.end] {
@@ -115,7 +116,7 @@ impl Meaning {
     }
 }
 
-/// Whether a text ends within an escape, so that its reader would take what follows for the rest of that.
+/// Whether a text ends within an escape, so that a reader would take the following bytes for the rest of that escape.
 pub(crate) fn ends_within_escape(text: &[u8]) -> bool {
     // The text before the last `count` bytes, if these are hexadecimal digits.
     let before_digits = |count: usize| {
@@ -172,7 +173,7 @@ fn hex_byte(rest: &[u8]) -> Option<Meaning> {
     byte.try_into().ok().map(Meaning::Byte)
 }
 
-/// Unlike `from_str_radix`, it takes no sign.
+/// Parses digits in the given radix. Unlike `from_str_radix`, it accepts no sign.
 fn number(digits: &[u8], radix: u32) -> Option<u32> {
     digits.first()?;
     digits.iter().try_fold(0_u32, |sum, digit| {
@@ -214,7 +215,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_place_is_traced_back_through_any_text(
+        fn range_is_traced_back_through_any_text(
             before in r"([%\\&#;ux0-9a-fé]|\\u00e9|&amp;|&#233;){0,30}",
             after in r"[%\\&#;ux0-9a-f]{0,30}",
         ) {

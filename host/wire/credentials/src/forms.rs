@@ -1,4 +1,4 @@
-//! What a secret looks like once a plugin has had it encoded and a server has returned it.
+//! The forms that a secret can take after a plugin has it encoded and a server echoes it.
 
 use std::collections::BTreeSet;
 
@@ -8,21 +8,22 @@ use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE, URL_S
 use crate::escaping::Escaping;
 use crate::part::Encoding;
 
-/// Shorter values would match everywhere by chance, and cannot be secret anyway.
+/// The shortest secret that is masked. Shorter values would match everywhere by chance, and cannot be secret anyway.
 const SHORTEST: usize = 4;
 
-/// From this length on, a value is also searched for in upper and in lower case. A shorter one may be a word.
+/// A secret of at least this length is also searched for in upper and in lower case. A shorter one might be an ordinary
+/// word.
 const NO_WORD: usize = 12;
 
 /// How many characters of a twice encoded secret identify it.
 const EXCERPT: usize = 32;
 
-/// The texts that give secrets away. Escapes are not among them; see [`Escaping`].
+/// The byte patterns that reveal secrets. Escaped spellings are not among them; see [`Escaping`].
 #[derive(Default)]
 pub(crate) struct Forms {
     pub(crate) whole: BTreeSet<Vec<u8>>,
-    /// The middles of secrets that are encoded twice, in base64 or in hexadecimal digits. In full, these would take
-    /// two hundred times the length of a secret.
+    /// Excerpts from the middle of secrets that are encoded twice, in base64 or hexadecimal. In full, these patterns
+    /// would take two hundred times the length of a secret.
     pub(crate) excerpts: BTreeSet<Vec<u8>>,
 }
 
@@ -42,25 +43,26 @@ impl Forms {
     }
 }
 
-/// Whether a byte can belong to a text of which [`Forms::excerpts`] has the middle.
+/// Whether a byte can be part of base64 or hexadecimal text, such as the text around one of [`Forms::excerpts`].
 pub(crate) fn is_encoded(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"+/=-_".contains(&byte)
 }
 
-/// What a plugin can make of a secret: an encoding of it, or a part of a pair in base64.
+/// The forms in which a plugin can have a secret sent: in each encoding, or as part of a `user:password` pair in
+/// base64.
 fn as_sent(secret: &[u8]) -> BTreeSet<Vec<u8>> {
     let encoded = Encoding::ALL.map(|encoding| encoding.apply(secret));
     let paired = within_base64(secret, &STANDARD_NO_PAD);
     encoded.into_iter().chain(paired).collect()
 }
 
-/// How servers return what they were sent as a text.
+/// The forms in which a server may echo a value that it treats as text.
 fn quoted(sent: &[u8]) -> Vec<Vec<u8>> {
     let swapped = |from: u8, to: u8| -> Vec<u8> {
         let swap = |byte: &u8| if *byte == from { to } else { *byte };
         sent.iter().map(swap).collect()
     };
-    // As it is, read as a form, and written as a form.
+    // The value unchanged, form-decoded (`+` as a space), and form-encoded (a space as `+`).
     let mut forms = vec![sent.to_vec(), swapped(b'+', b' '), swapped(b' ', b'+')];
     forms.extend(Escaping::ALL.iter().filter_map(|it| it.undo(sent)));
     forms.extend(Escaping::Percent.undo(&swapped(b'+', b' ')));
@@ -70,7 +72,7 @@ fn quoted(sent: &[u8]) -> Vec<Vec<u8>> {
     forms
 }
 
-/// How servers return what they were sent as bytes.
+/// The forms in which a server may echo a value that it treats as bytes: hexadecimal and base64.
 fn encoded(sent: &[u8]) -> impl Iterator<Item = Vec<u8>> + use<> {
     let alone = [
         hex::encode(sent),
@@ -86,7 +88,7 @@ fn encoded(sent: &[u8]) -> impl Iterator<Item = Vec<u8>> + use<> {
         .chain(within_base64(sent, &URL_SAFE_NO_PAD))
 }
 
-/// The base64 characters that depend only on `value`, for each of the three ways in which it can lie in a longer text.
+/// The base64 characters that depend only on `value`, for each of its three possible alignments within a longer text.
 fn within_base64(value: &[u8], engine: &impl Engine) -> [Vec<u8>; 3] {
     [(0, 0), (1, 2), (2, 3)].map(|(offset, shared_with_before)| {
         let bytes = [&[0; 2][..offset], value].concat();

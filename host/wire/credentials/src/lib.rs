@@ -1,9 +1,9 @@
 //! Credentials that a plugin uses without seeing them. The daemon and the SDK's host for tests share this code.
 //!
-//! * `ask`: what a manifest says about a credential, and the uses that it allows.
-//! * `credentials`: [`Credentials`], the values of one binding. `token`, `tokens`: those that a service hands out.
+//! * `ask`: the declaration of a credential in a manifest, and the uses that it allows.
+//! * `credentials`: [`Credentials`], the values of one binding. `token`, `tokens`: credentials that a service issues.
 //! * `part`: texts with credentials in them. `signature`: HMACs, hashes and signatures.
-//! * `mask`: finds credentials in responses, in all their `forms`, and below any `escaping`.
+//! * `mask`: finds credentials in responses, in all their `forms`, and under any `escaping`.
 
 #![allow(clippy::disallowed_methods, reason = "plugins run in real time")]
 #![warn(missing_docs)]

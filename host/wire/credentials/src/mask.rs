@@ -7,26 +7,27 @@ use aho_corasick::{AhoCorasick, AhoCorasickKind};
 use crate::escaping::Escaping;
 use crate::forms::{Forms, is_encoded};
 
-/// Replaces a credential.
+/// The text that replaces a credential in a response.
 pub(crate) const MASKED: &str = "[masked]";
 
 /// How many layers of escapes are undone, such as a URL in JSON within JSON. Each one can triple the work.
 const LAYERS: usize = 3;
 
-/// Up to this many bytes of patterns, the fastest automaton is used. It takes up to 512 bytes for each.
+/// The fastest automaton (a DFA) is used if the patterns total at most this many bytes. It takes up to 512 bytes of
+/// memory for each pattern byte.
 const FEW_BYTES: usize = 4 << 10;
 
-/// Finds secrets in each encoding that a plugin can have them sent in, and as servers quote that.
+/// Finds secrets in each encoding that a plugin can have them sent in, and in the forms in which servers echo those.
 ///
-/// This covers what servers do without malice. A server that returns pieces of a credential, or disguises it, passes
-/// it to the plugin.
+/// The mask covers what well-meaning servers do. A server that returns pieces of a credential, or disguises it, can
+/// still leak it to the plugin.
 #[derive(Default)]
 pub struct Mask {
-    /// Applied one after the other.
+    /// The search passes, which are applied one after the other.
     passes: Vec<Pass>,
 }
 
-/// The search for some secrets.
+/// One search pass of a mask, for one group of secrets.
 struct Pass {
     patterns: AhoCorasick,
     /// The patterns from this index on are [`Forms::excerpts`].
@@ -44,13 +45,13 @@ impl Mask {
             1..=FEW_BYTES => AhoCorasickKind::DFA,
             _ => AhoCorasickKind::ContiguousNFA,
         };
-        // It fails only for gigabytes of patterns.
+        // Building the automaton fails only for gigabytes of patterns.
         let patterns = AhoCorasick::builder().kind(Some(kind)).build(all());
         let pass = |patterns| Pass { patterns, first_excerpt: forms.whole.len() };
         Self { passes: patterns.into_iter().map(pass).collect() }
     }
 
-    /// A mask that applies another one to what this one leaves.
+    /// A mask that applies this mask first, and then `other` to the result.
     pub(crate) fn then(mut self, other: Self) -> Self {
         self.passes.extend(other.passes);
         self
@@ -61,7 +62,7 @@ impl Mask {
         self.replace(bytes, MASKED)
     }
 
-    /// The same for a text.
+    /// Returns the text with every secret masked.
     pub fn text(&self, text: &str) -> String {
         String::from_utf8_lossy(&self.apply(text.into())).into_owned()
     }
@@ -93,10 +94,10 @@ impl Mask {
 }
 
 impl Pass {
-    /// The places of secrets, in order, below up to this many layers of escapes.
+    /// The byte ranges of the secrets in `text`, in order, found under up to `layers` layers of escapes.
     ///
-    /// Each family of escapes is undone by itself, in each order. If all were undone at once, a `%` before a secret
-    /// in JSON would swallow its first characters.
+    /// Each family of escapes is undone separately, and in every order. If all were undone at once, a `%` before a
+    /// secret in JSON would swallow its first characters.
     fn find(&self, text: &[u8], layers: usize) -> Vec<Range<usize>> {
         let mut found = self.find_unescaped(text);
         if layers == 0 {
@@ -117,10 +118,10 @@ impl Pass {
 
     fn find_unescaped(&self, text: &[u8]) -> Vec<Range<usize>> {
         let (mut spans, mut run_end) = (Vec::new(), 0);
-        // They come in the order of their ends.
+        // Overlapping matches are reported in the order of their ends.
         for found in self.patterns.find_overlapping_iter(text) {
             let mut span = found.range();
-            // An excerpt stands for the whole run of encoded characters that it is in.
+            // A match of an excerpt masks the whole run of encoded characters around it.
             if found.pattern().as_usize() >= self.first_excerpt && span.end > run_end {
                 let belongs = |byte: &&u8| is_encoded(**byte);
                 span.start -= text[..span.start].iter().rev().take_while(belongs).count();
@@ -133,8 +134,8 @@ impl Pass {
     }
 }
 
-/// Matches that overlap are masked together. Otherwise, a plugin could write most of a value that it knows before a
-/// secret, have the first character of that complete the match, and read the rest.
+/// Adds a match to `spans`, merged with those that it overlaps. Otherwise a plugin could write most of a known value
+/// before a secret, let the secret's first character complete that match, and read the rest.
 fn merge(spans: &mut Vec<Range<usize>>, mut span: Range<usize>) {
     while let Some(before) = spans.pop_if(|before| before.end > span.start) {
         span = span.start.min(before.start)..span.end.max(before.end);
@@ -188,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_precedes_a_secret_does_not_hide_it_in_an_escape() {
+    fn percent_sign_before_a_secret_does_not_hide_it_from_the_mask() {
         let mask = Mask::new([&b"41-and&more"[..]]);
         assert_eq!(mask.text(r"%41-and\u0026more"), "%[masked]");
     }
@@ -200,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_credential_stays() {
+    fn text_without_a_credential_is_unchanged() {
         let mask = Mask::new([SECRET.as_bytes(), b"ab"]);
         assert_eq!(mask.text("nothing about s3cret"), "nothing about s3cret");
     }

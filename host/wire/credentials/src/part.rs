@@ -5,10 +5,10 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use serde_json::Value;
 
-/// All but the unreserved characters of RFC 3986.
+/// The characters to percent-encode: all but the unreserved characters of RFC 3986.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// A piece of a text.
+/// A piece of a text that a plugin builds: its own bytes, or a credential that the host fills in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Part {
     /// The plugin's own bytes.
@@ -28,18 +28,18 @@ pub enum Word {
     Credential(String),
 }
 
-/// How a value is written.
+/// The encoding in which a credential's value is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encoding {
-    /// As it is.
+    /// Unencoded.
     Raw,
-    /// With padding.
+    /// Standard base64, with padding.
     Base64,
-    /// Without padding.
+    /// URL-safe base64, without padding.
     Base64Url,
-    /// In lower case.
+    /// Hexadecimal digits in lower case.
     Hex,
-    /// For the inside of a JSON string.
+    /// Escaped for the inside of a JSON string.
     Json,
     /// Percent-encoded.
     Form,
@@ -65,13 +65,14 @@ impl Encoding {
 }
 
 impl Part {
-    /// The most parts of one text. Each one can stand for a long credential.
+    /// The maximum number of parts in one text. It bounds the text's size, because each part can expand to a long
+    /// credential.
     pub(crate) const MOST: usize = 256;
 
     /// The parts of a header value in which `{{name}}` stands for a credential.
     ///
     /// # Errors
-    /// If a placeholder has no end.
+    /// If a `{{` has no closing `}}`.
     pub fn of_template(value: &[u8]) -> Result<Vec<Self>, String> {
         let Ok(mut rest) = str::from_utf8(value) else {
             return Ok(vec![Self::Plain(value.into())]);
@@ -91,7 +92,7 @@ impl Part {
         Ok(parts)
     }
 
-    /// The names of the credentials in it.
+    /// The names of the credentials in this part.
     pub fn credentials(&self) -> Vec<&str> {
         match self {
             Self::Plain(_) => Vec::new(),

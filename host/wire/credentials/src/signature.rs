@@ -16,10 +16,11 @@ use crate::credentials::Credentials;
 use crate::error::CredentialError;
 use crate::part::{Encoding, Part};
 
-/// The most steps in a chain.
+/// The maximum number of steps in an HMAC chain.
 const MAX_STEPS: usize = 8;
 
-/// The most bytes before a credential that leave no room for a collision of MD5: half a block.
+/// The most bytes that may precede a credential in the input of HMAC-MD5. Half a block leaves no room for an MD5
+/// collision.
 const MAX_MD5_PREFIX: usize = 32;
 
 /// A hash function.
@@ -45,7 +46,7 @@ pub enum Algorithm {
     Ed25519,
 }
 
-/// HMACs of which each one is the key of the next.
+/// A chain of HMACs, in which each result is the key of the next.
 #[derive(Clone, Debug)]
 pub struct HmacChain {
     /// The hash function of every step.
@@ -57,7 +58,7 @@ pub struct HmacChain {
 }
 
 impl Hash {
-    /// None for MD5, which ring does not have.
+    /// This hash as an HMAC algorithm of the crate ring; `None` for MD5, which ring lacks.
     fn in_ring(self) -> Option<hmac::Algorithm> {
         match self {
             Self::Sha1 => Some(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY),
@@ -86,12 +87,12 @@ impl Hash {
 }
 
 impl Credentials {
-    /// The result of the last step of a chain.
+    /// Computes an HMAC chain, and returns the result of its last step.
     ///
     /// # Errors
-    /// If a credential is not for this use, or the number of steps is wrong.
+    /// If the manifest does not allow this use of a credential, or the number of steps is wrong.
     pub fn hmac(&self, chain: &HmacChain) -> Result<Vec<u8>, CredentialError> {
-        // Without a step, the result would be the key.
+        // Require at least one step: without any, the result would be the key itself.
         let steps = chain.steps.len();
         if !(1..=MAX_STEPS).contains(&steps) {
             let text = format!("an HMAC chain has 1 to {MAX_STEPS} steps, not {steps}");
@@ -106,10 +107,11 @@ impl Credentials {
         Ok(key.to_vec())
     }
 
-    /// A key or a message.
+    /// Builds the key or a message of an HMAC, with its credentials filled in.
     ///
-    /// Whoever chooses the blocks before a secret can test guesses of its bytes one by one, with pairs of texts that
-    /// collide in MD5 (the attack on APOP, CVE-2007-1558). The use `hmac` alone must not allow that.
+    /// With MD5, a credential after a long prefix also requires the use `digest`. An attacker who chooses the blocks
+    /// before a secret can guess its bytes one by one with MD5 collisions (the attack on APOP, CVE-2007-1558), which
+    /// the use `hmac` alone must not allow.
     fn hmac_input(
         &self,
         hash: Hash,
@@ -126,18 +128,18 @@ impl Credentials {
         Ok(text)
     }
 
-    /// A plain hash.
+    /// Computes a plain hash of a message that may contain credentials.
     ///
     /// # Errors
-    /// If a credential is not for this use.
+    /// If the manifest does not allow the use `digest` for a credential.
     pub fn digest(&self, hash: Hash, message: &[Part]) -> Result<Vec<u8>, CredentialError> {
         Ok(hash.digest(&self.join(message, Use::Digest)?))
     }
 
-    /// Signs with a private key in PEM.
+    /// Signs `data` with the credential `name`, which must be a private key in PEM.
     ///
     /// # Errors
-    /// If the credential is not for this use, or no key for this algorithm.
+    /// If the manifest does not allow the use `sign`, or the credential is not a private key for this algorithm.
     pub fn sign(
         &self,
         name: &str,

@@ -13,22 +13,23 @@ use crate::mask::MASKED;
 /// The longest token, in bytes. Servers refuse longer headers.
 pub(crate) const LONGEST_TOKEN: usize = 16 << 10;
 
-/// A larger body is a list and no login. Parsing it would take many times its size.
+/// The largest response body that is searched for a token, in bytes. A larger body is a listing and not a login
+/// response, and parsing it would take many times its size.
 const LONGEST_LOGIN: usize = 256 << 10;
 
 /// A header of a response: its name in lower case, and its value.
 pub type Header = (String, Vec<u8>);
 
-/// Where a response has a token, and how long that is valid.
+/// Where a service's response has a token, and how long the token is valid.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TokenAsk {
-    /// Its place.
+    /// Where the token is in the response.
     pub from: Place,
-    /// A JSON pointer to its lifetime in seconds, in the same response.
+    /// A JSON pointer to the token's lifetime in seconds, in the same response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_in: Option<String>,
-    /// Its lifetime if the response names none, in seconds.
+    /// The token's lifetime in seconds if the response does not give one.
     #[serde(default = "five_minutes")]
     pub seconds: u32,
 }
@@ -63,7 +64,7 @@ impl TokenAsk {
         }
     }
 
-    /// The token in a response, if the header or the body that has it is first passed through `view`.
+    /// Finds the token in a response without changing the response. The header or body is first passed through `view`.
     pub(crate) fn find(
         &self,
         headers: &[Header],
@@ -81,7 +82,7 @@ impl TokenAsk {
         self.take(&mut headers, &mut body)
     }
 
-    /// Takes the token out of a response.
+    /// Returns the token in a response, and replaces it there with a mask.
     pub(crate) fn take(
         &self,
         headers: &mut [Header],
@@ -100,7 +101,7 @@ impl TokenAsk {
         Duration::from_secs(self.named_lifetime(body).unwrap_or(self.seconds).into())
     }
 
-    /// Some services write the number as a string.
+    /// The token's lifetime in seconds as the response gives it. Some services write the number as a string.
     fn named_lifetime(&self, body: &[u8]) -> Option<u32> {
         let pointer = self.expires_in.as_ref()?;
         let seconds = json(body)?.pointer(pointer)?.to_string();
@@ -112,7 +113,8 @@ fn json(body: &[u8]) -> Option<Value> {
     (body.len() <= LONGEST_LOGIN).then(|| serde_json::from_slice(body).ok())?
 }
 
-/// The body is written anew, because it can have the token with any escapes.
+/// Returns the string at a JSON pointer, and masks it in the body. The body is serialized again, because the token may
+/// be written with any escapes.
 fn take_field(body: &mut Vec<u8>, pointer: &str) -> Option<String> {
     let mut document = json(body)?;
     let Value::String(field) = document.pointer_mut(pointer)? else {
@@ -123,7 +125,8 @@ fn take_field(body: &mut Vec<u8>, pointer: &str) -> Option<String> {
     Some(token)
 }
 
-/// Takes what follows `prefix`, up to the attributes of a cookie. Of several headers, the last one counts.
+/// Returns the part of a header's value after `prefix`, up to a cookie's attributes, and masks it. If the header occurs
+/// several times, the last value is returned.
 fn take_header(headers: &mut [Header], name: &str, prefix: &str) -> Option<String> {
     let mut token = None;
     for (_, value) in headers.iter_mut().filter(|(it, _)| it.eq_ignore_ascii_case(name)) {

@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use secrecy::{ExposeSecret as _, SecretString};
 
-/// A replaced token may still be valid, and the service may still return it, so it stays masked. Beyond this many, or
-/// this many bytes of them, the oldest is forgotten.
+/// How many replaced tokens, and how many bytes of them, stay masked; beyond that the oldest is forgotten. A replaced
+/// token may still be valid, and the service may still echo it.
 const MOST_REPLACED: usize = 64;
 const REPLACED_BYTES: usize = 32 << 10;
 
@@ -14,15 +14,16 @@ const REPLACED_BYTES: usize = 32 << 10;
 #[derive(Default)]
 pub(crate) struct Tokens {
     current: BTreeMap<String, Token>,
-    /// Names and values, the oldest first.
+    /// The names and values of replaced tokens, the oldest first.
     replaced: VecDeque<(String, SecretString)>,
-    /// The names for which a value was not kept.
+    /// The names of the tokens whose value was refused because it contained another secret.
     pub(crate) refused: BTreeSet<String>,
 }
 
 struct Token {
     value: SecretString,
-    /// From then on the plugin is told to log in. A call that has just seen the token can still use it.
+    /// From this time on, the plugin is told to log in again. The value stays usable for a call that has just seen the
+    /// token as fresh.
     renew_at: Instant,
 }
 
@@ -41,7 +42,7 @@ impl Tokens {
         }
     }
 
-    /// Whether this token has this value, or has had it.
+    /// Whether the token `name` has this value, or had it earlier.
     pub(crate) fn has_had(&self, name: &str, value: &str) -> bool {
         self.all().any(|(own, known)| own == name && known.expose_secret() == value)
     }
@@ -78,7 +79,7 @@ mod tests {
             let mut tokens = Tokens::default();
             let value = |number: usize| format!("{number:0length$}");
             for number in 0..=100 {
-                // A service that hands the same one out again replaces nothing.
+                // Keep each token twice: receiving the same token again must not count as a replacement.
                 tokens.keep("a", &value(number), Instant::now());
                 tokens.keep("a", &value(number), Instant::now());
             }

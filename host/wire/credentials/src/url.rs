@@ -5,11 +5,11 @@ use zeroize::Zeroizing;
 use crate::{CredentialError, Credentials, Part, Use};
 
 impl Credentials {
-    /// Puts a URL together. Credentials before its `?` need the use `path`, and those after it the use `query`. The
-    /// caller sees to it that there is none in the host.
+    /// Joins the parts of a URL, with credentials filled in. Credentials before the `?` need the use `path`, and those
+    /// after it the use `query`. The caller must ensure that there is none in the host.
     ///
     /// # Errors
-    /// As [`Credentials::join`].
+    /// The same errors as [`Credentials::join`].
     pub fn join_url(&self, parts: &[Part]) -> Result<Zeroizing<Vec<u8>>, CredentialError> {
         let begins_query = |part: &Part| matches!(part, Part::Plain(text) if text.contains(&b'?'));
         let (path, query) =

@@ -1,10 +1,10 @@
-//! Sets of types (RFC 4034 §4.1.2).
+//! Type bitmaps: the encoding of a set of record types (RFC 4034 §4.1.2).
 
 use crate::field::{insert, wrong};
 use crate::text::Words;
 use crate::types;
 
-/// Octets of a window that has all of its 256 types.
+/// The length in octets of a full bitmap window, which covers 256 types.
 const WINDOW: usize = 32;
 
 pub(crate) fn encode(words: &mut Words<'_>, data: &mut Vec<u8>) -> Result<(), String> {

@@ -9,7 +9,7 @@ use crate::types::{self, COMMON, Rtype};
 /// The most octets of a record (RFC 1035 §3.2.1).
 const MAX_DATA: usize = u16::MAX as usize;
 
-/// The beginning of a content that is written as octets (RFC 3597 §5).
+/// The prefix of a content in the generic form, which is written as hexadecimal octets (RFC 3597 §5).
 const OCTETS: &str = "\\#";
 
 /// Accepts names as they are written, with or without the trailing dot.
@@ -38,7 +38,7 @@ pub fn encode(rtype: &str, text: &str, names: &Names<'_>) -> Result<Vec<u8>, Str
     }
 }
 
-/// The octets of a content of a known type.
+/// Encodes a content of a known type field by field.
 fn fields(rtype: &Rtype, text: &str, names: &Names<'_>) -> Result<Vec<u8>, String> {
     let wrong = |called: &str, why: &str| {
         let (name, shape) = (rtype.name, rtype.shape);
@@ -48,7 +48,8 @@ fn fields(rtype: &Rtype, text: &str, names: &Names<'_>) -> Result<Vec<u8>, Strin
     let mut data = Vec::new();
     for (field, called) in rtype.fields.iter().zip(rtype.shape.split([' ', '='])) {
         (field.encode)(&mut words, names, &mut data).map_err(|why| match rtype.fields {
-            // The reason already quotes the whole content.
+            // For a content of a single word, return the field's error alone, because it already quotes the whole
+            // content.
             [_] if why.starts_with('`') && !text.contains(' ') => why,
             _ => wrong(called, &why),
         })?;
@@ -60,7 +61,7 @@ fn fields(rtype: &Rtype, text: &str, names: &Names<'_>) -> Result<Vec<u8>, Strin
     }
 }
 
-/// `length digits…`.
+/// Parses the generic form of RFC 3597 after its `\#`: a length, and that many octets in hexadecimal.
 fn raw(octets: &str) -> Option<Vec<u8>> {
     let mut words = Words::of(octets);
     let length: usize = words.word().ok()??.parse().ok()?;
@@ -68,8 +69,8 @@ fn raw(octets: &str) -> Option<Vec<u8>> {
     (data.len() == length).then_some(data)
 }
 
-/// The canonical form of a record's data; none if it is malformed, or if nobody writes records of this
-/// type.
+/// Converts a record's data from wire format to canonical text. `None` if it is malformed, or if this is not a type
+/// that users can write.
 pub fn decode(rtype: &str, data: &[u8]) -> Option<String> {
     show(rtype, data, "")
 }
@@ -104,7 +105,7 @@ fn told(rtype: &Rtype, mut data: &[u8], dot: &str) -> Option<String> {
         }
         let begin = text.len();
         (field.decode)(&mut data, &mut text, dot)?;
-        // There may be no parameters.
+        // Remove the separating space if the field was empty, as with an SVCB record without parameters.
         if text.len() == begin {
             text.truncate(end);
         }
@@ -112,8 +113,8 @@ fn told(rtype: &Rtype, mut data: &[u8], dot: &str) -> Option<String> {
     data.is_empty().then_some(text)
 }
 
-/// The same for the types that all providers have (A, AAAA, CAA, CNAME, MX, NS, PTR, SRV, TXT), with a
-/// fifth of the code.
+/// The content functions for only the types that all providers have (A, AAAA, CAA, CNAME, MX, NS, PTR, SRV, TXT). They
+/// need a fifth of the code, which keeps plugins small.
 pub mod common {
     use super::{COMMON, Names, Rtype, as_written, fields, told};
 
@@ -141,8 +142,7 @@ pub mod common {
     }
 }
 
-/// The data of a record in a message, from `start` to `end`, with all pointers to other parts of the
-/// message replaced.
+/// Extracts a record's data from `start` to `end` of a DNS message, with compressed names expanded.
 pub fn expand(rtype: &str, message: &[u8], start: usize, end: usize) -> Option<Vec<u8>> {
     let mut data = Vec::new();
     let mut at = start;
@@ -165,8 +165,8 @@ pub fn expand(rtype: &str, message: &[u8], start: usize, end: usize) -> Option<V
     Some(data)
 }
 
-/// What is wrong with well-formed data: a truncated digest matches nothing, and nobody notices until it
-/// matters.
+/// Reports a digest of the wrong length in otherwise well-formed record data. A truncated digest matches nothing, and
+/// nobody would notice until it is needed.
 pub fn flaw(rtype: &str, data: &[u8]) -> Option<String> {
     let (place, lengths): (usize, &[(u8, usize)]) = match rtype {
         "SSHFP" => (1, &[(1, 20), (2, 32)]),

@@ -1,8 +1,8 @@
 //! The fields of contents: parsed from text, encoded as octets, and decoded to text again. This module has
 //! the fields of the common types, and the parts that all fields are made of.
 //!
-//! A field is a pair of functions, so that a component that needs only the common types contains only their
-//! code.
+//! A field is a pair of functions, so that a WebAssembly component that needs only the common record types contains
+//! only their code.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -13,14 +13,15 @@ use crate::text::{Words, push_escaped, quote, strings, unescape};
 /// The longest character-string (RFC 1035 §3.3).
 const MAX_STRING: usize = 255;
 
-/// Reads the host names of a content: returns the absolute name, or the reason why the text is not a name.
+/// A function that resolves a host name in a content. It returns the absolute name, or the reason why the text is not a
+/// name.
 pub type Names<'a> = dyn Fn(&str) -> Result<String, String> + 'a;
 
-/// Appends the octets of the next words. The error says what is wrong with them, and follows the field's
-/// name.
+/// A function that parses a field from the next words, and appends its octets. Its error is worded to follow the
+/// field's name.
 type Encode = fn(&mut Words<'_>, &Names<'_>, &mut Vec<u8>) -> Result<(), String>;
-/// Appends the text of the octets at the front, and removes them; none if they are malformed. The last
-/// argument is appended to a name.
+/// A function that consumes a field's octets from the front of the data, and appends its text; `None` if they are
+/// malformed. The last argument is appended to a name.
 type Decode = fn(&mut &[u8], &mut String, &str) -> Option<()>;
 
 /// One field of a content.
@@ -35,11 +36,11 @@ pub(crate) struct Field {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Size {
     Octets(usize),
-    /// The first octet is the length.
+    /// A character-string, whose first octet is its length.
     String,
     /// A name, which may point to another part of the message.
     Name,
-    /// The rest of the data, or so much that no name follows.
+    /// The field takes the rest of the data, or no name follows it, so that its length does not matter.
     Rest,
 }
 
@@ -52,11 +53,11 @@ pub(crate) const IPV6: Field = field(encode_ipv6, decode_ipv6, Size::Octets(16))
 pub(crate) const U8: Field = field(encode_u8, decode_u8, Size::Octets(1));
 pub(crate) const U16: Field = field(encode_u16, decode_u16, Size::Octets(2));
 pub(crate) const NAME: Field = field(encode_name, name::take, Size::Name);
-/// One character-string or several, to the end.
+/// A field of one or more character-strings, up to the end of the data.
 pub(crate) const TEXTS: Field = field(encode_texts, decode_texts, Size::Rest);
-/// A text without its length, to the end.
+/// A field of text without a length prefix, up to the end of the data.
 pub(crate) const REST: Field = field(encode_rest, decode_rest, Size::Rest);
-/// A word of letters and digits, with its length.
+/// A field with one word of letters and digits, prefixed with its length.
 pub(crate) const TAG: Field = field(encode_tag, decode_tag, Size::String);
 
 /// The next word, which must exist.
@@ -72,14 +73,14 @@ pub(crate) fn wrong(word: &str, what: &str) -> String {
     format!("`{word}` is not {what}")
 }
 
-/// A number up to `most`.
+/// Parses a decimal number from 0 to `most`.
 pub(crate) fn number(word: &str, most: u32) -> Result<u32, String> {
     let digits = word.bytes().all(|byte| byte.is_ascii_digit());
     let number = word.parse().ok().filter(|number| digits && *number <= most);
     number.ok_or_else(|| wrong(word, &format!("a number from 0 to {most}")))
 }
 
-/// Adds a number to an ordered set. A call of `sort` would add some KB to a component.
+/// Inserts a number into a sorted set. This avoids `sort`, which would add some KB to a WebAssembly component.
 pub(crate) fn insert(set: &mut Vec<u16>, number: u16) {
     if let Err(place) = set.binary_search(&number) {
         set.insert(place, number);

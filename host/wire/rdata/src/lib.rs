@@ -1,15 +1,14 @@
-//! What DNS records hold: one canonical form for each content, its wire format, and zone files.
+//! The data of DNS records: one canonical form for each content, its wire format, and zone files.
 //!
-//! The daemon, the embedded server and the plugins all compare records by their contents, so the canonical
-//! form must come from one place. The crate has no dependencies, because every provider's component
-//! contains it.
+//! The daemon, the embedded server and the plugins all compare records by their contents, so the canonical form must
+//! come from one place. The crate has no dependencies, because it is compiled into every provider plugin.
 //!
 //! * `types`: the known types, and the fields of their contents.
 //! * `field`, `rare`, `params`, `location`, `bitmap`: how a field is parsed, encoded and decoded.
 //! * `content`: a whole content, as text and as octets; [`common`] if only the common types are needed.
-//! * [`name`]: names on the wire.
+//! * [`name`]: names in wire format.
 //! * `text`, `octets`, `radix`: words, character-strings, hexadecimal and base 64.
-//! * `typed`: wide letters and no-break spaces.
+//! * `typed`: normalizes full-width letters and no-break spaces.
 //! * [`zonefile`]: zone files (RFC 1035 §5) as servers and tools export them.
 
 #![forbid(unsafe_code)]

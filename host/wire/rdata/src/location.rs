@@ -1,9 +1,10 @@
-//! Places on Earth (LOC, RFC 1876). All numbers are integers: thousandths of a second of arc, centimetres.
+//! LOC records, which give a place on Earth (RFC 1876). All numbers are integers: thousandths of a second of arc, or
+//! centimetres.
 
 use crate::field::number;
 use crate::text::Words;
 
-/// The value of the equator and of the prime meridian.
+/// The encoded latitude of the equator, and longitude of the prime meridian.
 const ORIGIN: u32 = 1 << 31;
 /// Altitudes are counted from 100 km below the surface, in centimetres.
 const DEPTH: i64 = 10_000_000;
@@ -23,7 +24,7 @@ pub(crate) fn encode(words: &mut Words<'_>, data: &mut Vec<u8>) -> Result<(), St
     let height = i64::try_from(metres(height)?).map_err(|_| too_far(word))?;
     let altitude = DEPTH + if below { -height } else { height };
     let altitude = u32::try_from(altitude).map_err(|_| too_far(word))?;
-    // The version.
+    // The version field of a LOC record is always 0.
     data.push(0);
     for default in DEFAULTS {
         let written = words.word()?.map(metres).transpose()?;
@@ -56,7 +57,7 @@ pub(crate) fn decode(data: [u8; 16], text: &mut String) -> Option<()> {
     Some(())
 }
 
-/// Degrees, minutes and seconds, of which the last two are optional, and a direction.
+/// Parses a latitude or longitude: degrees, optional minutes and seconds, and a direction.
 fn angle(words: &mut Words<'_>, sides: [&str; 2], most: u32) -> Result<u32, String> {
     let [positive, negative] = sides;
     let mut angle = 0;
@@ -101,7 +102,7 @@ fn thousandths(digits: &str) -> Result<u32, String> {
     Ok(number(digits, 999)? * 10_u32.pow(3 - digits.len() as u32))
 }
 
-/// Centimetres of `12.34m` or `12`.
+/// Parses a length in metres, such as `12.34m` or `12`, into centimetres.
 fn metres(word: &str) -> Result<u64, String> {
     let text = word.strip_suffix(['m', 'M']).unwrap_or(word);
     let (whole, part) = text.split_once('.').unwrap_or((text, "0"));
@@ -117,7 +118,7 @@ fn push_metres(text: &mut String, centimetres: u64) {
     text.push_str(&format!("{}.{:02}m", centimetres / 100, centimetres % 100));
 }
 
-/// One digit and a power of ten: the form in which a size is stored.
+/// Encodes a size as a LOC record stores it: one digit and a power of ten.
 fn mantissa(mut centimetres: u64) -> Result<u8, String> {
     let mut power = 0;
     while centimetres >= 10 {

@@ -6,7 +6,7 @@ use crate::text::{push_escaped, unescaped};
 /// The longest name in wire format.
 const MAX_NAME: usize = 255;
 const MAX_LABEL: usize = 63;
-/// The two bits that make a length octet a pointer.
+/// The two bits that mark a length octet as a compression pointer.
 const POINTER: u8 = 0xc0;
 /// The characters that have a special meaning in names or in zone files.
 const SPECIAL: &[u8] = b".\\\"();@$";
@@ -29,7 +29,7 @@ pub fn push_labels(wire: &mut Vec<u8>, name: &str) -> Option<()> {
     wire.push(0);
     loop {
         let (octet, after) = match rest {
-            // The trailing dot.
+            // The name ends here, with or without a trailing dot.
             [b'.'] | [] => return end_label(wire, start),
             [b'.', after @ ..] => {
                 end_label(wire, start)?;
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_come_and_go() {
+    fn names_round_trip_through_wire_format() {
         for (name, wire) in [
             (".", &b"\0"[..]),
             ("a.bc", b"\x01a\x02bc\0"),

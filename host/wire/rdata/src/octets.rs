@@ -1,4 +1,4 @@
-//! Octets on the wire: removed from the front, or appended.
+//! Helpers that consume octets from the front of wire data, or append them.
 
 /// Removes this many octets from the front.
 pub(crate) fn take<const N: usize>(data: &mut &[u8]) -> Option<[u8; N]> {

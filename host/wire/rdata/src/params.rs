@@ -16,7 +16,8 @@ const ECH: u16 = 5;
 const IPV6_HINT: u16 = 6;
 const OHTTP: u16 = 8;
 
-/// The names of the keys by their numbers (IANA, SVCB). Others are called `key9`.
+/// The names of the SVCB parameter keys, by their numbers (IANA). Any other key is written with its number, such as
+/// `key9`.
 const KEYS: [&str; 9] = [
     "mandatory",
     "alpn",
@@ -28,7 +29,7 @@ const KEYS: [&str; 9] = [
     "dohpath",
     "ohttp",
 ];
-/// Not a valid key (RFC 9460 §14.3.2).
+/// The key number 65535, which is reserved as invalid (RFC 9460 §14.3.2).
 const INVALID: u16 = u16::MAX;
 
 pub(crate) fn encode(words: &mut Words<'_>, data: &mut Vec<u8>) -> Result<(), String> {
@@ -110,7 +111,7 @@ fn name(key: u16) -> String {
     }
 }
 
-/// The octets of a value; an error follows the parameter's name in a sentence.
+/// Encodes the value of an SVCB parameter. An error is worded to follow the parameter's name.
 fn value(of: u16, written: &[u8]) -> Result<Vec<u8>, String> {
     let text = || std::str::from_utf8(written).map_err(|_| "is not text".to_owned());
     let mut octets = Vec::new();
@@ -155,8 +156,8 @@ fn value(of: u16, written: &[u8]) -> Result<Vec<u8>, String> {
     Ok(octets)
 }
 
-/// The items of a list. A comma or a backslash that belongs to an item is escaped with a backslash (RFC
-/// 9460, appendix A.1).
+/// Splits a comma-separated list. A comma or a backslash within an item is escaped with a backslash (RFC 9460, appendix
+/// A.1).
 fn list(written: &[u8]) -> Vec<Vec<u8>> {
     let mut items = vec![Vec::new()];
     let mut rest = written;
@@ -177,7 +178,7 @@ fn list(written: &[u8]) -> Vec<Vec<u8>> {
     }
 }
 
-/// A value before it is escaped as a string; none if it is malformed.
+/// Decodes the value of an SVCB parameter to text, before it is escaped as a string; `None` if it is malformed.
 fn show(key: u16, mut value: &[u8]) -> Option<Vec<u8>> {
     let mut items: Vec<Vec<u8>> = Vec::new();
     while !value.is_empty() {
@@ -215,8 +216,8 @@ fn show(key: u16, mut value: &[u8]) -> Option<Vec<u8>> {
     fits.then(|| items.join(&b','))
 }
 
-/// Base 64 and free text are in quotation marks, as PowerDNS requires; a list or a number only if it needs
-/// them.
+/// Formats the value of an SVCB parameter. Base 64 and free text are always quoted, as PowerDNS requires; a list or a
+/// number only if necessary.
 fn written(key: u16, value: &[u8]) -> String {
     let plain = |octet: &u8| octet.is_ascii_graphic() && !b"\"();".contains(octet);
     let listed = matches!(key, MANDATORY | ALPN | PORT | IPV4_HINT | IPV6_HINT);

@@ -1,4 +1,4 @@
-//! Hexadecimal and base 64 (RFC 4648), small enough for a component.
+//! Hexadecimal and base 64 (RFC 4648), implemented here to keep WebAssembly components small.
 
 const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
@@ -16,7 +16,7 @@ pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
     whole.then(|| pairs.map(|pair| pair[0] << 4 | pair[1]).collect())
 }
 
-/// Appends octets as digits in lower case.
+/// Appends octets as lower-case hexadecimal digits.
 pub(crate) fn push_hex(text: &mut String, octets: &[u8]) {
     for octet in octets {
         for digit in [octet >> 4, octet & 15] {
@@ -70,9 +70,9 @@ pub(crate) fn push_base64(text: &mut String, octets: &[u8]) {
 mod tests {
     use super::*;
 
-    /// From RFC 4648, section 10.
+    /// The test vectors are from RFC 4648, section 10.
     #[test]
-    fn base_64_comes_and_goes() {
+    fn base_64_round_trips() {
         for (octets, expected) in
             [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foobar", "Zm9vYmFy")]
         {
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn hexadecimal_comes_and_goes() {
+    fn hexadecimal_round_trips() {
         assert_eq!(from_hex("00 fF").unwrap(), [0, 255]);
         let mut text = String::new();
         push_hex(&mut text, &[0, 255]);

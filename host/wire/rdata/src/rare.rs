@@ -25,7 +25,7 @@ pub(crate) const TEXT: Field = Field {
     },
     size: Size::String,
 };
-/// Hexadecimal digits, to the end.
+/// A field of hexadecimal digits, up to the end of the data.
 pub(crate) const HEX: Field = Field {
     encode: |words, _, data| long(words, radix::from_hex, "pairs of hexadecimal digits", data),
     decode: |data, text, _| {
@@ -35,7 +35,7 @@ pub(crate) const HEX: Field = Field {
     },
     size: Size::Rest,
 };
-/// Base 64, to the end.
+/// A field in base 64, up to the end of the data.
 pub(crate) const BASE64: Field = Field {
     encode: |words, _, data| long(words, radix::from_base64, "in base 64", data),
     decode: |data, text, _| {
@@ -64,26 +64,26 @@ pub(crate) const CERTIFICATE_TYPE: Field = Field {
     decode: decode_u16,
     size: Size::Octets(2),
 };
-/// A set of types.
+/// A field with a bitmap of record types.
 pub(crate) const TYPES: Field = Field {
     encode: |words, _, data| bitmap::encode(words, data),
     decode: |data, text, _| bitmap::decode(std::mem::take(data), text),
     size: Size::Rest,
 };
-/// The parameters of a service.
+/// A field with the parameters of an SVCB or HTTPS record.
 pub(crate) const PARAMS: Field = Field {
     encode: |words, _, data| params::encode(words, data),
     decode: |data, text, _| params::decode(std::mem::take(data), text),
     size: Size::Rest,
 };
-/// Latitude, longitude, altitude, size and two precisions.
+/// The only field of a LOC record: latitude, longitude, altitude, size and two precisions.
 pub(crate) const LOCATION: Field = Field {
     encode: |words, _, data| location::encode(words, data),
     decode: |data, text, _| location::decode(take(data)?, text),
     size: Size::Rest,
 };
 
-/// IANA, DNS security algorithm numbers.
+/// The names of DNSSEC algorithms with their numbers (IANA, DNS security algorithm numbers).
 const ALGORITHMS: [(&str, u32); 14] = [
     ("RSAMD5", 1),
     ("DH", 2),
@@ -100,7 +100,7 @@ const ALGORITHMS: [(&str, u32); 14] = [
     ("PRIVATEDNS", 253),
     ("PRIVATEOID", 254),
 ];
-/// RFC 4398 §2.1.
+/// The names of the certificate types of CERT records with their numbers (RFC 4398 §2.1).
 const CERTIFICATE_TYPES: [(&str, u32); 10] = [
     ("PKIX", 1),
     ("SPKI", 2),
@@ -122,7 +122,8 @@ fn named(word: &str, names: &[(&str, u32)], most: u32) -> Result<u32, String> {
     }
 }
 
-/// All words to the end. People write 0 to delete keys at the parent, as RFC 8078 §4 originally said.
+/// Decodes all remaining words with `read`. A lone `0` becomes one zero octet, because people write it to delete keys
+/// at the parent, as RFC 8078 §4 originally said.
 fn long(
     words: &mut Words<'_>,
     read: fn(&str) -> Option<Vec<u8>>,

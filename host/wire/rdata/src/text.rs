@@ -22,7 +22,8 @@ impl<'a> Words<'a> {
             match byte {
                 _ if escaped => escaped = false,
                 b'\\' => escaped = true,
-                // A string ends at its closing mark: `key="value"` is one word.
+                // A quoted string ends at its closing quotation mark, and may begin within a word: `key="value"` is one
+                // word.
                 b'"' if quoted => {
                     quoted = false;
                     end = at + 1;
@@ -69,7 +70,7 @@ pub fn unescape(word: &str) -> Result<Vec<u8>, String> {
     Ok(octets)
 }
 
-/// The first octet of a text without its escape, and what follows it.
+/// Decodes the first octet of a text, which may be escaped. Returns it and the remaining text.
 pub(crate) fn unescaped(text: &[u8]) -> Result<(u8, &[u8]), String> {
     match text {
         [b'\\', a @ b'0'..=b'9', b @ b'0'..=b'9', c @ b'0'..=b'9', after @ ..] => {
@@ -84,7 +85,7 @@ pub(crate) fn unescaped(text: &[u8]) -> Result<(u8, &[u8]), String> {
     }
 }
 
-/// The character-strings of a content that consists of nothing else: quoted, or words.
+/// Parses a content that consists only of character-strings, each quoted or a bare word.
 pub fn strings(text: &str) -> Result<Vec<Vec<u8>>, String> {
     let mut words = Words::of(text);
     let mut strings = Vec::new();
@@ -94,7 +95,7 @@ pub fn strings(text: &str) -> Result<Vec<Vec<u8>>, String> {
     Ok(strings)
 }
 
-/// Octets between quotation marks.
+/// Writes octets as a quoted string, with escapes.
 pub fn quote(octets: &[u8]) -> String {
     let mut quoted = String::with_capacity(octets.len() + 2);
     quoted.push('"');
@@ -143,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn escapes_come_and_go() {
+    fn escapes_round_trip() {
         assert_eq!(unescape(r#""\065\"\\b""#).unwrap(), br#"A"\b"#);
         assert_eq!(quote(b"A\"\\\xff"), r#""A\"\\\255""#);
         assert_eq!(unescape("\"\"").unwrap(), b"");

@@ -1,8 +1,8 @@
-//! What input methods and web pages make of plain text.
+//! Normalizes the full-width characters and unusual spaces that input methods and web pages put into plain text.
 
 use std::borrow::Cow;
 
-/// The text with plain letters, digits and hyphens in place of those of full width.
+/// Replaces full-width letters, digits and hyphens with their ASCII forms.
 pub fn narrow(text: &str) -> Cow<'_, str> {
     let plain = |wide: char| {
         let ascii = u8::try_from(u32::from(wide).checked_sub(0xfee0)?).ok()?;
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_cannot_be_meant_is_replaced() {
+    fn only_full_width_letters_and_unquoted_spaces_are_replaced() {
         assert_eq!(narrow("ＣＴ－ｇｄ１（华东）"), "CT-gd1（华东）");
         assert_eq!(plain_spaces("a\u{a0}\"b\\\"\u{a0}\"\u{3000}c"), "a \"b\\\"\u{a0}\" c");
         assert_eq!(plain_spaces("; 5\"\na\u{a0}b"), "; 5\"\na b");

@@ -5,14 +5,14 @@ use std::borrow::Cow;
 use crate::field::{Field, IPV4, IPV6, NAME, REST, TAG, TEXTS, U8, U16};
 use crate::rare::{ALGORITHM, BASE64, CERTIFICATE_TYPE, HEX, LOCATION, PARAMS, TEXT, TYPES, U32};
 
-/// A type whose contents are understood.
+/// A record type whose contents this crate can parse.
 #[derive(Debug)]
 pub(crate) struct Rtype {
     pub(crate) name: &'static str,
-    /// Its number (IANA, DNS parameters); 0 if it never appears in messages.
+    /// The type's number (IANA, DNS parameters); 0 if it never appears in DNS messages.
     pub(crate) code: u16,
     pub(crate) fields: &'static [Field],
-    /// The form that people write, with one word per field.
+    /// The syntax of the type's content for error messages, with one word per field.
     pub(crate) shape: &'static str,
 }
 
@@ -47,10 +47,10 @@ const CERTIFICATE_SHAPE: &str = "usage selector matching-type data";
 const SERVICE: &[Field] = &[U16, NAME, PARAMS];
 const SERVICE_SHAPE: &str = "priority target parameter=value";
 
-/// All other types that people write.
+/// The known record types that are not common to all providers.
 const RARE: &[Rtype] = &[
     rtype("AFSDB", 18, &[U16, NAME], "subtype host"),
-    // The provider answers with the addresses of the name in the record.
+    // ALIAS has no type number: the provider answers with the addresses of the name in the record.
     rtype("ALIAS", 0, &[NAME], "host"),
     rtype("CDNSKEY", 60, KEY, KEY_SHAPE),
     rtype("CDS", 59, DIGEST, DIGEST_SHAPE),
@@ -85,7 +85,7 @@ const RARE: &[Rtype] = &[
     rtype("URI", 256, &[U16, U16, REST], "priority weight uri"),
 ];
 
-/// Types that servers generate: nobody writes records of them.
+/// The record types that servers generate, and that users never write.
 const MADE_BY_SERVERS: [(&str, u16); 5] =
     [("SOA", 6), ("RRSIG", 46), ("NSEC", 47), ("NSEC3", 50), ("NSEC3PARAM", 51)];
 
@@ -106,7 +106,7 @@ pub fn types() -> impl Iterator<Item = &'static str> {
     all().filter(|rtype| rtype.code != 0).map(|rtype| rtype.name)
 }
 
-/// The number of a type of which people can write records.
+/// The number of a record type, if it is one that users can write.
 pub fn code(name: &str) -> Option<u16> {
     match known(name) {
         Some(rtype) => Some(rtype.code).filter(|code| *code != 0),
@@ -114,8 +114,8 @@ pub fn code(name: &str) -> Option<u16> {
     }
 }
 
-/// The name of a type by its number, `TYPE65400` if it has no name here; none if nobody writes records of
-/// it.
+/// The name of a record type by its number, such as `TYPE65400` if it has no name here. `None` if users cannot write
+/// records of this type.
 pub fn name_of(code: u16) -> Option<Cow<'static, str>> {
     if !is_data(code) {
         return None;
@@ -136,24 +136,25 @@ pub fn one_name(name: &str) -> Cow<'_, str> {
     name_in_sets(code).unwrap_or_else(|| Cow::Owned(format!("{GENERIC}{code}")))
 }
 
-/// The number of a type in a set of types. Such a set can also have types that servers generate.
+/// The number of a record type in a type bitmap. A bitmap can also have types that servers generate.
 pub(crate) fn number_in_sets(name: &str) -> Option<u16> {
     let made = MADE_BY_SERVERS.iter().find(|(made, _)| *made == name);
     made.map(|(_, code)| *code).or_else(|| code(name))
 }
 
-/// The name of a number in a set of types.
+/// The name of a record type in a type bitmap, by its number. This includes types that servers generate.
 pub(crate) fn name_in_sets(code: u16) -> Option<Cow<'static, str>> {
     let made = MADE_BY_SERVERS.iter().find(|(_, made)| *made == code);
     made.map(|(name, _)| Cow::Borrowed(*name)).or_else(|| name_of(code))
 }
 
-/// Whether servers generate records of this type, so that nobody writes them.
+/// Whether servers generate the records of this type, so that users never write them.
 pub fn is_made_by_servers(name: &str) -> bool {
     MADE_BY_SERVERS.iter().any(|(made, _)| *made == name)
 }
 
-/// Whether contents of this type are known, or written as octets.
+/// Whether this crate can handle contents of this type: it knows the syntax, or the type is given by number and written
+/// as octets.
 pub fn is_known(name: &str) -> bool {
     known(name).is_some() || code(name).is_some()
 }
@@ -169,7 +170,8 @@ fn number(name: &str) -> Option<u16> {
     all.then(|| digits.parse().ok())?
 }
 
-/// Whether it is neither a meta-type or query type (RFC 6895 §3.1) nor a type that servers generate.
+/// Whether a type number is for ordinary data: neither a meta-type or query type (RFC 6895 §3.1), nor a type that
+/// servers generate.
 fn is_data(code: u16) -> bool {
     const OPT: u16 = 41;
     let of_messages = code == 0 || code == OPT || (128..=255).contains(&code);
@@ -181,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_type_stands_there_once_with_a_word_for_each_field() {
+    fn each_type_is_listed_once_with_a_word_for_each_field() {
         let mut names: Vec<&str> = all().map(|rtype| rtype.name).collect();
         names.sort_unstable();
         assert!(names.is_sorted_by(|one, other| one < other), "{names:?}");

@@ -18,54 +18,56 @@ const MOST_GENERATED: (usize, usize) = (100_000, 8 << 20);
 /// How deep `$INCLUDE` directives may nest.
 const DEEPEST_INCLUDE: usize = 8;
 
-/// Gives the text of the file that an `$INCLUDE` names, or says why it cannot.
+/// A function that reads the file named by an `$INCLUDE`. It returns the text, or the reason why the file cannot be
+/// read.
 pub type Include<'a> = dyn Fn(&str) -> Result<&'a str, String> + 'a;
 
-/// A record of a file.
+/// A record of a zone file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// The line where it begins, counted from 1.
+    /// The line of the file where the record begins, counted from 1.
     pub line: usize,
-    /// Absolute, without the trailing dot.
+    /// The record's absolute name, without the trailing dot.
     pub name: String,
-    /// In upper case.
+    /// The record's type, in upper case.
     pub rtype: String,
-    /// Seconds.
+    /// The TTL in seconds.
     pub ttl: u32,
-    /// In canonical form; as it is written if servers generate the type (SOA, RRSIG, …).
+    /// The record's content in canonical form. For a type that servers generate (SOA, RRSIG, …), it is as the file has
+    /// it.
     pub content: String,
 }
 
 /// An entry that cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    /// The line where it begins, counted from 1.
+    /// The line of the file where the entry begins, counted from 1.
     pub line: usize,
-    /// What is wrong with it.
+    /// What is wrong with the entry.
     pub reason: String,
 }
 
-/// A part of a file, with what [`parse`] leaves out.
+/// An entry of a zone file: a record, a comment or a problem. Unlike [`parse`], it keeps the comments.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Entry<'a> {
-    /// A record, and the comment after it, in which exports say what the format cannot.
+    /// A record, and the comment after it. Exports use that comment for data that the format cannot express.
     Record(Record, &'a str),
     /// A line that is only a comment.
     Comment {
-        /// Counted from 1.
+        /// The line of the file, counted from 1.
         line: usize,
-        /// Without the semicolon.
+        /// The comment's text, without the semicolon.
         text: &'a str,
-        /// What names are relative to at this place.
+        /// The origin that names are relative to at this place in the file.
         origin: String,
     },
-    /// An entry that cannot be read, and as much as is known of it.
+    /// An entry that cannot be read, with its name and type as far as they are known.
     Problem {
         /// What is wrong, and where.
         problem: Problem,
-        /// As in [`Record`].
+        /// The entry's absolute name, if it could be read.
         name: Option<String>,
-        /// As in [`Record`].
+        /// The entry's record type, if it could be read.
         rtype: Option<String>,
     },
 }
@@ -83,13 +85,14 @@ pub fn parse(text: &str, origin: &str) -> (Vec<Record>, Vec<Problem>) {
     (records, problems)
 }
 
-/// The same in the order of the file, and with its comments.
+/// Parses a zone file into its records, comments and problems, in the order of the file. `$INCLUDE` is refused.
 pub fn entries<'a>(text: &'a str, origin: &str) -> Vec<Entry<'a>> {
     let refuse = |_: &str| Err("is followed only by `portolan dns zone import`".to_owned());
     entries_including(text, origin, &refuse)
 }
 
-/// The same with the entries of included files. They count as being on the line of their `$INCLUDE`.
+/// Parses a zone file into its entries, including those of included files. An included entry gets the line number of
+/// its `$INCLUDE`.
 pub fn entries_including<'a>(text: &'a str, origin: &str, include: &Include<'a>) -> Vec<Entry<'a>> {
     let mut reader = Reader {
         origin: origin.to_owned(),
@@ -114,7 +117,7 @@ pub fn line(zone: &str, name: &str, ttl: u32, rtype: &str, content: &str) -> Str
     format!("{relative}\t{ttl}\tIN\t{rtype}\t{content}")
 }
 
-/// What earlier lines say about the next one.
+/// The state of the zone file parser: the origin, owner name and TTL that earlier lines have set.
 struct Reader {
     origin: String,
     /// Whether the last `$ORIGIN` could not be read. Relative names have no meaning then.
@@ -124,7 +127,7 @@ struct Reader {
     rtype: Option<String>,
     default_ttl: Option<u32>,
     last_ttl: Option<u32>,
-    /// What counts against [`MOST_GENERATED`].
+    /// How many records and bytes `$GENERATE` has made so far, which [`MOST_GENERATED`] limits.
     generated: (usize, usize),
 }
 
@@ -141,7 +144,7 @@ impl Reader {
             } else if is("$INCLUDE") {
                 self.include(&line, include, depth)
             } else {
-                // `dig` prints the signature of each message of a transfer.
+                // Skip TSIG records, which `dig` prints for each message of a transfer.
                 if !matches!(line.words[..], [_, "0", "ANY", "TSIG", ..]) {
                     entries.extend(self.entry(&line));
                 }
@@ -160,7 +163,7 @@ impl Reader {
         let [_, range, before @ .., content] = &line.words[..] else {
             return Err(wrong());
         };
-        // Quotation marks only keep the words of the content together.
+        // Strip the quotation marks around the content, which only keep its words together.
         let bare = content.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
         let content = bare.map_or((*content).to_owned(), |it| it.replace("\\\"", "\""));
         let (template, owner) = (format!("{} {content}", before.join(" ")), self.owner.clone());
@@ -203,7 +206,7 @@ impl Reader {
         }
         let file = file.trim_matches('"');
         let text = include(file)?;
-        // These are as before once the file has ended (RFC 1035 §5.1).
+        // Restore the origin and the owner name after the included file has ended (RFC 1035 §5.1).
         let before = (self.origin.clone(), self.origin_is_lost, self.owner.clone());
         if let Some(origin) = origin {
             (self.origin, self.origin_is_lost) = (origin, false);
@@ -224,7 +227,7 @@ impl Reader {
         Ok(entries)
     }
 
-    /// None for a directive that is obeyed.
+    /// Converts a line to an entry. `None` for a directive that was applied without error.
     fn entry<'a>(&mut self, line: &Line<'a>) -> Option<Entry<'a>> {
         self.rtype = None;
         let (reason, name) = match (line.words.as_slice(), line.flaw) {
@@ -254,7 +257,8 @@ impl Reader {
         let mut words = line.words.as_slice();
         if !line.continues {
             let (owner, rest) = words.split_first().ok_or("is empty")?;
-            // If this name cannot be read, the lines that repeat it do not go to the name before.
+            // Forget the previous owner name first. If this name cannot be read, the following lines that omit their
+            // name must not be given to the previous one.
             self.owner = None;
             if owner.split('.').next() == Some("\\052") {
                 return Err("`\\052` is Route 53's wildcard, but in a zone file it is the digit 4; write `*`".to_owned());
@@ -294,7 +298,7 @@ impl Reader {
         Ok(())
     }
 
-    /// TTL and class, in either order or missing, then the type and its content.
+    /// Parses an optional TTL and class, in either order, and then the type and its content.
     fn parts(&mut self, words: &[&str]) -> Result<(Option<u32>, String, String), String> {
         let (mut ttl, mut has_class) = (None, false);
         let mut words = words;
@@ -306,7 +310,7 @@ impl Reader {
                 "CH" | "CHAOS" | "HS" | "HESIOD" | "CS" => {
                     return Err(format!("is of the class {upper}, and zones are of the class IN"));
                 }
-                // The class that cli53 gives to them.
+                // cli53 gives the class `AWS` to the alias records of Route 53.
                 "AWS" => {
                     return Err(
                         "is an alias of Route 53, which only Route 53 resolves; write a CNAME or an ALIAS instead"
@@ -362,14 +366,14 @@ impl Reader {
             }
             "@" => return Ok(self.origin.clone()),
             _ if self.origin == "." => written.to_owned(),
-            // GoDaddy writes `_sip._tls.@`.
+            // Accept a final `@` for the origin, because GoDaddy writes `_sip._tls.@`.
             _ => match written.strip_suffix('@').filter(|it| ends_in_dot(it)) {
                 Some(labels) => format!("{labels}{}", self.origin),
                 None => format!("{written}.{}", self.origin),
             },
         };
         if !whole.is_ascii() {
-            // It is in another script, which the caller can convert.
+            // Return a non-ASCII name unchanged, for the caller to convert.
             return Ok(whole);
         }
         let wire = name::encode(&whole).and_then(|wire| name::text(&wire));
@@ -383,7 +387,7 @@ fn ends_in_dot(name: &str) -> bool {
     before.is_some_and(|backslashes| backslashes % 2 == 0)
 }
 
-/// `3600`, or `1h30m`.
+/// Parses a TTL such as `3600` or `1h30m` into seconds.
 fn seconds(word: &str) -> Option<u32> {
     if !word.starts_with(|c: char| c.is_ascii_digit()) {
         return None;

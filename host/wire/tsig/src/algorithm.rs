@@ -2,28 +2,28 @@
 
 use hmac::{Hmac, Mac, digest::KeyInit};
 
-/// The hash function of an HMAC, as RFC 8945, section 6, lists them. HMAC-MD5 is left out: it must not
-/// be used any more.
+/// The hash function of a TSIG HMAC, as listed in RFC 8945, section 6. HMAC-MD5 is left out, because it must not be
+/// used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Algorithm {
-    /// For old servers.
+    /// HMAC-SHA1, for old servers.
     HmacSha1,
-    /// For old servers.
+    /// HMAC-SHA224, for old servers.
     HmacSha224,
-    /// Every server supports it.
+    /// HMAC-SHA256, which every server supports.
     HmacSha256,
-    /// Longer.
+    /// HMAC-SHA384.
     HmacSha384,
-    /// The longest.
+    /// HMAC-SHA512.
     HmacSha512,
 }
 
 impl Algorithm {
-    /// All of them.
+    /// All supported algorithms.
     pub const ALL: [Self; 5] =
         [Self::HmacSha1, Self::HmacSha224, Self::HmacSha256, Self::HmacSha384, Self::HmacSha512];
 
-    /// Its name in messages and in servers' configurations.
+    /// The algorithm's name in DNS messages and in servers' configurations.
     pub fn name(self) -> &'static str {
         match self {
             Self::HmacSha1 => "hmac-sha1",
@@ -52,9 +52,9 @@ pub(crate) type Running = Box<dyn Digesting + Send + Sync>;
 pub(crate) trait Digesting {
     fn add(&mut self, bytes: &[u8]);
     fn finish(self: Box<Self>) -> Vec<u8>;
-    /// Whether this is the complete MAC, compared in constant time.
+    /// Whether `mac` equals the complete computed MAC, compared in constant time.
     fn matches(self: Box<Self>, mac: &[u8]) -> bool;
-    /// The same for a MAC that may be truncated.
+    /// Whether `mac` is a prefix of the computed MAC, compared in constant time. This accepts a truncated MAC.
     fn begins_with(self: Box<Self>, mac: &[u8]) -> bool;
     /// The length of the complete MAC.
     fn length(&self) -> usize;

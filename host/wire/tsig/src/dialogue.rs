@@ -1,4 +1,4 @@
-//! One request and the messages that answer it.
+//! The client's side of TSIG: one request and the messages that answer it.
 
 use crate::{
     Key,
@@ -16,9 +16,9 @@ const TYPE_SOA: u16 = 6;
 /// The kind of answer that a request gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expect {
-    /// One message.
+    /// The answer is a single message.
     Answer,
-    /// A zone, from its SOA to the same SOA again, or one message that says why not.
+    /// The answer is a zone transfer, from the SOA to the same SOA again, or one message that refuses it.
     Zone,
 }
 
@@ -30,18 +30,18 @@ pub struct NoRequest(String);
 /// What is wrong with the server's answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
-    /// It does not answer the request.
+    /// The message is malformed, or is not an answer to the request.
     #[error("{0}")]
     Garbled(String),
-    /// Its signature is missing or wrong: anyone may have sent it.
+    /// The answer's signature is missing or wrong, so anyone may have sent it.
     #[error("{0}")]
     BadSignature(String),
-    /// It refuses the request, but has no signature. Anyone may have sent it, too.
+    /// The answer refuses the request, but has no signature, so anyone may have sent it.
     #[error("{text}")]
     UnsignedRefusal {
         /// The response code.
         code: u8,
-        /// What is missing.
+        /// The error message, which names the key that the answer should be signed with.
         text: String,
     },
     /// The server did not accept the request's signature, so it did nothing.
@@ -52,24 +52,24 @@ pub enum Fault {
 /// A message that was received, without its signature.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heard {
-    /// The message.
+    /// The DNS message in wire format, without its TSIG record.
     pub message: Vec<u8>,
-    /// Whether it is the last one.
+    /// Whether this is the last message of the answer.
     pub last: bool,
 }
 
-/// A request that was made and waits for its answers.
+/// The client's state for a request that was sent, while its answers are verified.
 pub struct Dialogue {
     id: u16,
     opcode: u8,
     expect: Expect,
     heard: usize,
-    /// How many SOA records of the zone have arrived: its first and its last record are the same.
+    /// How many SOA records have arrived. A zone transfer begins and ends with one.
     soas: usize,
     seal: Option<Seal>,
 }
 
-/// The chain of signatures.
+/// The state of the chain of TSIG signatures across the messages of an answer.
 struct Seal {
     key: Key,
     /// The HMAC for the next signed message: it covers the last MAC, and unsigned messages since then.
@@ -78,8 +78,8 @@ struct Seal {
 }
 
 impl Dialogue {
-    /// Makes the bytes to send, without the length that TCP needs before them: `message` with this id,
-    /// signed if there is a key. `now` is in seconds since 1970.
+    /// Starts a dialogue, and returns the bytes to send: `message` with this id, signed if there is a key, without
+    /// TCP's length prefix. `now` is in seconds since 1970.
     pub fn open(
         message: &[u8],
         key: Option<Key>,
@@ -205,13 +205,13 @@ impl Dialogue {
 }
 
 impl Seal {
-    /// The chain after a message with this MAC.
+    /// The state of the signature chain after a message with this MAC.
     fn after(key: Key, mac: &[u8]) -> Self {
         let running = chained(&key, mac);
         Self { key, running, unsigned: 0 }
     }
 
-    /// Checks a signed answer (section 5.3).
+    /// Verifies the TSIG signature of an answer (RFC 8945, section 5.3).
     fn check(
         &mut self,
         message: &[u8],
@@ -272,7 +272,7 @@ impl Seal {
     }
 }
 
-/// The HMAC that a message after one with this MAC begins with.
+/// Starts the HMAC for the next message in a chain, with the previous message's MAC as its first input.
 pub(crate) fn chained(key: &Key, mac: &[u8]) -> Running {
     let mut running = key.begin();
     running.add(&length(mac));

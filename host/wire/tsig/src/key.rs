@@ -10,7 +10,7 @@ use crate::{Algorithm, algorithm::Running, walk};
 /// A TSIG key: name, hash function and secret.
 #[derive(Clone)]
 pub struct Key {
-    /// In wire format and lower case.
+    /// The key's name, in wire format and lower case.
     pub(crate) name: Vec<u8>,
     /// The algorithm's name in wire format.
     pub(crate) algorithm_name: Vec<u8>,
@@ -22,10 +22,10 @@ pub struct Key {
 /// Why a key cannot be made. The text never contains the secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
-    /// The name is not one.
+    /// The key's name is not a valid DNS name.
     #[error("`{0}` is not the name of a TSIG key: it is written like a host name")]
     Name(String),
-    /// The secret is not one.
+    /// The secret is empty, or is not valid base64.
     #[error(
         "it is not the base64 of a TSIG secret: take the text behind `secret` in the server's \
          configuration"
@@ -59,7 +59,7 @@ impl Key {
 }
 
 impl fmt::Display for Key {
-    /// Its name and algorithm.
+    /// Writes the key's name and algorithm, never its secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "`{}` ({})", self.shown, self.algorithm.name())
     }

@@ -2,7 +2,7 @@
 
 use crate::walk::{self, Located, number};
 
-/// The record's type.
+/// The type number of a TSIG record.
 pub(crate) const TYPE: u16 = 250;
 const CLASS_ANY: u16 = 255;
 /// How far the two clocks may differ, in seconds, as RFC 8945, section 10, recommends.
@@ -11,11 +11,11 @@ pub(crate) const FUDGE: u16 = 300;
 /// The content of a TSIG record.
 #[derive(Clone, Debug)]
 pub(crate) struct Tsig {
-    /// Where it begins in its message.
+    /// The offset of the TSIG record in its message.
     pub(crate) start: usize,
     pub(crate) key_name: Vec<u8>,
     pub(crate) algorithm_name: Vec<u8>,
-    /// Seconds since 1970; 48 bits on the wire.
+    /// When the message was signed, in seconds since 1970; 48 bits on the wire.
     pub(crate) time: u64,
     pub(crate) fudge: u16,
     pub(crate) mac: Vec<u8>,
@@ -56,7 +56,7 @@ impl Tsig {
         })
     }
 
-    /// The record as it is at the end of a message.
+    /// Encodes the TSIG record, to be appended to a message.
     pub(crate) fn write(&self) -> Vec<u8> {
         let mut rdata = self.algorithm_name.clone();
         rdata.extend(self.timers());
@@ -75,7 +75,7 @@ impl Tsig {
         record
     }
 
-    /// The part of the record that the MAC of a first message covers (section 4.3.3).
+    /// The fields of the TSIG record that the MAC of a first message covers (RFC 8945, section 4.3.3).
     pub(crate) fn variables(&self) -> Vec<u8> {
         let mut variables = self.key_name.clone();
         variables.extend(CLASS_ANY.to_be_bytes());
@@ -88,7 +88,8 @@ impl Tsig {
         variables
     }
 
-    /// The part that the MAC of a later message covers (section 5.3.1).
+    /// The fields of the TSIG record that the MAC of a later message covers: the time and the fudge (RFC 8945, section
+    /// 5.3.1).
     pub(crate) fn timers(&self) -> Vec<u8> {
         let mut timers = self.time.to_be_bytes()[2..].to_vec();
         timers.extend(self.fudge.to_be_bytes());
@@ -96,7 +97,7 @@ impl Tsig {
     }
 }
 
-/// The length of something that is never longer than a message, as 16 bits.
+/// The length of `bytes` as a 16-bit field. It fits, because the bytes are never longer than a DNS message.
 pub(crate) fn length(bytes: &[u8]) -> [u8; 2] {
     (bytes.len() as u16).to_be_bytes()
 }

@@ -10,7 +10,7 @@ use crate::{
 /// The shortest MAC that is well formed (RFC 8945, section 5.2.2.1).
 const SHORTEST_MAC: usize = 10;
 
-/// Why a server does not accept a signature. Its answer has the response code NOTAUTH.
+/// Why a server rejects a request's TSIG signature. The server's answer has the response code NOTAUTH.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejection {
     /// The MAC is wrong.
@@ -19,10 +19,10 @@ pub enum Rejection {
     /// The server has no key of this name and algorithm.
     #[error("BADKEY: it is signed with an unknown key or algorithm")]
     Key = 17,
-    /// It was signed too long ago, or in the future.
+    /// The request was signed too long ago, or in the future.
     #[error("BADTIME: the clocks differ too much")]
     Time = 18,
-    /// The MAC is right, but not complete.
+    /// The MAC is correct, but truncated.
     #[error("BADTRUNC: its signature is truncated")]
     Truncated = 22,
 }
@@ -39,16 +39,18 @@ pub struct SignedRequest {
 #[derive(Debug)]
 pub struct AnswerSigner<'a> {
     id: u16,
-    /// None if the key or the MAC was wrong. The record then has no MAC (section 5.3.2).
+    /// The key that signs the answers. `None` if the request's key or MAC was wrong; the answer's TSIG record then has
+    /// no MAC (RFC 8945, section 5.3.2).
     key: Option<&'a Key>,
-    /// The record of the last message, at first the request's.
+    /// The TSIG record of the previous message, initially that of the request.
     last: Tsig,
     is_first: bool,
     rejection: Option<Rejection>,
 }
 
 impl SignedRequest {
-    /// None unless the message is a request whose only TSIG record is well formed and its last record.
+    /// Parses a signed request. `None` unless the message is a request with one well-formed TSIG record, as its last
+    /// record.
     pub fn read(message: &[u8]) -> Option<Self> {
         let records = walk::records(message).filter(|_| !is_response(message))?;
         let at = records.iter().find(|it| it.rtype == record::TYPE)?;
@@ -64,7 +66,7 @@ impl SignedRequest {
         &self.message
     }
 
-    /// Checks the signature (section 5.2). `now` is in seconds since 1970.
+    /// Verifies the request's TSIG signature (RFC 8945, section 5.2). `now` is in seconds since 1970.
     pub fn verify<'a>(
         &self,
         keys: impl IntoIterator<Item = &'a Key>,
@@ -111,7 +113,8 @@ impl AnswerSigner<'_> {
         self.last.write().len()
     }
 
-    /// Signs the next answer, chained to the one before (section 5.3). What has no DNS header stays as it is.
+    /// Signs the next answer, chained to the previous message (RFC 8945, section 5.3). An answer shorter than a DNS
+    /// header is left unchanged.
     pub fn sign(&mut self, answer: &mut Vec<u8>, now: u64) {
         if answer.len() < walk::HEADER {
             return;
@@ -119,7 +122,8 @@ impl AnswerSigner<'_> {
         let last = &mut self.last;
         (last.error, last.other) = (self.rejection.map_or(0, |it| it as u16), Vec::new());
         if self.rejection == Some(Rejection::Time) {
-            // The client's own time stays in the record, so that it can verify this answer (section 5.2.3).
+            // For BADTIME, keep the client's own time in the record, so that the client can verify this answer (RFC
+            // 8945, section 5.2.3).
             last.other.extend(&now.to_be_bytes()[2..]);
         } else {
             (last.time, last.fudge) = (now, FUDGE);

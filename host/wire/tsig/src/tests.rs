@@ -1,4 +1,4 @@
-//! Signatures, checked against a server of the tests' own, and against random input.
+//! Tests of the TSIG client, against an independent test server and against random input.
 
 mod serving;
 
@@ -24,7 +24,7 @@ fn question() -> Vec<u8> {
     message
 }
 
-/// An answer to it with this response code, and records of these types.
+/// An answer to the test question with this response code, and records of these types.
 fn answer(rcode: u8, types: &[u8]) -> Vec<u8> {
     let mut message = ID.to_be_bytes().to_vec();
     message.extend([0x84, rcode, 0, 0, 0, types.len() as u8, 0, 0, 0, 0]);
@@ -35,7 +35,7 @@ fn answer(rcode: u8, types: &[u8]) -> Vec<u8> {
     message
 }
 
-/// The server's side, written after section 4.3 of RFC 8945.
+/// An independent implementation of the server's side of TSIG, following section 4.3 of RFC 8945.
 struct Server {
     last_mac: Vec<u8>,
     unsigned: Vec<u8>,
@@ -56,7 +56,7 @@ const FINE: Says =
     Says { time: NOW, error: 0, other: &[], secret: SECRET, name: b"\x03key\x07example\x00" };
 
 impl Server {
-    /// Takes a request, whose signature is right.
+    /// Accepts a request, and asserts that its signature is valid.
     fn accept(request: &[u8]) -> Self {
         // The record's last 6 octets are id, error and other length; the MAC has 32 before them.
         let (signed, mac) = (request.len() - 6 - 32, request.len() - 6);
@@ -140,7 +140,7 @@ fn fault(answer: &[u8], expect: Expect) -> Fault {
 }
 
 #[test]
-fn a_signed_answer_is_told_without_its_signature() {
+fn signed_answer_is_returned_without_its_signature() {
     let (mut dialogue, mut server) = open(Expect::Answer);
     let plain = answer(0, &[6]);
     let heard = dialogue.hear(&server.sign(&plain, FINE), NOW).unwrap();
@@ -158,7 +158,7 @@ fn without_a_key_nothing_is_signed() {
 }
 
 #[test]
-fn an_answer_that_anyone_could_have_sent_is_not_believed() {
+fn unsigned_or_wrongly_signed_answer_is_rejected() {
     let (mut dialogue, _) = open(Expect::Answer);
     let unsigned = dialogue.hear(&answer(0, &[6]), NOW).unwrap_err();
     let text = "the answer (NOERROR) is not signed with the key `Key.Example` (hmac-sha256)";
@@ -189,7 +189,7 @@ fn an_answer_that_anyone_could_have_sent_is_not_believed() {
 }
 
 #[test]
-fn a_server_that_refuses_the_signature_is_quoted() {
+fn servers_rejection_of_the_signature_is_reported() {
     for (error, expected) in [(16, "BADSIG: "), (17, "BADKEY: ")] {
         let (mut dialogue, _) = open(Expect::Answer);
         let refusal = sealed(&answer(9, &[]), Says { error, ..FINE }, &[]);
@@ -224,7 +224,7 @@ fn a_zone_ends_with_the_soa_that_it_began_with() {
 }
 
 #[test]
-fn a_zone_that_is_torn_or_not_signed_to_its_end_is_no_zone() {
+fn broken_or_not_fully_signed_transfer_is_rejected() {
     let (mut dialogue, mut server) = open(Expect::Zone);
     dialogue.hear(&server.sign(&answer(0, &[6]), FINE), NOW).unwrap();
     let fault = dialogue.hear(&answer(0, &[1, 6]), NOW).unwrap_err();
@@ -251,7 +251,7 @@ fn a_zone_that_is_torn_or_not_signed_to_its_end_is_no_zone() {
 }
 
 #[test]
-fn what_is_no_answer_is_told_from_what_is_not_signed() {
+fn garbled_answer_is_distinguished_from_an_unsigned_one() {
     let mut foreign = answer(0, &[]);
     foreign[0] ^= 1;
     for garbled in [b"<html>".to_vec(), Vec::new(), question(), foreign] {
@@ -260,7 +260,7 @@ fn what_is_no_answer_is_told_from_what_is_not_signed() {
 }
 
 #[test]
-fn what_is_no_request_is_refused() {
+fn invalid_request_is_refused() {
     let refused = |message: &[u8]| {
         let opened = Dialogue::open(message, Some(key()), ID, NOW, Expect::Answer);
         opened.err().map(|error| error.to_string()).unwrap_or_default()
@@ -271,7 +271,7 @@ fn what_is_no_request_is_refused() {
 }
 
 #[test]
-fn what_is_no_key_says_so_without_the_secret() {
+fn invalid_key_is_refused_without_showing_the_secret() {
     let wrong =
         |name: &str, secret: &str| Key::new(name, Algorithm::HmacSha512, secret).unwrap_err();
     assert_eq!(wrong("a..b", "c2VjcmV0"), KeyError::Name("a..b".to_owned()));
@@ -288,7 +288,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn nothing_that_a_server_sends_does_harm(bytes in proptest::collection::vec(any::<u8>(), 0..600)) {
+    fn random_bytes_from_a_server_are_rejected_without_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..600)) {
         let (mut dialogue, _) = open(Expect::Zone);
         prop_assert!(dialogue.hear(&bytes, NOW).is_err());
         let _ = Dialogue::open(&bytes, Some(key()), ID, NOW, Expect::Answer);
@@ -300,7 +300,7 @@ proptest! {
         let mut signed = server.sign(&answer(0, &[6, 1, 16]), FINE);
         let at = at % signed.len();
         signed[at] ^= flip;
-        // A name in another case is the same name.
+        // Changing only the case of a letter in a name may be accepted, because names are case-insensitive.
         let case_only = flip == 0x20 && signed[at].is_ascii_alphabetic();
         if let Ok(heard) = dialogue.hear(&signed, NOW) {
             prop_assert!(case_only && heard.message == answer(0, &[6, 1, 16]), "octet {at}");

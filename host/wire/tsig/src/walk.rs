@@ -7,10 +7,10 @@ pub(crate) const HEADER: usize = 12;
 /// The longest name in wire format.
 const MAX_NAME: usize = 255;
 const MAX_LABEL: usize = 63;
-/// The two bits that make a length octet a pointer.
+/// The two bits that mark a length octet as a compression pointer.
 const POINTER: u8 = 0xc0;
 
-/// A section with records. A dynamic update calls the first two prerequisites and updates.
+/// A section of a DNS message that has records. A dynamic update calls the first two "prerequisites" and "updates".
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Section {
     Answer,
@@ -27,7 +27,7 @@ pub(crate) struct Located {
     pub(crate) rdata: Range<usize>,
 }
 
-/// All records of a message; none where it is malformed.
+/// Locates all records of a DNS message; `None` if the message is malformed.
 pub(crate) fn records(message: &[u8]) -> Option<Vec<Located>> {
     let [questions, answers, authorities, additionals] =
         [4, 6, 8, 10].map(|at| number(message, at));

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::contract_data::{ContractData, key};
 use crate::wire::{Hidden, ManagedService};
 
-/// The desired state.
+/// The providers, sites and services as they should be after a push.
 #[derive(Default)]
 pub(crate) struct DesiredDeployment {
     pub(crate) bindings: BTreeMap<BindingName, BindingChange>,
@@ -24,7 +24,7 @@ pub(crate) struct DesiredDeployment {
     pub(crate) services: Vec<Service>,
     pub(crate) removed_services: BTreeSet<ServiceName>,
     pub(crate) removed_sites: BTreeSet<SiteCode>,
-    /// The remaining data, without new secrets.
+    /// The pushed data that does not fit into sites, services or bindings, without the new secrets.
     pub(crate) data: ContractData,
     /// The new secrets of nodes, by the keys of the nodes.
     pub(crate) secrets: BTreeMap<String, Hidden>,
@@ -35,7 +35,7 @@ pub(crate) struct DesiredDeployment {
 pub(crate) struct BindingChange {
     /// The credentials, by name.
     pub(crate) credentials: BTreeMap<&'static str, Hidden>,
-    /// The zones that it has to serve in addition.
+    /// The zones to add to the binding.
     pub(crate) zones: BTreeSet<ZoneName>,
 }
 
@@ -50,7 +50,7 @@ impl DesiredDeployment {
         codes.flatten().cloned().collect()
     }
 
-    /// Records why something was left out; the error names the field in the request.
+    /// Records why a part of the push was left out. The error names the field in the request.
     pub(super) fn leave_out(&mut self, error: &SteeringError) {
         self.data.left_out.push(error.to_message());
     }
@@ -67,7 +67,7 @@ pub(super) fn at(rest: impl std::fmt::Display) -> String {
     format!("cocoaBasic.{rest}")
 }
 
-/// A document in which missing fields have their default values.
+/// Deserializes a document, with default values for the missing fields.
 pub(super) fn with_defaults<T: DeserializeOwned>(body: Value) -> Result<T, SteeringError> {
     portolan_types::from_json(&body)
         .map_err(|error| SteeringError::invalid("", error.inner().to_message()))

@@ -1,7 +1,8 @@
-//! What an operator's import makes of a deployment. It does not know what already exists here.
+//! Converts a CocoaSyncer deployment for `portolan dns import`, without regard to the resources that Portolan already
+//! has.
 //!
-//! An import differs from a push, after which the deployment still manages its records. An import replaces the
-//! deployment: a site gets the address of its node and serves its lines at once, and a service creates its records.
+//! After a push, the CocoaSyncer deployment still manages its own records. An import replaces the deployment instead: a
+//! site gets the address of its node and serves its lines at once, and a service creates its records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -18,42 +19,42 @@ use crate::wire::{CloudPlatform, ClusterInfo, NodeInfo};
 /// The result of an import's conversion.
 #[derive(Debug, Default)]
 pub struct Conversion {
-    /// In the order in which they can be created.
+    /// The resources, in an order in which they can be created.
     pub resources: Vec<ImportedResource>,
-    /// What could not be taken over as it is, and what to do.
+    /// Notes for the operator: the parts that could not be imported unchanged, and what to do about them.
     pub notes: Vec<String>,
 }
 
 /// A provider, site or service to create or change.
 #[derive(Debug)]
 pub struct ImportedResource {
-    /// Which of the three it is.
+    /// Whether the resource is a provider, a site or a service.
     pub kind: ResourceKind,
-    /// Its name, or the code of a site.
+    /// The name of the provider or service, or the code of the site.
     pub name: String,
-    /// The fields that the deployment decides, without the secrets.
+    /// The fields whose values come from the imported deployment, without the secrets.
     pub fields: Map<String, Value>,
-    /// Only for a new resource: one that exists keeps its own.
+    /// The secrets, which are set only on a new resource. An existing resource keeps its own.
     pub secrets: Map<String, Value>,
-    /// Only for a new resource: what an operator has changed since stays changed.
+    /// The fields that are set only on a new resource, so that a repeated import keeps an operator's changes.
     pub initial: Map<String, Value>,
     /// The note to print if a site still has no address.
     pub without_address: Option<String>,
 }
 
-/// What an [`ImportedResource`] is.
+/// The kind of an [`ImportedResource`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ResourceKind {
-    /// An account of the deployment.
+    /// Converted from a DNS account of the CocoaSyncer deployment.
     Provider,
-    /// A node of the deployment.
+    /// Converted from a node of the CocoaSyncer deployment.
     Site,
-    /// A service of the deployment.
+    /// Converted from a service of the CocoaSyncer deployment.
     Service,
 }
 
 impl ResourceKind {
-    /// Its word in the output of an import.
+    /// The name of this kind in the output of an import.
     pub fn word(self) -> &'static str {
         match self {
             Self::Provider => "provider",
@@ -92,7 +93,8 @@ pub fn import(mut deployment: ClusterInfo, only: &[ZoneName], adopt: bool) -> Co
     conversion
 }
 
-/// All nodes by code. The one that was asked is among them, as far as it describes itself.
+/// All nodes of a deployment, sorted by code. This includes the node that answered, with the few fields that it gives
+/// about itself.
 fn nodes(deployment: &ClusterInfo) -> Vec<NodeInfo> {
     let own = NodeInfo {
         node_name: deployment.node_name.clone(),
@@ -190,7 +192,7 @@ impl Conversion {
         let mut service =
             json!({"zone": zone, "record": listed.given.record, "target": {"sites": sites}});
         if adopt {
-            // The flag also applies to the services of an earlier import.
+            // Set `adopt` on every import, so that it also reaches the services that an earlier import created.
             service["adopt"] = true.into();
         }
         self.resources.push(ImportedResource {

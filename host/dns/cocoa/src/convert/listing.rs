@@ -1,5 +1,5 @@
-//! Reads the services of a deployment. The contract lists each of them once for the deployment, and again for every
-//! node that runs it.
+//! Reads the services of a CocoaSyncer deployment, which lists each service once for the deployment, and again for
+//! every node that runs it.
 
 use std::collections::BTreeSet;
 
@@ -17,19 +17,19 @@ pub(super) struct Listing<'a> {
 }
 
 pub(super) struct ListedService<'a> {
-    /// The path of its first entry.
+    /// The path of the service's first entry in the request.
     pub(super) at: String,
     pub(super) given: &'a ManagedService,
     pub(super) name: ServiceName,
     pub(super) zone: ZoneName,
     pub(super) domain: DomainName,
-    /// The indexes of the nodes that list it.
+    /// The indexes of the nodes that list the service.
     pub(super) nodes: BTreeSet<usize>,
 }
 
-/// An entry that is wrong, or that contradicts an earlier one.
+/// A service entry that is invalid, or that contradicts an earlier entry.
 pub(super) struct InvalidService<'a> {
-    /// The path of the field.
+    /// The path of the invalid field in the request.
     pub(super) at: String,
     pub(super) given: &'a ManagedService,
     pub(super) reason: Message,

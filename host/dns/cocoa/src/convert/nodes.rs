@@ -1,4 +1,4 @@
-//! Converts nodes to sites.
+//! Converts CocoaSyncer nodes to sites.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,7 +57,8 @@ fn convert_node(
         return Err(converter.wrong("nodeCode")(sentence));
     }
     let same_member = |other: &&Site| other.member.is_some() && other.member == site.member;
-    // An operator may have given one member several sites.
+    // Two nodes must not map to one member, unless this site already has that member: an operator may have given one
+    // member several sites.
     let is_stored = snapshot.all_sites().any(|it| it.code == site.code && it.member == site.member);
     if let Some(other) = desired.sites.iter().find(same_member).filter(|_| !is_stored) {
         let sentence = message!(
@@ -80,7 +81,7 @@ fn convert_node(
     Ok(code)
 }
 
-/// One node, with the current state to compare it with.
+/// Converts one pushed node to a site, based on the current state.
 struct NodeConverter<'a> {
     node: &'a NodeInfo,
     at: &'a str,
@@ -183,8 +184,8 @@ impl NodeConverter<'_> {
         }
     }
 
-    /// The contract gives the address families of a node, but not its addresses. Existing addresses stay, and
-    /// a member detects the missing ones.
+    /// Gives a site the address families of its pushed node. A push contains no addresses, so existing addresses of
+    /// those families stay, and the site's member detects the missing ones.
     fn set_addresses(&self, site: &mut Site, network: NetworkType, before: Option<&Site>) {
         let shown =
             before.map(|site| show::network_type(site, self.snapshot.data().node(&site.code)));
@@ -205,7 +206,8 @@ impl NodeConverter<'_> {
     }
 }
 
-/// Gives a site the lines of a push, unless it has them already. Lines that the contract does not know stay.
+/// Gives a site the lines of a push, unless it has them already. The site keeps any lines that CocoaSyncer does not
+/// know.
 fn set_lines(site: &mut Site, isps: &Isps, fresh: bool) {
     let shown = show::isps(site);
     if !fresh && shown == *isps {

@@ -1,4 +1,4 @@
-//! Converts platforms to bindings.
+//! Converts CocoaSyncer platforms (DNS accounts) to provider bindings.
 
 use portolan_dns::BindingName;
 use portolan_steering::SteeringError;
@@ -9,7 +9,7 @@ use crate::snapshot::DeploymentSnapshot;
 use crate::vocabulary::ALI;
 use crate::wire::{CloudPlatform, ClusterInfo, Hidden};
 
-/// The keys of an account: the contract's name for each, the plugin's name for it, and its value.
+/// The credentials of a DNS account, each as CocoaSyncer's field name, the plugin's name for it, and its value.
 pub(super) fn keys(platform: &CloudPlatform) -> [(&'static str, &'static str, &Hidden); 2] {
     [
         ("accessKey", "access-key-id", &platform.access_key),
@@ -70,7 +70,7 @@ fn read(
     Ok((name, change))
 }
 
-/// The name of the new binding for a platform; none if the contract does not know the platform.
+/// The name of the new provider binding for a platform; `None` if CocoaSyncer has no such platform.
 pub(super) fn new_name(platform: &str) -> Option<BindingName> {
     let known = Some(platform).filter(|platform| *platform == ALI)?;
     BindingName::parse(&known.to_ascii_lowercase()).ok()

@@ -1,4 +1,4 @@
-//! Converts services. They run at the sites whose nodes list them.
+//! Converts CocoaSyncer services. Each runs at the sites whose nodes list it.
 
 use std::collections::BTreeSet;
 
@@ -61,7 +61,8 @@ pub(super) fn convert(
     }
 }
 
-/// Checks that the platform of the push serves the zone, or can serve it from now on.
+/// Checks that the platform of a pushed service serves the service's zone. If no provider serves the zone yet, adds it
+/// to that platform's binding.
 fn assign_zone(
     listed: &ListedService<'_>,
     snapshot: &DeploymentSnapshot,
@@ -122,7 +123,8 @@ fn read(
     Ok(service)
 }
 
-/// A new service. Its records exist already, so it adopts them. Like the earlier daemon, it only updates them.
+/// Creates the service for a pushed entry. Its records exist already, so it adopts them. Like CocoaSyncer, it only
+/// updates records.
 fn new(listed: &ListedService<'_>) -> Result<Service, SteeringError> {
     let body: Value = json!({
         "name": listed.name,

@@ -10,7 +10,7 @@ use crate::snapshot::DeploymentSnapshot;
 use crate::wire::Timestamp;
 
 #[tokio::test]
-async fn what_was_pushed_is_told_again() {
+async fn answer_contains_the_pushed_data_with_masked_secrets() {
     let rig = rig().await;
     rig.push(pushed(nodes(), json!([service()]), keys())).await.unwrap();
 
@@ -55,7 +55,7 @@ async fn an_answer_has_exactly_the_fields_of_the_contract() {
 }
 
 #[tokio::test]
-async fn a_node_with_an_address_serves_its_lines_and_others_keep_theirs_to_themselves() {
+async fn lines_of_a_node_are_steered_only_once_its_site_has_an_address() {
     let rig = rig().await;
     rig.push(pushed(nodes(), json!([service()]), keys())).await.unwrap();
 
@@ -70,7 +70,7 @@ async fn a_node_with_an_address_serves_its_lines_and_others_keep_theirs_to_thems
     assert_eq!(service["target"], json!({"sites": ["BJ", "HK", "SH"]}));
     assert_eq!((&service["adopt"], &service["ttl"]), (&json!(true), &json!(600)));
 
-    // Once it has an address, the next push gives it its lines.
+    // Once the site HK has an address, the next push assigns its lines.
     let addresses = json!({"addresses": {"ipv4": ["8.8.8.8"], "ipv6": ["2400:3200::2"]}});
     rig.steering.catalogue.sites.patch("HK", addresses, None).await.unwrap();
     rig.push(pushed(nodes(), Value::Null, Value::Null)).await.unwrap();
@@ -81,7 +81,7 @@ async fn a_node_with_an_address_serves_its_lines_and_others_keep_theirs_to_thems
 }
 
 #[tokio::test]
-async fn a_node_that_is_reached_where_a_member_is_stands_there_and_looks_for_its_addresses() {
+async fn node_at_a_members_address_becomes_its_site_and_detects_addresses() {
     let rig = Rig::start().await;
     let mut own = node("GZ", json!(["None"]), "IPV6");
     own["nodeAddress"] = json!("http://127.0.0.1:8420");
@@ -103,7 +103,7 @@ async fn a_node_that_is_reached_where_a_member_is_stands_there_and_looks_for_its
 }
 
 #[tokio::test]
-async fn what_is_only_known_here_survives_a_push() {
+async fn push_keeps_settings_that_it_has_no_field_for() {
     let rig = rig().await;
     let site = json!({
         "lines": [{"line": "CT", "priority": 7}, "10=33"], "fallback": null,
@@ -161,11 +161,11 @@ async fn the_same_push_again_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_push_removes_what_a_push_made_and_nothing_else() {
+async fn push_removes_only_resources_that_a_push_created() {
     let rig = rig().await;
     rig.push(pushed(nodes(), json!([service()]), keys())).await.unwrap();
 
-    // A null list says nothing.
+    // A push with null lists removes nothing.
     rig.push(pushed(Value::Null, Value::Null, Value::Null)).await.unwrap();
     assert_eq!(rig.answer().await["otherCocoaSyncer"].as_array().unwrap().len(), 3);
 

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{Rig, keys, node_of, nodes, pushed, rig, service};
 
 #[tokio::test]
-async fn what_is_wrong_is_named_and_the_rest_is_taken_over() {
+async fn invalid_parts_of_a_push_are_reported_and_the_rest_is_applied() {
     let change = |field: &str, value: Value| {
         let mut nodes = nodes();
         nodes[0][field] = value;
@@ -55,7 +55,7 @@ async fn what_is_wrong_is_named_and_the_rest_is_taken_over() {
 }
 
 #[tokio::test]
-async fn nodes_are_called_as_people_call_them() {
+async fn node_codes_may_contain_chinese_characters_and_underscores() {
     let rig = rig().await;
     let mut nodes = nodes();
     nodes[0]["nodeCode"] = json!("上海");

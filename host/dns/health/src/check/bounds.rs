@@ -10,12 +10,13 @@ use super::spec::{Check, CheckKind, HttpCheck, Method, TlsCheck};
 const MAX_PATH: usize = 1024;
 const MAX_BODY_TEXT: usize = 1024;
 const MAX_RANGES: usize = 32;
-/// No authority issues a server certificate for longer, and nobody renews one a year ahead.
+/// The limit of a check's `min_days`. No certificate authority issues server certificates for longer, and nobody renews
+/// one a year ahead.
 const MAX_DAYS: u32 = 365;
 const MAX_COMMAND: usize = 63;
 
 impl Check {
-    /// Checks whether the prober can run it.
+    /// Checks that the prober can run this check.
     pub fn validate(&self) -> Result<(), InvalidField> {
         match &self.kind {
             CheckKind::Http(http) => check_http(http)?,
@@ -33,7 +34,7 @@ impl Check {
     }
 }
 
-/// Checks the name of a command, as used here and in the configuration.
+/// Validates the name of a command, as used in checks and in the member's configuration.
 pub(super) fn check_command_name(name: &str) -> Result<(), Message> {
     let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_.".contains(c);
     if name.is_empty() || name.len() > MAX_COMMAND || !name.chars().all(allowed) {
@@ -121,7 +122,7 @@ fn check_path(path: &str) -> Result<(), Message> {
     if !path.starts_with('/') {
         return Err(message!("check-does-not-begin-with", "`{shown}` does not begin with `/`"));
     }
-    // The parser would cut off a fragment, which is never sent.
+    // Reject `#` explicitly: the parser would silently cut off a fragment, which is never sent.
     let sendable = path.is_ascii() && !path.contains('#') && path.parse::<PathAndQuery>().is_ok();
     match sendable {
         true => Ok(()),
@@ -187,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn the_examples_are_what_they_say() {
+    fn example_checks_are_valid_and_display_as_expected() {
         let in_words: Vec<String> = Check::EXAMPLES
             .iter()
             .map(|example| read(serde_json::from_str(example).unwrap()))
@@ -208,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_out_has_the_defaults_that_the_examples_show() {
+    fn omitted_fields_get_the_defaults_that_the_examples_show() {
         let spelled_out: Value = serde_json::from_str(Check::EXAMPLES[5]).unwrap();
         let check = read(json!({"type": "tcp", "port": 443}));
         let timeout = check.pace.timeout_ms;
@@ -229,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_can_be_sent_back() {
+    fn serialized_check_parses_to_the_same_check() {
         let mut all: Vec<Value> =
             Check::EXAMPLES.iter().map(|example| serde_json::from_str(example).unwrap()).collect();
         all.push(json!({"type": "http", "status": [204, "301-308"], "down_timeout_ms": 100}));
@@ -257,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_shape_is_refused_where_it_stands() {
+    fn malformed_check_is_refused_with_the_path_of_the_field() {
         let cases = [
             (json!({"port": 80}), "", "missing field `type`"),
             (json!({"type": "udp"}), "type", "unknown variant `udp`"),
@@ -292,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_asked_is_refused_with_its_field() {
+    fn invalid_check_value_is_refused_with_its_field() {
         let http = |field: &str, value: Value| {
             let mut check = json!({"type": "https"});
             check[field] = value;
@@ -357,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_addresses_of_servers_may_be_written_as_they_are() {
+    fn host_and_server_name_accept_names_and_addresses() {
         for host in ["shop.example.com", "shop.example.com:8080", "[2001:db8::1]"] {
             let check = read(json!({"type": "http", "host": host}));
             assert_eq!(check.validate(), Ok(()), "{host}");

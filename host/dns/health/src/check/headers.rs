@@ -10,7 +10,7 @@ const MAX_HEADERS: usize = 16;
 const MAX_CREDENTIALS: usize = 4;
 const MAX_NAME: usize = 64;
 const MAX_VALUE: usize = 1_024;
-/// The headers that frame a request.
+/// The headers that a check must not set, because they frame the request.
 const RESERVED: [&str; 6] =
     ["host", "connection", "content-length", "transfer-encoding", "upgrade", "expect"];
 const SECRET_WORDS: [&str; 10] =
@@ -70,7 +70,7 @@ mod tests {
     use crate::Check;
 
     #[test]
-    fn a_check_of_feature_level_4_is_stored_unchanged_and_its_words_have_no_query() {
+    fn level_4_check_is_stored_unchanged_and_displayed_without_its_query() {
         let stored = serde_json::json!({
             "type": "http", "port": 80, "path": "/up?t=x", "method": "GET", "status": ["200-299"],
             "headers": {"X-Tenant": "shop"}, "credentials": ["login"],

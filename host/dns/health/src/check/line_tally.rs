@@ -1,8 +1,8 @@
 //! Turns the probes of one observer into its vote for its line, and into a latency. Pure: times are arguments.
 //!
-//! A failed probe is evidence against a target only if the observer's own uplink works. That another target is
-//! still up does not show this: when an uplink breaks or returns, the targets turn one after another. So the vote is
-//! "down" only if a probe elsewhere succeeded *between* two failures in a row here.
+//! A failed probe is evidence against a target only if the observer's own uplink works. Another target that is still
+//! marked up does not prove that, because targets change state one after another when an uplink breaks or returns. So
+//! the vote is "down" only if a probe of another site succeeded *between* two consecutive failures of this target.
 
 use std::time::Duration;
 
@@ -14,20 +14,20 @@ use super::state::TargetState;
 
 /// The weight of the newest probe in the smoothed latency, as for TCP's round-trip time (RFC 6298 §2).
 const GAIN: f64 = 1.0 / 8.0;
-/// A latency is reported and stored again when it has changed by this much, and by a tenth.
+/// A latency is reported and stored again only when it has changed by at least this much, and by at least a tenth.
 const LEAST_CHANGE_MS: u32 = 2;
 
 /// What one observer says about a target for its line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LineVote {
-    /// It reaches the target.
+    /// The observer reaches the target.
     Up,
-    /// It does not, and has reached another one meanwhile.
+    /// The observer does not reach the target, but has reached another site in the meantime.
     Down,
-    /// It does not, and reaches no other one either.
+    /// The observer reaches neither the target nor any other site.
     Isolated,
-    /// It does not, and it is not known yet whether it reaches another one.
+    /// The observer does not reach the target, and does not know yet whether it reaches another site.
     #[serde(other)]
     Suspect,
 }
@@ -35,16 +35,16 @@ pub enum LineVote {
 /// What an observer knew about the other sites before a probe began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Elsewhere {
-    /// The last probe of some succeeded. The newest of these began at this time.
+    /// The last probe of at least one other site succeeded. The newest such probe began at this time.
     Reached(Instant),
-    /// The last probe of each failed, or there are none.
+    /// The last probe of every other site failed, or there are no other sites.
     Unreached,
 }
 
 /// Follows one observer's probes of one target, beside its [`Tally`](super::Tally).
 #[derive(Debug, Clone, Default)]
 pub struct LineTally {
-    /// When the first of the present failures in a row ended, or became overdue.
+    /// When the first probe of the current run of failures ended, or became overdue.
     failing_since: Option<Instant>,
     vote: Option<LineVote>,
     smoothed_ms: Option<f64>,
@@ -57,7 +57,7 @@ impl LineTally {
         self.vote
     }
 
-    /// The smoothed duration of successful probes, without its small changes. None unless the target is up.
+    /// The smoothed duration of successful probes, ignoring small changes. `None` unless the target is up.
     pub fn latency_ms(&self) -> Option<u32> {
         self.reported_ms.filter(|_| self.vote == Some(LineVote::Up))
     }
@@ -89,7 +89,8 @@ impl LineTally {
         self.vote = match (state, failing_since.zip(elsewhere)) {
             (TargetState::Unknown, _) => None,
             (TargetState::Up, _) => Some(LineVote::Up),
-            // If the uplink breaks later, the line must not return to a target that it could not reach.
+            // Keep a "down" vote even if the observer's uplink breaks later: the line must not return to a target that
+            // was unreachable from it.
             _ if self.vote == Some(LineVote::Down) => self.vote,
             (_, Some((since, Elsewhere::Reached(at)))) if at >= since => Some(LineVote::Down),
             (_, Some((_, Elsewhere::Unreached))) => Some(LineVote::Isolated),
@@ -97,7 +98,7 @@ impl LineTally {
             _ => Some(LineVote::Suspect),
         };
         if state == TargetState::Down && result.is_err() {
-            // The target may return over another path.
+            // Forget the latency of a target that is down, because it may return over another network path.
             (self.smoothed_ms, self.reported_ms) = (None, None);
         }
     }
@@ -105,7 +106,7 @@ impl LineTally {
     fn measure(&mut self, took: Duration) {
         let took_ms = took.as_secs_f64() * 1_000.0;
         let smoothed_ms = self.smoothed_ms.map_or(took_ms, |before| {
-            // One lost packet costs a second, which must not look like a longer path.
+            // Cap the sample: one lost packet costs a second, which must not look like a longer network path.
             let took_ms = took_ms.min(2.0 * before + f64::from(LEAST_CHANGE_MS));
             before + GAIN * (took_ms - before)
         });
@@ -117,7 +118,7 @@ impl LineTally {
     }
 }
 
-/// Whether a latency has changed enough to be passed on.
+/// Whether a latency has changed enough to be reported again.
 pub fn latency_differs(before_ms: Option<u32>, now_ms: Option<u32>) -> bool {
     match before_ms.zip(now_ms) {
         Some((before, now)) => before.abs_diff(now) >= LEAST_CHANGE_MS.max(before / 10),
@@ -140,14 +141,14 @@ mod tests {
         Ok(Probed::after(took))
     }
 
-    /// The votes on the first of two targets during a minute. Each is cut off for some milliseconds, in which probes
-    /// fail after `fails_ms`.
+    /// Simulates a minute of probing two targets, and returns the votes on the first. `cuts` says when each target is
+    /// unreachable, in milliseconds; probes then fail after `fails_ms`.
     fn votes(cuts: [Range<u64>; 2], fails_ms: u64, mut random: u64) -> Vec<LineVote> {
         let (pace, zero) = (Pace::default(), Instant::now());
         let at = |ms: u64| zero + Duration::from_millis(ms);
         let mut tallies = [0, 1].map(|_| (Tally::new(0), LineTally::default()));
         let mut reached = [Elsewhere::Unreached; 2];
-        // For each target: when its probe begins or ends, and the probe that runs.
+        // For each target: when its probe next begins or ends, and the probe that is running, if any.
         let mut next = [(0, None), (random % 1_000, None)];
         let mut votes = Vec::new();
         loop {

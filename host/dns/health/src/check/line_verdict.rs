@@ -1,7 +1,8 @@
 //! Turns the votes of a line's observers into that line's verdict on a target. Pure: the time is an argument.
 //!
-//! The observers decide if more of them vote one way than the other, and these are enough. Those that are silent,
-//! or reach nothing, abstain. Otherwise the verdict of the voters holds for the line, too.
+//! A line's observers decide if one side has more votes than the other and reaches the required number. Observers that
+//! are silent, or reach no site, abstain. If the observers do not decide, the verdict of the Raft voters applies to the
+//! line too.
 
 use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
@@ -13,9 +14,9 @@ use super::verdict::{Verdict, Votes};
 /// What the observers of one line say about one target.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LineVotes {
-    /// One for each observer that answers; none for one that cannot tell.
+    /// One entry for each observer that answers; `None` for an observer that has no vote yet.
     pub votes: Vec<Option<LineVote>>,
-    /// The latencies that they have measured.
+    /// The latencies that the observers have measured.
     pub latencies_ms: Vec<u32>,
 }
 
@@ -41,33 +42,33 @@ impl ToMessage for LineVotes {
 
 portolan_types::display_message!(LineVotes);
 
-/// The middle one of some latencies; of two, the lower.
+/// The median of some latencies. For an even number, the lower of the two middle values.
 pub fn median_ms(mut latencies_ms: Vec<u32>) -> Option<u32> {
     latencies_ms.sort_unstable();
     let middle = latencies_ms.len().checked_sub(1)? / 2;
     Some(latencies_ms[middle])
 }
 
-/// Who decides for a line, and why.
+/// Whether a line's observers or the voting members decide a site's health on that line, and why.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "lowercase")]
 pub enum LineBasis {
-    /// The voters, because too few observers can tell.
+    /// The voting members decide, because too few of the line's observers have a result.
     Voters,
-    /// The observers of the line.
+    /// The line's observers decide.
     Observers,
-    /// The voters, because the observers disagree.
+    /// The voting members decide, because the line's observers disagree.
     Disputed,
-    /// The voters, because the observers reach neither this site nor another.
+    /// The voting members decide, because the line's observers reach neither this site nor another.
     Isolated,
 }
 
-/// What is known about one target from one line.
+/// The health and latency of one target, as seen from one line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LineVerdict {
-    /// Who decides.
+    /// Whether the line's observers or the voters decide.
     pub basis: LineBasis,
     /// The observers' last verdict. It is kept while the voters decide, so that its flaps still count afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -84,8 +85,8 @@ impl LineVerdict {
         self.verdict.as_ref().filter(|_| decides)
     }
 
-    /// What follows from the votes at `at_ms`, if `needed` observers must agree. `voters` is the group's verdict.
-    /// None if there is nothing to keep.
+    /// The line's new verdict from the votes at `at_ms`, where `needed` observers must agree. `voters` is the verdict
+    /// of the Raft voters. `None` if there is nothing to store.
     pub fn judge(
         before: Option<&Self>,
         votes: &LineVotes,
@@ -97,7 +98,8 @@ impl LineVerdict {
         let has = |vote| votes.count(vote) > 0;
         let (basis, verdict) = match votes.decision(needed) {
             Some(is_up) => {
-                // A failure that only the voters could judge delays the return on this line, too.
+                // Start from the newer of the line's and the voters' verdict, so that a failure that only the voters
+                // saw also delays the fail-back on this line.
                 let newest = || last.into_iter().chain(voters).max_by_key(|it| it.since_ms);
                 let standing = before.and_then(Self::in_force).or_else(newest);
                 let standing = standing.map_or_else(|| Verdict::presumed_up(at_ms), Clone::clone);
@@ -120,9 +122,9 @@ impl LineVerdict {
         (!is_empty && !votes.votes.is_empty()).then_some(Self { basis, verdict, latency_ms })
     }
 
-    /// Whether this may stay for a while although the observers no longer decide: a lost answer, a restart or a new
-    /// leader must not move a line back and forth. But "up" never stands against a new failure: one that an observer
-    /// sees, or that the voters have seen since `recent_ms`.
+    /// Whether this verdict may stay in force for a while after the observers stop deciding. A lost answer, a restart
+    /// or a new leader must not move a line back and forth. But "up" is never kept against a new failure: one that an
+    /// observer sees, or that the voters have seen since `recent_ms`.
     pub fn may_linger(
         &self,
         votes: &LineVotes,
@@ -179,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_site_that_died_for_everybody_waits_before_a_line_returns_to_it() {
+    fn line_waits_before_returning_to_a_site_that_the_voters_saw_down() {
         let voters = fallen(2_000);
         let up = LineVerdict::judge(None, &of(&[Up]), 1, None, 1_000);
         let dead = LineVerdict::judge(up.as_ref(), &of(&[Isolated]), 1, Some(&voters), 2_000);

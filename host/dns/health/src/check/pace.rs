@@ -1,4 +1,4 @@
-//! How often a target is probed, and how many results count.
+//! How often a target is probed, and how many results in a row change its state.
 
 use std::time::Duration;
 
@@ -7,17 +7,17 @@ use portolan_types::{Message, message};
 
 use super::state::TargetState;
 
-/// The limit of all durations here, and of the time that lines wait for their return: one hour.
+/// One hour: the upper limit of a check's durations, and of the fail-back delay.
 pub(super) const HOUR_MS: u64 = 3_600_000;
-/// No target gains from more frequent probes, and some take them for an attack.
+/// The shortest interval between probes. More frequent probes gain nothing, and some targets take them for an attack.
 const MIN_INTERVAL_MS: u64 = 200;
 /// A timeout below the round trip to another city would report every target there as down.
 const MIN_TIMEOUT_MS: u64 = 50;
 const MAX_TIMEOUT_MS: u64 = 60_000;
 const MAX_IN_A_ROW: u64 = 100;
 
-/// How often a target is probed, how long a probe may take, and how many results count. Times are in
-/// milliseconds.
+/// How often a target is probed, how long a probe may take, and how many results in a row change its state. Times are
+/// in milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Pace {
     /// From the end of one probe to the start of the next.
@@ -41,8 +41,8 @@ impl Default for Pace {
     fn default() -> Self {
         Self {
             interval_ms: 1_000,
-            // A lost first packet is sent again after one second (RFC 6298 §2), so a single loss is no
-            // failure.
+            // The default timeout exceeds one second, after which TCP resends a lost first packet (RFC 6298 §2). So a
+            // single lost packet does not fail the probe.
             timeout_ms: 1_500,
             down_interval_ms: None,
             down_timeout_ms: None,
@@ -54,7 +54,8 @@ impl Default for Pace {
 }
 
 impl Pace {
-    /// Whether the time until a target is down was left at its default. A name then has patience with a silent server.
+    /// Whether the settings that decide how soon a target is down have their defaults. If so, a service waits longer
+    /// before it fails over from a server that is only silent.
     pub fn is_patient(&self) -> bool {
         let timing = |it: &Self| {
             (
@@ -84,12 +85,13 @@ impl Pace {
         })
     }
 
-    /// After how long a probe is overdue, if the last good one took `usual`. The next one may then begin beside it.
+    /// How long a probe may run before it is overdue, if the last successful probe took `usual`. The next probe may
+    /// then start while it is still running.
     pub fn overdue(&self, usual: Duration) -> Duration {
         Duration::from_millis(self.interval_ms / 5).max(2 * usual)
     }
 
-    /// Checks the numbers.
+    /// Checks that each setting is within its limits.
     pub(super) fn validate(&self) -> Result<(), InvalidField> {
         let intervals = MIN_INTERVAL_MS..=HOUR_MS;
         let timeouts = MIN_TIMEOUT_MS..=MAX_TIMEOUT_MS;

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use portolan_types::{Message, ToMessage};
 
-/// An invalid option.
+/// An invalid option in the configuration of health checks.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("check option `{option}`: {reason}")]
 #[message("check-option")]
 pub struct ProbeSetupError {
-    /// Its name: `extra_ca_file`, `commands.lag`.
+    /// The name of the option, such as `extra_ca_file` or `commands.lag`.
     pub option: String,
     pub reason: Message,
 }
@@ -17,14 +17,14 @@ pub struct ProbeSetupError {
 /// A successful probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Probed {
-    /// How long it took, without the wait for other probes.
+    /// How long the probe took, without the time that it was queued behind other probes.
     pub took: Duration,
     /// When the server's certificate expires, if the check uses TLS. Milliseconds since 1970.
     pub expires_ms: Option<u64>,
 }
 
 impl Probed {
-    /// A probe without TLS that has taken so long.
+    /// A successful probe without TLS that took `took`.
     pub fn after(took: Duration) -> Self {
         Self { took, expires_ms: None }
     }
@@ -39,7 +39,7 @@ pub enum ProbeFailure {
     /// The target has not answered. It may be dead, busy, or out of this member's reach.
     #[error("{0}")]
     Silent(Message),
-    /// The member could not run the probe. That says nothing about the target, so it must not vote "down".
+    /// The member could not run the probe. That says nothing about the target, so the member must not vote "down".
     #[error("{0}")]
     Unable(Message),
 }

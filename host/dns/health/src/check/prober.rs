@@ -24,7 +24,7 @@ mod request;
 mod trust;
 mod visitor;
 
-/// What the operator of a member allows its probes, and how many may run at the same time.
+/// A member's configuration for health checks: what probes may do, and how many may run at the same time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ProbeOptions {
@@ -59,13 +59,13 @@ struct Shared {
     commands: BTreeMap<String, Vec<String>>,
     trust: Trust,
     permits: Semaphore,
-    /// The permits that overlapping probes leave free.
+    /// How many permits overlapping probes must leave free for the first probes of other targets.
     reserved: usize,
     private_networks: PrivateNetworks,
 }
 
 impl Prober {
-    /// Reads the trusted certificates.
+    /// Creates a prober: validates the configured commands and reads the trusted certificates.
     pub fn new(options: ProbeOptions) -> Result<Self, ProbeSetupError> {
         for (name, line) in &options.commands {
             check_command(name, line)
@@ -88,7 +88,8 @@ impl Prober {
     /// Why this member's configuration does not let it run a check.
     pub fn obstacle(&self, address: IpAddr, check: &Check) -> Option<Message> {
         match &check.kind {
-            // A command was enabled by this member's operator, whatever it dials.
+            // `private_networks` does not apply to a command: this member's operator has enabled it, whatever it
+            // connects to.
             CheckKind::Command { name } => {
                 (!self.0.commands.contains_key(name)).then(|| not_enabled(name))
             }
@@ -97,15 +98,15 @@ impl Prober {
         }
     }
 
-    /// Whether a probe may begin while an earlier one of its target is under way. Half of the permits stay for first probes,
-    /// and an operator's command need not be fit to run twice at a time.
+    /// Whether a probe may start while an earlier probe of its target is still running. Half of the permits are
+    /// reserved for first probes. Commands never overlap, because they may not be safe to run concurrently.
     pub fn may_overlap(&self, check: &Check) -> bool {
         !matches!(check.kind, CheckKind::Command { .. })
             && self.0.permits.available_permits() > self.0.reserved
     }
 
-    /// Probes `address`, never a name, over a new connection, and asks what `check` says. All of it may take
-    /// `timeout` (see [`Pace::timeout`](super::Pace::timeout)). Dropping the future ends the probe as well.
+    /// Runs `check` against `address` over a new connection, without resolving any name. The whole probe may take
+    /// `timeout` (see [`Pace::timeout`](super::Pace::timeout)). Dropping the future cancels the probe.
     pub async fn probe(
         &self,
         address: IpAddr,
@@ -128,7 +129,7 @@ impl Prober {
         }
     }
 
-    /// Returns when the server's certificate expires, if it has shown one.
+    /// Runs the probe. Returns when the server's certificate expires, if the server presented one.
     async fn ask(&self, address: IpAddr, kind: &CheckKind) -> Result<Option<u64>, ProbeFailure> {
         match kind {
             CheckKind::Http(http) => request::ask(&self.0.trust, address, http).await,

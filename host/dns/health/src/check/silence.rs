@@ -1,7 +1,8 @@
 //! For how long a target has not answered. Pure: times are arguments.
 //!
-//! A refusal or a wrong answer shows that a server does not serve. A silence may be a pause or lost packets, and a false
-//! failover costs a whole TTL. So a name waits longer for a silent server, unless an operator has set the check's timing.
+//! A refused connection or a wrong answer shows that a server is not serving. Silence may only be a pause or lost
+//! packets, and a false failover costs a whole TTL. So a service waits longer for a silent server (its "patience"),
+//! unless an operator has set the check's timing.
 
 use std::time::Duration;
 
@@ -9,24 +10,24 @@ use tokio::time::Instant;
 
 use super::{Pace, ProbeFailure, Probed};
 
-/// One member's view of one target.
+/// Tracks for how long one target has not answered this member's probes.
 #[derive(Debug, Default)]
 pub struct Silence {
-    /// When the first probe without a good answer began.
+    /// When the first probe of the current run of failures began.
     since: Option<Instant>,
-    /// How long that had lasted at the last failure.
+    /// How long the run of failures had lasted at the last failed probe.
     lasted: Duration,
-    /// The refusals and wrong answers since then.
+    /// The number of refused connections and wrong answers since the last successful probe.
     errors: u32,
-    /// Whether the target has failed beyond any patience since it was last up.
+    /// Whether the target has failed so clearly, since it was last up, that no service waits for it any longer.
     is_proven: bool,
 }
 
 impl Silence {
-    /// The most patience that a name has.
+    /// The longest time that a service waits for a silent target before it fails over.
     pub const LONGEST: Duration = Duration::from_secs(30);
 
-    /// The seconds of silence that a name waits for, if its clients keep an answer for `ttl` seconds.
+    /// How many seconds a service waits for a silent target, if its clients cache an answer for `ttl` seconds.
     pub fn patience_s(ttl: u32) -> u32 {
         (ttl / 10).min(Self::LONGEST.as_secs() as u32)
     }
@@ -58,12 +59,12 @@ impl Silence {
         (self.since, self.lasted) = (self.since.map(|_| at), Duration::ZERO);
     }
 
-    /// Whether the target is silent now, and a name may still wait for it.
+    /// Whether the target is silent now, and a service may still wait for it before failing over.
     pub fn is_running(&self) -> bool {
         self.since.is_some() && !self.is_proven
     }
 
-    /// How many seconds it has lasted; none if no patience applies.
+    /// How many seconds the silence has lasted; `None` if the failure is proven, so that no service waits.
     pub fn seconds(&self) -> Option<u32> {
         (!self.is_proven).then_some(self.lasted.as_secs() as u32)
     }

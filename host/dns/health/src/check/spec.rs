@@ -1,4 +1,4 @@
-//! The definition of a health check: what is asked of a target, and how often.
+//! The definition of a health check: which probe is sent to a target, and how often.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,17 +15,17 @@ use super::wire::CheckSpec;
 /// contains no address: the prober is told which one to dial, so one check serves every site and every line
 /// of a service.
 ///
-/// Deserializing it checks its shape, and [`Check::validate`] its numbers and texts.
+/// Deserializing a check validates its structure; [`Check::validate`] validates its values.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "CheckSpec", into = "CheckSpec")]
 pub struct Check {
-    /// What is asked.
+    /// The type of probe, and its parameters.
     pub kind: CheckKind,
-    /// How often, with which timeout, and how many results count.
+    /// How often the probe runs, its timeout, and how many results in a row change the target's state.
     pub pace: Pace,
 }
 
-/// What is asked of a target, and which answer is good.
+/// The type of a probe, and which answer counts as healthy.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum CheckKind {
     /// One HTTP/1.1 request over a new connection.
@@ -56,19 +56,19 @@ pub struct HttpCheck {
     pub port: u16,
     /// The path, with the query if there is one: `/healthz?deep=1`.
     pub path: String,
-    /// The `Host` header. Defaults to the address that is dialled.
+    /// The `Host` header. Defaults to the address that is probed.
     pub host: Option<String>,
-    /// Defaults to GET.
+    /// The HTTP method. Defaults to GET.
     pub method: Method,
     /// The good statuses. Redirects are not followed, so a 301 is good only if it is listed here.
     pub status: Vec<StatusRange>,
     /// A text that the first 64 KiB of the body must contain.
     pub body: Option<String>,
-    /// TLS, for https.
+    /// The TLS settings of an `https` check; `None` for plain HTTP.
     pub tls: Option<TlsCheck>,
-    /// Further headers, which hold no secrets.
+    /// Additional request headers. They must not contain secrets.
     pub headers: BTreeMap<String, String>,
-    /// The names of the sealed credentials that are sent along.
+    /// The names of the sealed credentials that are sent with the request.
     pub credentials: Vec<String>,
 }
 
@@ -76,9 +76,9 @@ pub struct HttpCheck {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Method {
-    /// The answer has a body.
+    /// A GET request: the response has a body.
     Get,
-    /// The answer has no body.
+    /// A HEAD request: the response has no body.
     Head,
 }
 
@@ -88,16 +88,16 @@ pub struct TlsCheck {
     /// The name that is requested (SNI) and that the certificate must have. Defaults to the name in the
     /// `Host` header, and without one to the address that is dialled.
     pub server_name: Option<String>,
-    /// Accepts any certificate, so anybody may be answering.
+    /// Accepts any certificate, so the server's identity is not verified.
     pub danger_accept_any_certificate: bool,
-    /// How many days the certificate must still be valid. Without it, a certificate is good until its last
-    /// second: only an operator decides that a late renewal takes a site down. Also applies with
+    /// How many days the certificate must still be valid. If unset, a certificate passes until it expires, so that a
+    /// late renewal takes a site down only if an operator asks for that. Also applies with
     /// `danger_accept_any_certificate`.
     pub min_days: Option<u32>,
 }
 
 impl CheckKind {
-    /// The TCP port that it connects to.
+    /// The TCP port that the check connects to.
     pub fn port(&self) -> Option<u16> {
         match self {
             Self::Http(http) => Some(http.port),
@@ -106,7 +106,7 @@ impl CheckKind {
         }
     }
 
-    /// The names of the credentials that it sends.
+    /// The names of the credentials that the check sends.
     pub fn credentials(&self) -> &[String] {
         match self {
             Self::Http(http) => &http.credentials,
@@ -114,7 +114,7 @@ impl CheckKind {
         }
     }
 
-    /// Whether it sends headers or credentials of the operator's.
+    /// Whether the check sends custom headers or credentials.
     pub fn has_headers(&self) -> bool {
         matches!(self, Self::Http(http) if !http.headers.is_empty() || !http.credentials.is_empty())
     }
@@ -145,13 +145,13 @@ impl fmt::Display for Check {
     }
 }
 
-/// In words, for logs and tables: `https :443 /healthz`.
+/// Describes the check for logs and tables: `https :443 /healthz`.
 impl ToMessage for CheckKind {
     fn to_message(&self) -> Message {
         match self {
             Self::Http(http) => {
                 let scheme = if http.tls.is_some() { "https" } else { "http" };
-                // A query may hold a token.
+                // Hide the query string, because it may contain a token.
                 let (path, query) =
                     http.path.split_once('?').map_or((http.path.as_str(), ""), |it| (it.0, "?…"));
                 Message::verbatim(format_args!("{scheme} :{} {path}{query}", http.port))

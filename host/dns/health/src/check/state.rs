@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum TargetState {
-    /// It serves.
+    /// The target passes its check.
     Up,
-    /// It does not.
+    /// The target fails its check.
     Down,
-    /// This member has not probed it often enough yet, or cannot.
+    /// This member has not probed the target often enough yet, or cannot probe it.
     Unknown,
 }

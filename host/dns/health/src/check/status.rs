@@ -15,7 +15,7 @@ pub struct StatusRange {
     last: u16,
 }
 
-/// The forms in which an operator may write it.
+/// The forms in which an operator may write a status range: a number or a string.
 #[derive(Deserialize, JsonSchema)]
 #[serde(untagged, expecting = "not a status; write \"200-299\", \"301\" or 301")]
 #[schemars(inline)]

@@ -27,21 +27,22 @@ impl From<&Result<Probed, ProbeFailure>> for ProbeOutcome {
 
 /// Counts one member's probe results for one target.
 ///
-/// * The target is up after the first success, so that a new daemon need not wait. It is down after
-///   `down_after` failures in a row, and up again after `up_after` successes in a row.
-/// * Probes that could not run are no evidence: they neither count as failures nor interrupt a series of
-///   them. But after `down_after` of them in a row the earlier results are too old. Then the state is
-///   unknown, and the counts start again.
+/// * The target is up after the first success, so that a new daemon need not wait. It is down after `down_after`
+///   failures in a row, and up again after `up_after` successes in a row.
+/// * Probes that could not run are no evidence: they neither count as failures nor interrupt a series of failures. But
+///   after `down_after` such probes in a row, the earlier results are too old. Then the state is unknown, and the
+///   counts start again.
 /// * A target that was down still needs `up_after` successes after its state was unknown.
 ///
-/// A tally belongs to one address and one question. If either changes, start a new one.
+/// A tally belongs to one address and one check. If either changes, start a new tally.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tally {
     state: TargetState,
     since_ms: u64,
     /// When the last result came.
     heard_ms: Option<u64>,
-    /// Results since the last one of the opposite kind. At most one of the first two is above 0.
+    /// The counts of consecutive successes, failures, and probes that could not run. At most one of `successes` and
+    /// `failures` is above 0.
     successes: u32,
     failures: u32,
     inabilities: u32,
@@ -63,7 +64,8 @@ impl Tally {
         }
     }
 
-    /// Takes a target without a state for down, because the addresses before it were. One success still makes it up.
+    /// Marks a new address whose state is unknown as down, because its site is down. A single success still makes it
+    /// up.
     pub fn presume_down(&mut self, at_ms: u64) {
         if self.state == TargetState::Unknown && self.inabilities == 0 {
             (self.state, self.since_ms) = (TargetState::Down, at_ms);
@@ -75,7 +77,7 @@ impl Tally {
         self.state
     }
 
-    /// Since when, in milliseconds since 1970.
+    /// When the target entered its current state, in milliseconds since 1970.
     pub fn since_ms(&self) -> u64 {
         self.since_ms
     }
@@ -97,9 +99,9 @@ impl Tally {
         true
     }
 
-    /// When the next probe is due: one interval after the last result, up to a tenth more or less. `random`
-    /// (any number) decides how much, so that members and targets do not fall into step. Due at once if there
-    /// is no result yet, and after two fifths of the interval while a target that is up has begun to fail.
+    /// When the next probe is due: one interval after the last result, with up to 10 % jitter from `random` (any
+    /// number), so that members and targets do not synchronize. Due at once if there is no result yet, and after two
+    /// fifths of the interval while a target that is up has begun to fail.
     pub fn due_ms(&self, pace: &Pace, random: u64) -> u64 {
         self.due_in_doubt_ms(pace, random, self.state == TargetState::Up)
     }
@@ -115,8 +117,9 @@ impl Tally {
         heard_ms.saturating_add(if is_suspect { pause / 5 * 2 } else { pause })
     }
 
-    /// The longest time from the death of a target that was up until it is seen down: it dies right after a probe, and
-    /// all further ones time out, one after the other. Probes that overlap are quicker, but need not have room. Milliseconds.
+    /// The worst-case time to detect that a target has died, in milliseconds: it dies right after a probe, and all
+    /// further probes time out one after another. Overlapping probes would be quicker, but the concurrency limit may
+    /// prevent them.
     pub fn detection_ms(pace: &Pace, patience_s: u32) -> u64 {
         let (pause, failures) = (pace.interval_ms * 11 / 10, u64::from(pace.down_after.max(1)));
         let silence = if pace.is_patient() {
@@ -180,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_target_is_up_at_once_and_down_and_up_again_after_enough_in_a_row() {
+    fn first_success_is_up_and_later_changes_need_results_in_a_row() {
         let story = [
             (Success, Up),
             (Failure, Up),
@@ -204,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn who_cannot_look_neither_counts_nor_forgets_failures_until_the_state_is_unknown() {
+    fn probes_that_cannot_run_keep_the_failure_count_until_state_is_unknown() {
         let p = pace(2, 2);
         let found = states(&[Success, Failure, Inability, Failure], &p);
         assert_eq!(found, [Up, Up, Up, Down]);
@@ -213,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn being_unknown_is_no_short_way_up() {
+    fn down_target_needs_up_after_successes_even_after_being_unknown() {
         let p = pace(2, 3);
         let down = [Failure, Failure, Inability, Inability];
         let found = states(&[&down[..], &[Success, Success, Success]].concat(), &p);
@@ -223,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn it_says_since_when() {
+    fn since_ms_is_the_time_of_the_last_state_change() {
         let p = pace(2, 2);
         let mut tally = Tally::new(5);
         assert_eq!(tally.since_ms(), 5);
@@ -236,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_look_is_due_at_once_and_then_by_the_pace_of_the_state() {
+    fn first_probe_is_due_at_once_and_later_ones_by_the_states_interval() {
         let p = Pace {
             interval_ms: 1_000,
             down_interval_ms: Some(10_000),
@@ -265,16 +268,17 @@ mod tests {
         prop_oneof![Just(Success), Just(Failure), Just(Inability)]
     }
 
-    /// The results that are evidence, out of `all` up to and including `at`, the latest first.
+    /// The successes and failures in `all` up to and including index `at`, the latest first.
     fn evidence(all: &[ProbeOutcome], at: usize) -> impl Iterator<Item = ProbeOutcome> {
         let seen = all[..=at].iter().rev().copied();
         seen.filter(|finding| *finding != Inability)
     }
 
     proptest! {
-        /// Whatever the results are, a state needs as many of its kind in a row as its threshold.
+        /// For any sequence of results, the state changes only after as many matching results in a row as its
+        /// threshold.
         #[test]
-        fn it_never_turns_with_fewer_in_a_row_than_wanted(
+        fn state_never_changes_below_its_threshold(
             findings in vec(finding(), 1..60), down_after in 1_u32..5, up_after in 1_u32..5,
         ) {
             let found = states(&findings, &pace(down_after, up_after));
@@ -302,9 +306,9 @@ mod tests {
             }
         }
 
-        /// With as many in a row, the state always changes.
+        /// The state always changes once the threshold of matching results in a row is reached.
         #[test]
-        fn it_always_turns_with_enough_in_a_row(
+        fn state_always_changes_at_its_threshold(
             findings in vec(finding(), 0..30), last in finding(),
             down_after in 1_u32..5, up_after in 1_u32..5,
         ) {
@@ -316,7 +320,7 @@ mod tests {
         }
 
         #[test]
-        fn what_alternates_never_turns(first_up: bool, length in 1_usize..50) {
+        fn alternating_results_never_change_the_state(first_up: bool, length in 1_usize..50) {
             let begin: &[ProbeOutcome] = if first_up { &[Success] } else { &[Failure, Failure] };
             let alternating = (0..length).map(|i| if i % 2 == 0 { Failure } else { Success });
             let flaky: Vec<ProbeOutcome> = match first_up {
@@ -330,7 +334,7 @@ mod tests {
         }
 
         #[test]
-        fn chance_moves_the_next_look_by_a_tenth_at_most(
+        fn jitter_moves_the_next_probe_by_a_tenth_at_most(
             interval_ms in 200_u64..=3_600_000, random: u64,
         ) {
             let p = Pace { interval_ms, ..Pace::default() };

@@ -6,21 +6,21 @@
 //! that cannot tell count as if they saw it up. Taking a site out moves everybody's traffic, so it needs
 //! positive evidence from a majority. A leader that is cut off with a minority can never have that.
 //!
-//! It comes **up** again when more voters see it up than see it down *or do not answer*. Voters that answer
-//! but cannot tell (no IPv6 there, a command that is not enabled) abstain:
+//! A target comes **up** again when more voters see it up than see it down *or do not answer*. Voters that answer but
+//! cannot probe it (no IPv6 there, a command that is not enabled) abstain:
 //!
-//! * They must not keep a healthy site out until somebody repairs their configuration. If the return needed a
-//!   majority of all voters, they could.
-//! * Silent voters count against the return, because nobody knows what they see. This alone makes those who
-//!   answered a majority (up > silent, so answered > silent), so a minority cannot bring a site back either.
-//!   And silent voters never block a return for ever: a leader hears from a majority, so if all who answer
-//!   see the target up, they outnumber the silent ones.
-//! * Voters that see it down are fewer than a majority, so they do not prevent the return. But they must be
+//! * Voters that cannot probe must not keep a healthy site out until somebody repairs their configuration. They could,
+//!   if the return needed a majority of all voters.
+//! * Silent voters count against the return, because nobody knows what they see. This ensures that a majority has
+//!   answered (up > silent, so answered > silent), so a minority cannot bring a site back either. Silent voters never
+//!   block a return for ever: a leader hears from a majority, so if all answering voters see the target up, they
+//!   outnumber the silent ones.
+//! * Voters that see the target down do not prevent the return if they are fewer than a majority. But they must be
 //!   outnumbered: at a tie the target stays as it is.
 //!
-//! So one voter of three moves nothing against one other that can tell: alone it is no majority, and with one
-//! that disagrees or is silent it is a tie. Only if *all* others answer that they cannot tell does the last
-//! one decide on a return, because waiting would never end. It still takes nothing down.
+//! So one voter of three cannot change a verdict while another can probe the target: alone it is no majority, and
+//! against one that disagrees or is silent it is a tie. A single voter decides on a return only if *all* others answer
+//! that they cannot probe, because waiting would never end. A single voter of three never takes a target down.
 //!
 //! # Flap damping
 //! Lines return when the target has been up for `stable_ms` without a break. The time is doubled if the
@@ -33,25 +33,26 @@ use serde::{Deserialize, Serialize};
 use super::pace::{HOUR_MS, Pace};
 use super::state::TargetState;
 
-/// With the smallest `stable_ms`, 1, this many reach the hour. More would only fill the document.
+/// How many flaps are stored. This many double even the smallest `stable_ms`, 1, up to the one-hour limit, so more
+/// would only enlarge the document.
 const MAX_FLAPS: usize = 24;
 
 /// How many voters see a target in which state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Votes {
-    /// See it up.
+    /// The voters that see the target up.
     pub up: usize,
-    /// See it down.
+    /// The voters that see the target down.
     pub down: usize,
-    /// Answered, but cannot tell.
+    /// The voters that answered, but do not know the target's state.
     pub unable: usize,
-    /// Did not answer, or only with outdated data.
+    /// The voters that did not answer, or answered only with outdated data.
     pub silent: usize,
 }
 
 impl Votes {
-    /// Counts one state per voter of the group, `None` for one that did not answer. If a voter were left out,
-    /// a minority could look like a majority.
+    /// Counts the votes. `states` must have one entry for every voter, with `None` for a voter that did not answer;
+    /// otherwise a minority could look like a majority.
     pub fn count(states: impl IntoIterator<Item = Option<TargetState>>) -> Self {
         let mut votes = Self::default();
         for state in states {
@@ -115,14 +116,14 @@ portolan_types::display_message!(Votes);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Verdict {
-    /// If false, it is down.
+    /// Whether the target is up.
     pub up: bool,
-    /// Since when.
+    /// When the target last went up or down.
     pub since_ms: u64,
-    /// When it went down: the last time, and the times within an hour before that.
+    /// When the target went down: the last time, and the times within an hour before that.
     pub flaps: Vec<u64>,
-    /// Set if its last outage is or was only a short silence: the longest patience that this has outlasted, in seconds.
-    /// From feature level 4.
+    /// Set if the target's current or last outage was only a short silence: the longest patience (a service's wait for
+    /// a silent target) that it has outlasted, in seconds. Stored from feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent_s: Option<u32>,
 }
@@ -130,13 +131,12 @@ pub struct Verdict {
 impl Document for Verdict {}
 
 impl Verdict {
-    /// The verdict on a target that was never judged: up, because a target that nobody has seen fail stays in
-    /// use.
+    /// The verdict on a target that was never judged: up, because a target stays in use until it is seen to fail.
     pub fn presumed_up(at_ms: u64) -> Self {
         Self { up: true, since_ms: at_ms, flaps: Vec::new(), silent_s: None }
     }
 
-    /// The new verdict at `at_ms`. None if this one remains valid.
+    /// The new verdict after `votes` at `at_ms`; `None` if the verdict does not change.
     pub fn judge(&self, at_ms: u64, votes: &Votes) -> Option<Self> {
         match self.up {
             true if votes.take_down() => Some(Self {
@@ -150,7 +150,8 @@ impl Verdict {
         }
     }
 
-    /// Whether the target is down for a silence that a name with this patience still waits out.
+    /// Whether the target is down only because of a silence shorter than `patience_s`, so that a service with this
+    /// patience does not fail over yet.
     pub fn is_excused_by(&self, patience_s: u32) -> bool {
         !self.up && self.silent_s.is_some_and(|it| it < patience_s)
     }
@@ -171,7 +172,8 @@ impl Verdict {
         Some(self.since_ms.saturating_add(wait))
     }
 
-    /// Leaders' clocks differ, so a flap may lie after `at_ms`. Both directions count.
+    /// The flaps within an hour of `at_ms`, plus `at_ms` itself. A stored flap may be later than `at_ms`, because the
+    /// clocks of leaders differ, so the hour extends in both directions.
     fn flaps_with(&self, at_ms: u64) -> Vec<u64> {
         let recent = |flap: &u64| flap.abs_diff(at_ms) < HOUR_MS;
         let counted = self.flaps.len().saturating_sub(self.silent_s.is_some().into());
@@ -226,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn it_comes_up_when_more_see_it_up_than_see_it_down_or_are_silent() {
+    fn target_comes_up_when_up_votes_outnumber_down_and_silent_ones() {
         let cases: [(&[Option<TargetState>], bool); 10] = [
             (&[Some(Up)], true),
             (&[Some(Up), Some(Up), Some(Up)], true),
@@ -235,7 +237,7 @@ mod tests {
             (&[Some(Up), Some(Down), Some(Unknown)], false),
             (&[Some(Up), None, Some(Unknown)], false),
             (&[Some(Up), None, None], false),
-            // Nobody else can tell, and all say so: waiting would never end.
+            // One "up" vote is enough if all other voters report "unknown", because waiting for them would never end.
             (&[Some(Up), Some(Unknown), Some(Unknown)], true),
             (&[Some(Unknown), Some(Unknown), Some(Unknown)], false),
             (&[Some(Up), Some(Up), None, None, Some(Unknown)], false),
@@ -268,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn the_least_wait_reaches_the_hour_and_no_wait_stays_none() {
+    fn smallest_stable_ms_doubles_up_to_an_hour_and_zero_stays_zero() {
         let fallen =
             |times: usize| Verdict { flaps: vec![NOW; times], ..Verdict::presumed_up(NOW) };
         let pace = |stable_ms: u64| Pace { stable_ms, ..Pace::default() };
@@ -280,14 +282,14 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_whose_clock_was_far_ahead_leaves_no_mark_for_ever() {
+    fn flap_from_a_clock_far_ahead_is_forgotten() {
         let ahead = Verdict { flaps: vec![NOW + 24 * HOUR_MS], ..Verdict::presumed_up(0) };
         let down = ahead.judge(NOW, &Votes::count([Some(Down)])).unwrap();
         assert_eq!(down.flaps, [NOW]);
     }
 
     #[test]
-    fn votes_are_told_in_words() {
+    fn votes_display_as_a_sentence() {
         let cases: [(&[Option<TargetState>], &str); 3] = [
             (&[Some(Down), Some(Down), None], "2 of 3 voters see it down, 1 silent"),
             (
@@ -302,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_stored_as_it_is() {
+    fn verdict_round_trips_through_json() {
         let json = r#"{"up":false,"since_ms":7,"flaps":[3,7]}"#;
         let verdict: Verdict = serde_json::from_str(json).unwrap();
         assert_eq!(serde_json::to_string(&verdict).unwrap(), json);
@@ -313,10 +315,10 @@ mod tests {
     }
 
     proptest! {
-        /// One voter of three or more, whatever it reports, moves a target only if all others say that they
-        /// cannot tell, and then only up.
+        /// Among three or more voters, a single voter changes a verdict only if all others report "unknown", and then
+        /// only to up.
         #[test]
-        fn one_alone_moves_nothing(up: bool, one in state(), others in vec(state(), 2..6)) {
+        fn single_voter_cannot_change_the_verdict(up: bool, one in state(), others in vec(state(), 2..6)) {
             prop_assume!(others.iter().any(|state| *state != Some(Unknown)));
             let agrees = if up { Some(Down) } else { Some(Up) };
             prop_assume!(!others.contains(&agrees));
@@ -325,21 +327,21 @@ mod tests {
         }
 
         #[test]
-        fn one_alone_takes_nothing_down(others in vec(state(), 2..6)) {
+        fn single_voter_cannot_take_a_target_down(others in vec(state(), 2..6)) {
             prop_assume!(!others.contains(&Some(Down)));
             prop_assert!(judged(true, &[vec![Some(Down)], others].concat()));
         }
 
-        /// What a leader hears if it is cut off with half of the voters or fewer.
+        /// Models a leader that is cut off together with half of the voters or fewer.
         #[test]
         fn a_minority_changes_nothing(up: bool, heard in vec(state(), 1..6), more in 0_usize..3) {
             let silent = vec![None; heard.len() + more];
             prop_assert_eq!(judged(up, &[heard, silent].concat()), up);
         }
 
-        /// Neither voters that cannot tell nor a silent minority keep a target out for ever.
+        /// Neither voters that cannot probe nor a silent minority keep a target down for ever.
         #[test]
-        fn it_returns_when_all_that_can_look_see_it_up(
+        fn target_returns_when_all_voters_that_can_probe_see_it_up(
             up in 1_usize..6, unable in 0_usize..6, silent in 0_usize..6,
         ) {
             prop_assume!(silent < up);
@@ -349,16 +351,16 @@ mod tests {
             prop_assert!(judged(false, &states));
         }
 
-        /// The same votes never move it back and forth.
+        /// Repeating the same votes never flips the verdict back and forth.
         #[test]
         fn the_same_votes_have_one_outcome(up: bool, states in vec(state(), 0..8)) {
             let once = judged(up, &states);
             prop_assert_eq!(judged(once, &states), once);
         }
 
-        /// More votes for one state never move it to the other.
+        /// Changing "down" votes to "up" never turns the verdict from up to down.
         #[test]
-        fn a_vote_counts_for_what_it_says(up: bool, states in vec(state(), 1..8)) {
+        fn verdict_is_monotonic_in_the_votes(up: bool, states in vec(state(), 1..8)) {
             let better: Vec<_> = states.iter().map(|state| match state {
                 Some(Down) => Some(Up),
                 other => *other,

@@ -14,7 +14,8 @@ use super::status::StatusRange;
 const HTTP_PORT: u16 = 80;
 const HTTPS_PORT: u16 = 443;
 
-/// The fields of all types. Flat and optional, so that an error names the wrong field by its path.
+/// A health check as one flat object, whose `type` decides which fields are allowed. All other fields are optional
+/// here, so that an error can name the invalid field by its path.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct CheckSpec {
@@ -32,10 +33,10 @@ pub(super) struct CheckSpec {
     status: Option<Vec<StatusRange>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     body: Option<String>,
-    /// Up to 16 further headers, without secrets.
+    /// Up to 16 additional request headers. They must not contain secrets.
     #[serde(skip_serializing_if = "Option::is_none")]
     headers: Option<BTreeMap<String, String>>,
-    /// Up to 4 site credentials with the origin `checks`, which are sent along.
+    /// The names of up to 4 site credentials with the origin `checks`, which are sent with the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     credentials: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -76,7 +77,7 @@ enum Kind {
 }
 
 impl fmt::Display for Kind {
-    /// As in JSON: `https`.
+    /// Writes the check type as JSON spells it, such as `https`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.serialize(f)
     }
@@ -117,8 +118,8 @@ impl TryFrom<CheckSpec> for Check {
     }
 }
 
-/// A host name in any language, with or without a port, as it is sent (RFC 5890). What cannot be converted stays
-/// as it is, for [`Check::validate`] to reject.
+/// Converts an internationalized host name, with or without a port, to ASCII (RFC 5890). A name that cannot be
+/// converted is returned unchanged, for [`Check::validate`] to reject.
 fn in_ascii(host: String) -> String {
     let (name, port) = host.split_at(host.rfind(':').unwrap_or(host.len()));
     match url::Host::parse(name) {
@@ -127,7 +128,7 @@ fn in_ascii(host: String) -> String {
     }
 }
 
-/// Each `take_…` takes out every field that its type may have.
+/// Each `take_…` method removes the fields that belong to its check type, so that any field left over can be rejected.
 impl CheckSpec {
     fn take_http(&mut self, tls: Option<TlsCheck>) -> HttpCheck {
         let usual_port = match tls {
@@ -158,7 +159,7 @@ impl CheckSpec {
         }
     }
 
-    /// Rejects fields that the type does not have. An operator would believe that they have an effect.
+    /// Rejects fields that the check's type does not have, because an operator would believe that they have an effect.
     fn refuse_leftovers(&self) -> Result<(), Message> {
         let left = [
             ("port", self.port.is_some()),

@@ -5,14 +5,14 @@ use std::net::IpAddr;
 use portolan_dns::{embedded_ipv4, is_global};
 use portolan_types::{Message, message};
 
-/// Returns the address if a site may have it. The error is a sentence.
+/// Returns the address if it is usable as a site's address, or else the reason why it is not.
 pub(super) fn admissible(address: IpAddr, allow_private: bool) -> Result<IpAddr, Message> {
     let never = address.is_unspecified()
         || address.is_multicast()
         || matches!(address, IpAddr::V4(address) if address.is_broadcast())
         // A link-local address means nothing without its interface.
         || matches!(address, IpAddr::V6(address) if address.is_unicast_link_local());
-    // Such an address leads to an IPv4 address, and only from some networks.
+    // An IPv6 address that embeds an IPv4 address (NAT64, 6to4, IPv4-mapped) works only from some networks.
     let is_translated = matches!(address, IpAddr::V6(address) if embedded_ipv4(address).is_some());
     if never {
         Err(message!("check-no-address-host", "{address} is no address of a host"))

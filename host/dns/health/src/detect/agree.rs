@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 
 use super::error::{Failure, SourceAnswer};
 
-/// How many are asked at a time, and how many must agree.
+/// How many sources are asked at a time, and how many must agree.
 const QUORUM: usize = 2;
 
 /// Asks two sources at a time, until an address leads with at least two votes or all were asked.
@@ -27,8 +27,8 @@ where
     Err(if answers < QUORUM { Failure::TooFew(said) } else { Failure::Disagreement(said) })
 }
 
-/// The address that at least two sources name, and more than any other. Two against two is no result: one
-/// liar never causes that, but a site whose outbound traffic alternates between lines does.
+/// The address that at least two sources report, and more sources than report any other. A tie gives no result: a
+/// single wrong source never causes one, but a site whose outbound traffic alternates between lines does.
 fn leading(said: &[SourceAnswer]) -> Option<IpAddr> {
     let mut voices: BTreeMap<IpAddr, usize> = BTreeMap::new();
     for address in said.iter().filter_map(|said| said.answer.as_ref().ok()) {
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn two_that_agree_are_believed_and_no_more_are_asked() {
+    async fn two_agreeing_sources_suffice_and_no_more_are_asked() {
         assert_eq!(asked("aabb").await, (Ok('a'), 2));
         assert_eq!(asked("a.ab").await, (Ok('a'), 4));
         assert_eq!(asked("xaabb").await, (Ok('a'), 4), "one lies");
@@ -79,13 +79,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn two_against_two_goes_on_to_the_next() {
+    async fn tie_between_sources_asks_the_next_source() {
         assert_eq!(asked("abab").await, (Err("disagreement"), 4));
         assert_eq!(asked("ababa").await, (Ok('a'), 5));
     }
 
     #[tokio::test]
-    async fn one_alone_is_not_believed() {
+    async fn single_source_is_not_enough() {
         assert_eq!(asked("a...").await, (Err("too few"), 4));
         assert_eq!(asked("abc").await, (Err("disagreement"), 3));
         assert_eq!(asked("").await, (Err("too few"), 0));

@@ -19,7 +19,7 @@ const MAX_OUTPUT: usize = 4096;
 const MAX_COMPLAINT: usize = 200;
 /// The environment variable that tells the command the family: `ipv4` or `ipv6`.
 const FAMILY_VARIABLE: &str = "PORTOLAN_FAMILY";
-/// The variables that tell it the uplink, if the method names one.
+/// The environment variables that tell the command which uplink to use, if the method names one.
 const INTERFACE_VARIABLE: &str = "PORTOLAN_VIA_INTERFACE";
 const SOURCE_VARIABLE: &str = "PORTOLAN_VIA_ADDRESS";
 
@@ -42,7 +42,7 @@ async fn run(asking: &Asking<'_>, name: &str) -> Result<String, Message> {
         ));
     };
     let mut command = Command::new(program);
-    // The daemon's own environment may hold secrets.
+    // Clear the environment, because the daemon's own may hold secrets.
     command.env_clear();
     if let Some(path) = std::env::var_os("PATH") {
         command.env("PATH", path);
@@ -96,12 +96,12 @@ async fn finish(mut child: Child) -> Result<String, Message> {
     })
 }
 
-/// The beginning of a stream, and one byte more if there is more. A program that continues to write finds the
-/// stream closed.
+/// Reads a stream up to the output limit, plus one byte to detect that there is more. The stream is then closed, even
+/// if the program is still writing.
 async fn text(stream: Option<impl AsyncRead + Unpin>) -> String {
     let mut bytes = Vec::new();
     if let Some(stream) = stream {
-        // What was read before an error is used like a complete output.
+        // Ignore a read error, and use the bytes that were read before it.
         let _ = stream.take(MAX_OUTPUT as u64 + 1).read_to_end(&mut bytes).await;
     }
     String::from_utf8_lossy(&bytes).into_owned()

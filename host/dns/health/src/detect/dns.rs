@@ -42,7 +42,8 @@ async fn ask(asking: &Asking<'_>, reflector: &Reflector) -> Result<IpAddr, Messa
         port,
     );
     let mut name = Name::from_ascii(&reflector.name).map_err(Message::verbatim)?;
-    // The response has the final dot too, and names with and without it are not equal.
+    // Mark the name as fully qualified, as it is in the response: names with and without the final dot do not compare
+    // equal.
     name.set_fqdn(true);
     let rtype = match (reflector.record, family) {
         (AddressRecord::Txt, _) => RecordType::TXT,
@@ -60,8 +61,8 @@ async fn ask(asking: &Asking<'_>, reflector: &Reflector) -> Result<IpAddr, Messa
     admissible(only_answer(&response, family)?, asking.allow_private)
 }
 
-/// The only address in the answer section. A TXT record counts if the whole text is an address: Google adds
-/// one with the client's subnet if a resolver is in between.
+/// The only address in the answer section. A TXT record counts only if its whole text is an address, because Google
+/// adds a second TXT record with the client's subnet if a resolver is in between.
 fn only_answer(response: &DnsMessage, family: Family) -> Result<IpAddr, Message> {
     let found: BTreeSet<IpAddr> = response
         .answers

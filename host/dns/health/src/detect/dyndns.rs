@@ -1,4 +1,4 @@
-//! What a router says in the dyndns2 protocol: `?hostname=home.example.com&myip=203.0.113.7`.
+//! Parses a router's update in the dyndns2 protocol: `?hostname=home.example.com&myip=203.0.113.7`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -10,38 +10,39 @@ use url::form_urlencoded;
 use super::admissible::admissible;
 use super::method::ByPush;
 
-/// The longest query. Bytes.
+/// The maximum length of an update's query string, in bytes.
 const MAX_QUERY: usize = 8_192;
 /// The protocol's limit for the names of one request.
 const MAX_HOSTNAMES: usize = 20;
-/// As many addresses of a family as an operator can give a site.
+/// The most addresses of one family in an update: as many as an operator can give a site.
 const MAX_ADDRESSES: usize = 16;
 
-/// The query of an update.
+/// The parsed query string of a dyndns2 update.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DyndnsUpdate {
-    /// The names in their order, each of which gets a line of the answer. None for one that is not a fully
-    /// qualified name. There is at least one.
+    /// The host names in request order; each gets one line in the response. An entry is `None` if it is not a fully
+    /// qualified name. There is at least one entry.
     pub hostnames: Vec<Option<DomainName>>,
-    /// The addresses that it gives, or else that of the caller.
+    /// The addresses in the update, or else the caller's address.
     pub addresses: BTreeSet<IpAddr>,
 }
 
-/// Why a query is no update.
+/// Why a query string is not a valid dyndns2 update.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum DyndnsError {
-    /// It names too many hosts. The protocol has an answer of its own for that.
+    /// The update names too many hosts. The dyndns2 protocol has a separate response code for this.
     #[error("hostname: has more than {MAX_HOSTNAMES} names")]
     #[message("check-hostname-more")]
     TooManyHosts,
-    /// Something else is wrong.
+    /// A parameter of the update is invalid.
     #[error("{0}")]
     Invalid(InvalidField),
 }
 
 impl DyndnsUpdate {
-    /// Reads a query. Each option may be repeated, and have several values with commas between them. Routers send
-    /// an empty value for a family that they lack, and options that mean nothing here, such as `system` and `mx`.
+    /// Parses the query string of an update. Each parameter may be repeated, and may have several comma-separated
+    /// values. Empty values and unused parameters (such as `system` and `mx`) are ignored; routers send an empty value
+    /// for a family that they lack.
     pub fn parse(query: &str, caller: Option<IpAddr>) -> Result<Self, DyndnsError> {
         let wrong = |at: &str, why: Message| DyndnsError::Invalid(InvalidField::new(at, why));
         if query.len() > MAX_QUERY {
@@ -68,7 +69,8 @@ impl DyndnsUpdate {
                                 ),
                             ));
                         }
-                        // Not repeated: a mistake in a router's template can put the password here.
+                        // Do not echo the value in the error: a mistake in a router's template can put the password
+                        // here.
                         Err(_) => {
                             return Err(wrong(
                                 &option,
@@ -101,11 +103,11 @@ impl DyndnsUpdate {
         Ok(Self { hostnames, addresses })
     }
 
-    /// The new addresses of a site, sorted, by the families that it takes from its router. Those of another family
-    /// are left out, because a router sends all that it has.
+    /// The pushed addresses, sorted, for each family that the site takes from its router. Addresses of another family
+    /// are ignored, because a router sends all that it has.
     ///
     /// # Errors
-    /// If none is left, or the site may not have one of them.
+    /// If no address of those families is left, or the site may not have one of the addresses.
     pub fn admitted(
         &self,
         pushed: &BTreeMap<Family, &ByPush>,
@@ -152,7 +154,7 @@ mod tests {
 
     const PUBLIC: ByPush = ByPush { allow_private: false };
 
-    /// What a site with these families takes from a caller at 9.9.9.9.
+    /// The addresses that a site with these families accepts from an update sent by 9.9.9.9, or the error.
     fn taken(query: &str, families: &[Family]) -> String {
         let pushed = families.iter().map(|it| (*it, &PUBLIC)).collect();
         let update = DyndnsUpdate::parse(query, "::ffff:9.9.9.9".parse().ok());
@@ -184,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn each_part_has_a_limit() {
+    fn query_length_names_and_addresses_are_limited() {
         let many = |count: u8| String::from_iter((0..count).map(|it| format!("8.8.8.{it},")));
         for (query, refusal) in [
             (format!("myip={}", many(16)), None),
@@ -199,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_is_sent_only_global_addresses_that_it_names_are_taken() {
+    fn whatever_is_sent_only_global_addresses_in_the_query_are_accepted() {
         const PIECES: [&str; 13] = [
             "&myip=",
             "&myip=",

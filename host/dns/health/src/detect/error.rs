@@ -17,16 +17,16 @@ pub struct DetectError {
 /// A method that found no address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailedMethod {
-    /// The method in words: `interface eth0`.
+    /// A description of the method, such as `interface eth0`.
     pub method: Message,
-    /// What it reported.
+    /// Why the method found no address.
     pub failure: Failure,
 }
 
 /// Why a method found no address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum Failure {
-    /// The method could not be used, or its result does not count. A sentence.
+    /// The method could not be used, or its result was rejected. The message says why.
     #[error("{0}")]
     Nothing(Message),
     /// The sources that answered gave different addresses.
@@ -42,15 +42,15 @@ pub enum Failure {
 /// The answer of one source or resolver.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SourceAnswer {
-    /// Its URL or name.
+    /// The URL of the source, or the name of the resolver.
     pub source: Message,
     /// The address, or why there is none.
     pub answer: Result<IpAddr, Message>,
 }
 
 impl DetectError {
-    /// Whether no source has named any address. Sources that disagree, or one alone, still show that the way to
-    /// them works.
+    /// Whether no source reported any address. Sources that disagree, or a single answer, still show that the uplink
+    /// works.
     pub fn is_silence(&self) -> bool {
         self.tried.iter().all(|tried| match &tried.failure {
             Failure::Nothing(_) => true,

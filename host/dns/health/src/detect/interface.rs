@@ -16,8 +16,8 @@ use super::method::ByInterface;
 /// The longest name of an interface. Linux: `IFNAMSIZ` without the final zero.
 const MAX_NAME: usize = 15;
 
-/// Linux's list of IPv6 addresses. It says more about them than `getifaddrs`: address, number of the
-/// interface, prefix length, scope, flags (all hexadecimal), and name of the interface.
+/// Linux's list of IPv6 addresses, which gives more detail than `getifaddrs`. Each line has the address, interface
+/// number, prefix length, scope, flags (all hexadecimal), and interface name.
 const IF_INET6: &str = "/proc/net/if_inet6";
 
 /// The flags `IFA_F_*` (linux/if_addr.h) that make an address unfit for a record, and what they mean.
@@ -28,7 +28,7 @@ const UNFIT: [(u8, &str); 4] =
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct InterfaceAddress {
     address: IpAddr,
-    /// Why it cannot be used, if that is known.
+    /// Why the address cannot be used in a DNS record, if a reason is known.
     unfit: Option<&'static str>,
 }
 
@@ -55,7 +55,7 @@ fn addresses(interface: &str, family: Family) -> Result<Vec<InterfaceAddress>, M
     let all = getifaddrs().map_err(|error| {
         message!("check-interfaces-cannot-listed", "the interfaces cannot be listed: {error}")
     })?;
-    // The file exists only on Linux. Elsewhere all addresses count as usable.
+    // `/proc/net/if_inet6` exists only on Linux. Elsewhere all addresses count as usable.
     let flags = flags(&fs::read_to_string(IF_INET6).unwrap_or_default(), interface);
     let mut exists = false;
     let mut held = Vec::new();
@@ -96,7 +96,7 @@ fn unfit(flags: u8) -> Option<&'static str> {
     found.map(|(_, name)| *name)
 }
 
-/// Chooses one of the addresses. The error says why each one is unusable.
+/// Chooses one of an interface's addresses. If none is usable, the error gives the reason for each.
 fn choose(by: &ByInterface, held: &[InterfaceAddress]) -> Result<IpAddr, Message> {
     let mut fit = Vec::new();
     let mut passed_over = Vec::new();
@@ -122,8 +122,8 @@ fn choose(by: &ByInterface, held: &[InterfaceAddress]) -> Result<IpAddr, Message
             )
         });
     }
-    // After a redial the old prefix stays preferred until its lifetime ends, although it no longer works. Linux
-    // lists the newest IPv6 address first.
+    // Prefer the newest prefix, which Linux lists first. After the uplink reconnects, the old prefix stays "preferred"
+    // until its lifetime ends, although it no longer works.
     let listed = fit.clone();
     let age = |address: &IpAddr| listed.iter().position(|it| network(it) == network(address));
     fit.sort_by_key(|address| (age(address), *address));
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_of_addresses_outlives_a_new_prefix() {
+    fn address_index_is_stable_across_a_prefix_change() {
         let before = ["2400:1::b", "2400:1::a", "fe80::a", "fd00::1"];
         let after = ["2400:0:0:9::b", "2400:0:0:9::a", "fe80::a", "fd00::1"];
         assert_eq!(chosen(&by(0, None), &before).unwrap(), "2400:1::a");
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_usable_is_said() {
+    fn error_says_why_each_address_is_unusable() {
         let mut temporary = held(&["2400:1::1"]);
         temporary[0].unfit = unfit(0x01);
         let mut both = temporary.clone();

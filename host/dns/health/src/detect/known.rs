@@ -10,44 +10,45 @@ use super::error::DetectError;
 /// The known addresses of a site in one family.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownAddresses {
-    /// Sorted. Empty until an address has been found.
+    /// The addresses, sorted. Empty until an address has been found.
     pub addresses: Vec<IpAddr>,
-    /// Since when these are known. Milliseconds since 1970, like the other times.
+    /// Since when the site has had these addresses. Milliseconds since 1970, like the other times.
     pub since_ms: u64,
-    /// When they were last looked for, whatever the result.
+    /// When detection last ran, whatever its result.
     pub checked_ms: u64,
-    /// The latest problem. The addresses stay, but an operator should look into it.
+    /// The latest detection problem. The addresses stay in use, but an operator should look into it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<Warning>,
-    /// Since when the uplink through which they are detected is down, if it is. From feature level 2.
+    /// Since when the uplink used for detection has been down; `None` while it is up. Stored from feature level 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uplink_down_ms: Option<u64>,
-    /// When a router last pushed them; to the hour, if it pushes the same ones again. From feature level 2.
+    /// When a router last pushed the addresses. Accurate only to an hour while it repeats the same addresses. Stored
+    /// from feature level 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pushed_ms: Option<u64>,
-    /// Other addresses that were found, and must be found again before they count.
+    /// Different addresses that were detected, and must be detected again before they replace the known ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     candidate: Option<Candidate>,
 }
 
-/// What went wrong, and since when it has.
+/// Why address detection fails, and since when.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Warning {
     /// The latest error.
     pub message: Message,
-    /// When it first went wrong. No detection has succeeded since.
+    /// When detection first failed. No detection has succeeded since.
     pub since_ms: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Candidate {
     addresses: Vec<IpAddr>,
-    /// How often it was found without other addresses in between.
+    /// How many times the candidate addresses were detected with no other addresses in between.
     seen: u32,
 }
 
 impl KnownAddresses {
-    /// Whether other addresses wait for confirmation. The next detection should then come soon, because
+    /// Whether new addresses are waiting for confirmation. The next detection should then come soon, because the DNS
     /// records still show the old ones.
     pub fn is_changing(&self) -> bool {
         self.candidate.is_some()
@@ -56,11 +57,11 @@ impl KnownAddresses {
 
 /// Decides which addresses are known after a detection.
 ///
-/// After a failure or disagreement the addresses stay, with a warning: a site does not lose its address
-/// because nobody confirms it. Different addresses replace the old ones after they were found `confirmations`
-/// times (0 counts as 1) with nothing else found in between. Failures in between do not matter. So a site
-/// whose outbound traffic alternates between two lines keeps its address, and a real change takes one more
-/// detection. The first addresses count at once, because there is nothing to lose.
+/// After a failure or disagreement the known addresses stay, with a warning: a site does not lose its address just
+/// because it cannot be confirmed. Different addresses replace the old ones after they were found `confirmations` times
+/// (0 counts as 1) with nothing else found in between. Failures in between do not matter. So a site whose outbound
+/// traffic alternates between two lines keeps its address, and a real change takes one more detection. A site's first
+/// addresses count at once.
 pub fn settle(
     old: Option<KnownAddresses>,
     found: Result<Vec<IpAddr>, DetectError>,
@@ -117,8 +118,8 @@ mod tests {
 
     use super::*;
 
-    /// Settles a series of detections at the times 1, 2, 3 …. A number is the last part of the address that
-    /// is found, and none is a failure. Returns what is known after each.
+    /// Applies a series of detections at the times 1, 2, 3 …. A number is the last octet of the detected address, and
+    /// `None` is a failure. Returns the known addresses after each.
     fn story(confirmations: u32, found: &[Option<u8>]) -> Vec<KnownAddresses> {
         let mut known = None;
         let mut story = Vec::new();
@@ -141,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_keeps_the_address_and_warns_since_the_first() {
+    fn failure_keeps_the_address_and_warning_dates_from_the_first_failure() {
         let story = story(1, &[Some(1), None, None, Some(1)]);
         assert_eq!(addresses(&story), [Some(1); 4]);
         let warned =
@@ -153,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_address_is_taken_at_once_and_a_new_one_when_it_stays() {
+    fn first_address_counts_at_once_and_a_new_one_after_confirmation() {
         let story = story(2, &[None, Some(1), Some(2), Some(2), Some(3)]);
         assert_eq!(addresses(&story), [None, Some(1), Some(1), Some(2), Some(2)]);
         assert_eq!(story[3].since_ms, 4);
@@ -183,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn order_does_not_matter_and_what_is_known_survives_the_store() {
+    fn addresses_are_sorted_and_a_pending_change_survives_serialization() {
         let (one, two): (IpAddr, IpAddr) = ("8.8.8.1".parse().unwrap(), "8.8.8.2".parse().unwrap());
         let known = settle(None, Ok(vec![two, one, two]), 2, 1);
         assert_eq!(known.addresses, [one, two]);

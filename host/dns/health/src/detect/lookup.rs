@@ -1,7 +1,7 @@
-//! The addresses of sources and reflectors.
+//! Resolves the host names of web sources and DNS reflectors.
 //!
-//! The system's resolver is reached over the default route. When that uplink dies, the names of the sources must
-//! not die with it, or every other uplink would look dead, too. So the last answer for each name is kept.
+//! The last answer for each name is cached, because the system's resolver is reached over the default route. Without
+//! the cache, a failure of that uplink would make every other uplink look dead too.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -12,9 +12,9 @@ use portolan_types::{Message, ToMessage as _, message};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
-/// Far more names than the sites of one member have.
+/// How many host names are cached: far more than the sites of one member use.
 const REMEMBERED: usize = 1_024;
-/// A name whose last answer is known waits for a new one only for this part of the time limit.
+/// The time limit of a lookup is divided by this if an earlier answer for the name is cached.
 const SHORT_WAIT: u32 = 4;
 
 /// Looks names up, and remembers the answers.
@@ -22,7 +22,7 @@ const SHORT_WAIT: u32 = 4;
 pub(super) struct Lookups(Mutex<HashMap<String, Vec<IpAddr>>>);
 
 impl Lookups {
-    /// The addresses of a name or an address. The error is a sentence.
+    /// Resolves a host name or address literal. Falls back to the last answer for it if the lookup fails.
     pub(super) async fn addresses(
         &self,
         host: &str,
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_last_answer_outlives_the_resolver() {
+    async fn last_answer_is_used_when_the_resolver_hangs() {
         let (lookups, patience) = (Lookups::default(), Duration::from_millis(4));
         let error = lookups.or_last("a", patience, pending()).await.unwrap_err();
         assert_eq!(error, "a cannot be looked up: no answer within 4 ms");

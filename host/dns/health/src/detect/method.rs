@@ -15,7 +15,8 @@ use super::admissible::admissible;
 use super::interface::is_interface_name;
 use super::uplink::Uplink;
 
-/// Two sources must agree, so fewer could never succeed. More would take too long to ask.
+/// How many sources a method may list. Two must agree, so fewer could never succeed, and more than the limit would take
+/// too long to ask.
 const SOURCES: std::ops::RangeInclusive<usize> = 2..=16;
 /// The length of the network part in autoconfigured IPv6 addresses (RFC 4291 §2.5.4). Bits.
 pub(super) const DEFAULT_PREFIX_LENGTH: u8 = 64;
@@ -29,8 +30,8 @@ const DNS_PORT: u16 = 53;
 ///  {"method": "sources"}]
 /// ```
 ///
-/// Each method takes `"allow_private": true`. Then addresses that are not global count too, and sources may
-/// have such addresses themselves. This is for private networks and tests.
+/// Each method accepts `"allow_private": true`. Then addresses that are not global count too, and the sources
+/// themselves may have such addresses. This is for private networks and tests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "method", rename_all = "lowercase")]
 pub enum Detection {
@@ -42,56 +43,61 @@ pub enum Detection {
     Dns(#[serde(deserialize_with = "portolan_types::object")] ByDns),
     /// A command that prints the address.
     Command(#[serde(deserialize_with = "portolan_types::object")] ByCommand),
-    /// The site's router pushes the address, with the dyndns2 protocol. It needs no member, and stands alone.
+    /// The site's router pushes the address with the dyndns2 protocol. This method needs no member at the site, and
+    /// must be the only one in its list.
     Push(#[serde(deserialize_with = "portolan_types::object")] ByPush),
 }
 
+/// Takes the address from a network interface of the member:
 /// `{"method": "interface", "name": "eth0", "index": 0, "suffix": "::1234", "prefix_length": 64}`.
 ///
-/// Only addresses count that are global, and not temporary (RFC 8981), deprecated, tentative or duplicate.
-/// Those of the newest IPv6 network come first, because after a redial the old one no longer works. Within a
-/// network they are sorted by value.
+/// An interface's address counts only if it is global, and not temporary (RFC 8981), deprecated, tentative or
+/// duplicate. Addresses of the newest IPv6 network come first, because the old network stops working when the uplink
+/// reconnects. Within a network they are sorted by value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ByInterface {
     /// The interface's name.
     pub name: String,
-    /// The index among its addresses, from 0.
+    /// The index among the interface's usable addresses, from 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub index: usize,
-    /// IPv6 only: the last bits of the address. If the interface has an address that ends like this, it is
-    /// used. Otherwise the suffix is put onto the prefix of the address at `index`. So a member can name
-    /// another host in its network, behind a router whose prefix changes.
+    /// IPv6 only: the last bits of the address. If the interface has an address with this suffix, that address is used.
+    /// Otherwise the suffix is appended to the prefix of the address at `index`. This lets a member publish another
+    /// host in its network, behind a router whose prefix changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suffix: Option<Ipv6Addr>,
     /// How many bits of the interface's address stay in front of a suffix. Defaults to 64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix_length: Option<u8>,
-    /// See [`Detection`].
+    /// Also accepts addresses that are not global. For private networks and tests.
     #[serde(default, skip_serializing_if = "is_default")]
     pub allow_private: bool,
 }
 
+/// Asks web pages that show the client's address:
 /// `{"method": "sources", "urls": ["https://api.ipify.org", "https://4.ipw.cn"]}`.
 ///
-/// The pages are asked two at a time, only over the family, until two agree. A page counts if it contains
-/// exactly one address. Plain `http` is allowed: an attacker on the way would have to change two answers in
-/// the same way.
+/// The pages are requested two at a time, only over the address family being detected, until two agree. A page counts
+/// if it contains exactly one address. Plain `http` is allowed: an attacker on the path would have to change two
+/// answers in the same way.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BySources {
-    /// The pages. Defaults to a list of well-known ones.
+    /// The URLs of pages that show the client's address. Defaults to a list of well-known ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub urls: Option<Vec<String>>,
-    /// The uplink through which they are asked: an interface (`ppp0`), or a source address of the member.
+    /// The uplink through which the pages are requested: an interface (`ppp0`), or a source address of the member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub via: Option<Uplink>,
-    /// See [`Detection`].
+    /// Also accepts addresses that are not global, and pages served from such addresses. For private networks and
+    /// tests.
     #[serde(default, skip_serializing_if = "is_default")]
     pub allow_private: bool,
 }
 
+/// Asks name servers that answer with the client's address:
 /// `{"method": "dns", "resolvers": [{"server": "resolver1.opendns.com", "name": "myip.opendns.com"}]}`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -99,11 +105,11 @@ pub struct ByDns {
     /// The name servers. Defaults to those of OpenDNS, Google and Akamai.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resolvers: Option<Vec<Reflector>>,
-    /// The uplink through which they are asked: an interface (`ppp0`), or a source address of the member.
+    /// The uplink through which the name servers are queried: an interface (`ppp0`), or a source address of the member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub via: Option<Uplink>,
-    /// See [`Detection`].
+    /// Also accepts addresses that are not global, and name servers at such addresses. For private networks and tests.
     #[serde(default, skip_serializing_if = "is_default")]
     pub allow_private: bool,
 }
@@ -128,32 +134,32 @@ pub enum AddressRecord {
     /// A or AAAA, depending on the family.
     #[default]
     Address,
-    /// TXT.
+    /// A TXT record whose text is the address.
     Txt,
 }
 
-/// `{"method": "command", "command": "router-address"}`.
+/// Runs a command that prints the address: `{"method": "command", "command": "router-address"}`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ByCommand {
     /// The name of a command that the member's configuration enables. The environment variable
     /// `PORTOLAN_FAMILY` tells it the family, `ipv4` or `ipv6`. The command prints the addresses.
     pub command: String,
-    /// The uplink through which it must ask: an interface (`ppp0`), or a source address of the member. The command
-    /// gets it in `PORTOLAN_VIA_INTERFACE` and `PORTOLAN_VIA_ADDRESS`.
+    /// The uplink that the command must use: an interface (`ppp0`), or a source address of the member. The command gets
+    /// it in `PORTOLAN_VIA_INTERFACE` and `PORTOLAN_VIA_ADDRESS`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub via: Option<Uplink>,
-    /// See [`Detection`].
+    /// Also accepts addresses that are not global. For private networks and tests.
     #[serde(default, skip_serializing_if = "is_default")]
     pub allow_private: bool,
 }
 
-/// `{"method": "push"}`.
+/// The site's router pushes the address with the dyndns2 protocol: `{"method": "push"}`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ByPush {
-    /// See [`Detection`].
+    /// Also accepts addresses that are not global. For private networks and tests.
     #[serde(default, skip_serializing_if = "is_default")]
     pub allow_private: bool,
 }
@@ -188,7 +194,7 @@ pub fn validate_methods(family: Family, methods: &[Detection]) -> Result<(), Inv
 }
 
 impl Detection {
-    /// The uplink that it names.
+    /// The uplink that the method is bound to, if any.
     pub fn via(&self) -> Option<&Uplink> {
         match self {
             Self::Sources(BySources { via, .. })
@@ -198,7 +204,7 @@ impl Detection {
         }
     }
 
-    /// Whether the member itself asks servers outside. Their answers show that the uplink works.
+    /// Whether the method makes the member query external servers. Their answers show that the uplink works.
     pub fn goes_out(&self) -> bool {
         matches!(self, Self::Sources(_) | Self::Dns(_))
     }
@@ -211,8 +217,7 @@ impl Detection {
         }
     }
 
-    /// Checks what the types do not. The error is the path of the wrong field within the method, and a
-    /// message.
+    /// Validates the method's values. The error has the path of the invalid field within the method, and a message.
     pub fn validate(&self, family: Family) -> Result<(), InvalidField> {
         if let Some(Uplink::Source(source)) = self.via()
             && (Family::of(*source) != family || admissible(*source, true).is_err())
@@ -322,7 +327,8 @@ impl BySources {
         Ok(())
     }
 
-    /// Each list names independent operators, in China and elsewhere.
+    /// The configured URLs, or else the well-known ones for the family. The well-known ones have independent operators,
+    /// in China and elsewhere.
     pub(super) fn urls_for(&self, family: Family) -> Vec<String> {
         let well_known: &[&str] = match family {
             Family::Ipv4 => &[
@@ -390,7 +396,7 @@ impl ByDns {
 }
 
 impl Reflector {
-    /// The host and the port. The error is a sentence.
+    /// Splits `server` into its host and port. The port defaults to 53.
     pub(super) fn host_and_port(&self) -> Result<(&str, u16), Message> {
         let text = self.server.as_str();
         let bad = || {

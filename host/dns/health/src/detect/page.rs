@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use portolan_dns::Family;
 use portolan_types::{Message, message};
 
-/// The only address of a family in a page. A page with several different ones gives no result, because
-/// nothing tells which one is ours. The error is a sentence.
+/// The only address of a family in a web page. A page with several different addresses gives an error, because nothing
+/// tells which one is the client's.
 pub(super) fn only_address(page: &str, family: Family) -> Result<IpAddr, Message> {
     let found = addresses(page, family);
     let mut found = found.iter();
@@ -24,8 +24,8 @@ pub(super) fn only_address(page: &str, family: Family) -> Result<IpAddr, Message
     }
 }
 
-/// All addresses of the family that stand alone in a text, with any markup around them. One that touches a
-/// letter or digit is part of a word (`v1.2.3.4`) and does not count.
+/// All addresses of the family that stand alone in a text, with any markup around them. An address next to a letter or
+/// digit is part of a word (`v1.2.3.4`) and does not count.
 fn addresses(text: &str, family: Family) -> BTreeSet<IpAddr> {
     let part = |letter: char| match family {
         Family::Ipv4 => letter.is_ascii_digit() || letter == '.',
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_answer_is_said() {
+    fn page_without_exactly_one_address_gives_an_error() {
         let cases = [
             ("", Family::Ipv4, "no ipv4"),
             ("<html>blocked</html>", Family::Ipv4, "no ipv4"),
@@ -94,7 +94,7 @@ mod tests {
             ("1.2.3.4.5", Family::Ipv4, "no ipv4"),
             ("256.1.1.1", Family::Ipv4, "no ipv4"),
             ("jquery-v1.2.3.4", Family::Ipv4, "no ipv4"),
-            // Without the characters before it, this would be read as the address 6:2400:3200::1.
+            // If the letters `IPv` were ignored, the rest would be misread as the address 6:2400:3200::1.
             ("IPv6:2400:3200::1", Family::Ipv6, "no ipv6"),
             ("12:30:45", Family::Ipv6, "no ipv6"),
             ("8.8.8.8 8.8.4.4", Family::Ipv4, "several"),

@@ -15,10 +15,10 @@ use super::error::{Failure, SourceAnswer};
 use super::method::BySources;
 use super::page::only_address;
 
-/// An address with some words around it is far shorter. Bytes.
+/// The size limit of a source's page, in bytes. An address with some words around it is far shorter.
 const MAX_BODY: usize = 4096;
 
-/// A client for one URL. It is made anew each time, because an uplink's interface comes and goes.
+/// Builds an HTTP client for one URL. Clients are not reused, because an uplink's interface comes and goes.
 async fn client(asking: &Asking<'_>, url: &Url) -> Result<Client, Message> {
     let (detector, reach) = (asking.detector, asking.reach());
     reach.admit_url(url).map_err(|error| error.to_message())?;
@@ -32,7 +32,7 @@ async fn client(asking: &Asking<'_>, url: &Url) -> Result<Client, Message> {
     client.build().map_err(Message::verbatim)
 }
 
-/// The address that a source shows; the error is a sentence.
+/// Requests a source's page, and returns the address that it shows.
 async fn ask(asking: &Asking<'_>, url: &str) -> Result<IpAddr, Message> {
     let url = Url::parse(url)
         .map_err(|error| message!("check-url-is-malformed", "the URL is malformed: {error}"))?;

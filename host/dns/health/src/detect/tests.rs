@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::{DetectError, DetectOptions, Detection, Detector};
 
-/// Short, because tests wait for it.
+/// The detection timeout in tests. It is short, because tests wait for it to expire.
 const TIMEOUT_MS: u64 = 1_500;
 
 fn detector(commands: Value) -> Detector {

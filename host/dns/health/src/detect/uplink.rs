@@ -1,4 +1,4 @@
-//! One of a member's uplinks: how a method leaves through it, and when it counts as down.
+//! One of a member's uplinks: how detection traffic is sent through it, and when it counts as down.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -11,13 +11,13 @@ use serde::{Deserialize, Serialize};
 
 use super::interface::{address_of, is_interface_name};
 
-/// After so many detections in a row without any answer, an uplink is down.
+/// An uplink is down after this many detections in a row without any answer.
 const DOWN_AFTER: u32 = 2;
-/// After so many in a row with an answer, it is up again. Uplinks are tried so many times in each interval of
-/// detection, so this takes one interval.
+/// An uplink is up again after this many detections in a row with an answer. Uplinks are also tried this many times per
+/// detection interval, so recovery takes one interval.
 pub const UPLINK_UP_AFTER: u32 = 6;
 
-/// The uplink through which a method leaves: `"ppp0"` or `"192.168.2.10"`.
+/// The uplink through which a detection method sends its traffic: `"ppp0"` or `"192.168.2.10"`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Uplink {
@@ -61,10 +61,10 @@ impl fmt::Display for Uplink {
 }
 
 impl Uplink {
-    /// What sockets are bound to, as the interfaces are now. The error is a sentence.
+    /// The interface and source address to bind sockets to, looked up in the member's current interfaces.
     ///
-    /// A source address alone would not do: without a routing rule for it, Linux sends its packets along the default
-    /// route. So sockets are also bound to the interface that has the address, unless that is loopback.
+    /// Binding to a source address is not enough: without a routing rule for it, Linux sends its packets along the
+    /// default route. So sockets are also bound to the interface that has the address, unless that is loopback.
     pub(super) fn egress(&self) -> Result<Egress, Message> {
         let mut all = getifaddrs().map_err(|error| {
             message!("check-interfaces-cannot-listed", "the interfaces cannot be listed: {error}")
@@ -92,7 +92,7 @@ impl Uplink {
     }
 }
 
-/// The latest detections through an uplink that had the same outcome.
+/// Counts the consecutive detections through an uplink that were all answered, or all unanswered.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct UplinkTally {
     is_silent: bool,
@@ -100,7 +100,8 @@ pub struct UplinkTally {
 }
 
 impl UplinkTally {
-    /// Counts a detection. Takes and returns since when the uplink is down, if it is.
+    /// Counts a detection. `down_ms` and the result say since when the uplink has been down, or are `None` while it is
+    /// up.
     pub fn record(&mut self, is_silent: bool, down_ms: Option<u64>, now_ms: u64) -> Option<u64> {
         let before = if is_silent == self.is_silent { self.in_a_row } else { 0 };
         *self = Self { is_silent, in_a_row: before.saturating_add(1) };
@@ -111,7 +112,7 @@ impl UplinkTally {
         }
     }
 
-    /// Whether it has just fallen silent, and the next detection decides.
+    /// Whether the uplink has just stopped answering, so that the next detection decides whether it is down.
     pub fn is_in_doubt(&self) -> bool {
         self.is_silent && self.in_a_row < DOWN_AFTER
     }

@@ -1,4 +1,4 @@
-//! What decides whether a client accepts a server's certificate.
+//! The properties of a server's certificate that decide whether a client accepts it.
 
 use portolan_types::now_ms;
 use rustls::client::danger::ServerCertVerifier;
@@ -13,18 +13,19 @@ use super::excerpt;
 /// A server's certificate, as a visitor of one name sees it.
 #[derive(Debug, Clone)]
 pub struct Certificate {
-    /// Whether this member accepts it.
+    /// Whether this member's TLS verifier accepts the certificate.
     pub is_trusted: bool,
-    /// Whether it is for the visited name.
+    /// Whether the certificate is valid for the visited host name.
     pub has_name: bool,
-    /// Whether its stated purposes include that of a server.
+    /// Whether the certificate's extended key usage allows server authentication.
     pub(super) is_for_servers: bool,
     pub(super) is_self_signed: bool,
-    /// The name of its issuer, with a digest of that issuer's key. Private authorities often have the same name.
+    /// The name of the certificate's issuer, plus a digest of the issuer's key, because private authorities often have
+    /// the same name.
     pub(super) authority: String,
-    /// How many certificates of intermediate authorities came with it.
+    /// How many unexpired intermediate certificates the server sent with its own.
     pub(super) intermediates: usize,
-    /// The seconds since its validity began, and until it ends.
+    /// The seconds since the certificate's validity began, and until it ends.
     pub(super) age_s: i64,
     pub(super) left_s: i64,
 }

@@ -1,4 +1,4 @@
-//! How a spare serves a visitor otherwise than the active server does. Pure.
+//! Compares what a visitor gets from a spare server with what the active server returns. Pure.
 
 use std::collections::BTreeSet;
 
@@ -10,15 +10,16 @@ use super::{Certificate, Page, Visit};
 const DAY_S: i64 = 86_400;
 /// How long before its expiry the certificate of a spare is reported.
 const NOTICE_S: i64 = 14 * DAY_S;
-/// Pages are of another kind if one is so many times as large, and larger by so many bytes.
+/// Two pages count as different in size if one is larger by more than this factor, and by more than this many bytes.
 const OTHER_SIZE: (usize, usize) = (4, 256);
 
-/// One thing in which a spare is not the equal of the active server.
+/// One way in which a spare server differs from the active server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Difference {
-    /// What an operator accepts it by, such as `title-3fa9c1`. Other values give another id.
+    /// The ID with which an operator accepts the difference, such as `title-3fa9c1`. It changes when the compared
+    /// values change.
     pub id: String,
-    /// The end of a sentence about the spare, with both values.
+    /// A description with both values, worded to follow the spare server as the subject of a sentence.
     pub text: Message,
     /// Whether clients would fail at the spare. Such a difference cannot be accepted.
     pub is_worse: bool,
@@ -40,7 +41,8 @@ impl Difference {
 }
 
 impl Visit {
-    /// The differences of a spare for visitors of `host`. A title may name its server by a number, or by one of the `sites`.
+    /// How this visit of a spare server differs from the visit of the `active` one, for `host`. Page titles that differ
+    /// only in numbers or in the names of `sites` count as equal.
     pub fn differences_from(&self, active: &Self, host: &str, sites: &[String]) -> Vec<Difference> {
         let certificates = self.certificate.as_ref().zip(active.certificate.as_ref());
         let mut found = certificates
@@ -62,7 +64,8 @@ impl Visit {
                     ),
                 ));
             }
-            // The active server may only be slow.
+            // The active server gave no page to compare with, but may only be slow. Report the spare if it shows an
+            // error or a default page.
             (Ok(ours), Err(_)) if ours.status >= 500 || ours.is_placeholder => {
                 let (status, title) = (ours.status, &ours.title);
                 found.push(Difference::other("page", [host, title], message!("visit-without-reference", "answers with the status {status} and the title `{title}`, and the active server does not answer in time")));
@@ -126,7 +129,8 @@ fn of_certificates(ours: &Certificate, active: &Certificate, host: &str) -> Vec<
             ),
         ));
     }
-    // Where both have certificates for a few days only, the spare's is late once three quarters of its time have passed.
+    // If the active server also uses short-lived certificates, the spare's renewal is late only after three quarters of
+    // its certificate's lifetime.
     let is_late = active.age_s + active.left_s > 2 * NOTICE_S || ours.age_s > 3 * ours.left_s;
     if (0..NOTICE_S).contains(&ours.left_s) && ours.left_s + DAY_S / 24 < active.left_s && is_late {
         found.push(Difference::other("expiry", [host, ""], message!("visit-expires-soon", "has a certificate that expires in {days} days, and that of the active server in {their_days}")));
@@ -165,7 +169,7 @@ fn of_pages(ours: &Page, active: &Page, host: &str, sites: &[String]) -> Vec<Dif
             ),
         ));
     }
-    // Nobody reads the body of a redirect.
+    // Do not compare the bodies of redirects, because clients do not show them.
     if (300..400).contains(&status) {
         return found;
     }

@@ -1,10 +1,10 @@
-//! The kind of page that a server answers with.
+//! A summary of the page that a web server returns, for comparing servers.
 
 use url::Url;
 
 use super::excerpt;
 
-/// Words of the pages that web servers show until they are set up, in lower case.
+/// Phrases from the default pages that web servers show until they are configured, in lower case.
 const PLACEHOLDERS: [&str; 14] = [
     "welcome to nginx",
     "welcome to openresty",
@@ -22,22 +22,22 @@ const PLACEHOLDERS: [&str; 14] = [
     "没有找到站点",
 ];
 
-/// An answer to a `GET`.
+/// A summary of the response to a `GET`.
 #[derive(Debug, Clone)]
 pub struct Page {
     pub status: u16,
-    /// One short line; empty if the page has none.
+    /// The page's title as one short line; empty if it has none.
     pub title: String,
     pub(super) media_type: String,
-    /// Where it redirects to, without the parts that differ from one request to the next.
+    /// The redirect target, without the parts that differ from one request to the next.
     pub(super) location: String,
-    /// Whether it is the default page of a web server.
+    /// Whether the page is the default page of an unconfigured web server.
     pub(super) is_placeholder: bool,
     pub(super) bytes: usize,
 }
 
 impl Page {
-    /// The path that it redirects to, if that is at the same server as `from`.
+    /// The path that the page redirects to, if the redirect stays at the origin of the URL `from`.
     pub fn next_path(&self, from: &str) -> Option<String> {
         let from = Url::parse(from).ok().filter(|_| (300..400).contains(&self.status))?;
         let next = from.join(&self.location).ok()?;

@@ -16,13 +16,13 @@ use crate::policy::Advice;
 use crate::service::{Rank, Service, Tier};
 use crate::site::{Intent, Site};
 
-/// All that the choice depends on.
+/// The inputs for choosing the owner of one line in one address family.
 pub(super) struct Choice<'a, S> {
     pub(super) service: &'a Service,
     pub(super) sites: &'a [Site],
     pub(super) view: &'a S,
     pub(super) before: &'a Owners,
-    /// Counts in place of the line's owner in `before`, at the end of an evacuation.
+    /// The owner that is restored at the end of an evacuation. If set, it replaces the line's owner in `before`.
     pub(super) restored: Option<&'a Owner>,
     pub(super) advice: &'a Advice,
     /// All families that the service has records in.
@@ -32,17 +32,17 @@ pub(super) struct Choice<'a, S> {
     pub(super) now_ms: u64,
 }
 
-/// From best to worst.
+/// How fit a site is to serve a line, from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fitness {
     Healthy,
-    /// It is healthy again, and waits for the fail-back.
+    /// The site is healthy again, and waits for the fail-back.
     Held,
     Returning,
     Draining,
     DrainingAndReturning,
     LastResort,
-    /// It has healthy addresses, but fewer than `min_healthy`.
+    /// The site has healthy addresses, but fewer than `min_healthy`.
     Depleted,
 }
 
@@ -55,7 +55,7 @@ struct Candidate<'a> {
 }
 
 impl<'a, S: HealthView> Choice<'a, S> {
-    /// The owner from now on. None if the line has no record.
+    /// Chooses the line's new owner. `None` if the line gets no record.
     pub(super) fn make(&self) -> Option<Owner> {
         let restored = self.restore();
         Choice { restored: restored.as_ref(), ..*self }.decide()
@@ -157,7 +157,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         candidates
     }
 
-    /// The first candidate. With `spread`, all that are healthy and list the line as it does.
+    /// The best candidate. With `spread`, also the other candidates with the same health and tier, if they are healthy
+    /// and list the line.
     fn best(&self, candidates: &[Candidate<'_>]) -> Vec<SiteCode> {
         let Some(first) = candidates.first() else {
             return Vec::new();
@@ -196,7 +197,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         }
     }
 
-    /// For a new line, the best tier with a site that serves it as soon as it has its first address.
+    /// For a new line, the best tier that has a site which lists the line and still waits for its first address.
     fn awaited(&self) -> Option<Tier> {
         let is_awaited = |site: &&Site| {
             let has_address = |family: &Family| self.view.has_address(site, *family);
@@ -209,7 +210,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         tiers.min().filter(|tier| matches!(tier, Tier::Lists(_)))
     }
 
-    /// Whether the line is new, and a site comes before `best` if its first verdict is good.
+    /// Whether it is too early to give a new line to `best`, because a site that still waits for its first verdict
+    /// would beat it.
     fn is_early(&self, best: &Candidate<'_>) -> bool {
         let may_beat = |(rank, site): (Rank<'_>, &Site)| {
             (Fitness::Healthy, rank) < (best.fitness, best.rank)
@@ -220,8 +222,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         self.standing().is_none() && self.able().any(may_beat)
     }
 
-    /// Whether no other site serves the line in any family. Clients that have both families get over one that is
-    /// dead, but not over one that leads to the last resort.
+    /// Whether no regular site can serve the line in any family. Dual-stack clients fall back from a dead family to the
+    /// other, but not from a family that leads to the last resort.
     fn needs_last_resort(&self) -> bool {
         let mut families = self.families.iter();
         !families.any(|&family| Self { family, restored: None, ..*self }.has_regular_site())
@@ -231,7 +233,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         let mut regular = self.able().filter(|it| it.0.tier != Tier::LastResort);
         regular.any(|(_, site)| match self.fitness(site) {
             Some(fitness) => fitness < Fitness::LastResort,
-            // The record of a new line may point to a site that works, and that merely has no verdict.
+            // A site without a verdict counts for a new line, because the existing record may point to it and it may
+            // well work.
             None => {
                 !self.before.lines.contains_key(self.line)
                     && self.view.intent(site) == Intent::Auto
@@ -245,8 +248,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         last_resort.is_some_and(|code| self.owns(code)) && !self.needs_last_resort()
     }
 
-    /// The sites that are or were out of service, and that wait for a fail-back. A site that is new, or that an
-    /// operator has put first, is not among them.
+    /// The sites that are or were out of service, and get the line back only with a fail-back. This excludes a new
+    /// site, and a site that an operator has moved to the front.
     fn held(&self) -> BTreeSet<SiteCode> {
         if self.service.fail_back.is_open(self.now_ms) {
             return BTreeSet::new();
@@ -254,7 +257,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         let is_held = |site: &&Site| {
             let is_out = match (site.intent, self.health(site)) {
                 (Intent::ForcedUp, _) => false,
-                // Its outages are expected, and its return is its fail-back.
+                // An evacuated site is never held: its outages are expected, and ending the evacuation counts as its
+                // fail-back.
                 (Intent::Auto, _) if self.view.is_evacuated(&site.code) => false,
                 (Intent::Draining | Intent::ForcedDown, _) | (_, Health::Down) => true,
                 (_, Health::Returning { .. }) => !self.owns(&site.code),
@@ -320,7 +324,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         (owner.left_out, owner.admitted) = (out, admitted);
     }
 
-    /// Why the line goes to `chosen`.
+    /// The reason to record for moving the line to the `chosen` sites.
     fn why(&self, chosen: &[SiteCode], is_faster: bool) -> Message {
         let Some(standing) = self.standing() else {
             return message!("line-first-served", "first served");

@@ -12,42 +12,43 @@ use crate::service::Tier;
 /// Sites with their weights, each from 1 to 100.
 pub type Shares = BTreeMap<SiteCode, u32>;
 
-/// The highest weight in [`Shares`], and that of a site that has a line alone.
+/// The highest weight in [`Shares`]. A site that serves a line alone has this weight.
 pub(super) const FULL_WEIGHT: u32 = 100;
 
 /// A healthy site that may serve a line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OfferedSite {
-    /// Why it may.
+    /// Why the site may serve the line: for example, it lists the line, or is a fallback.
     pub tier: Tier,
-    /// Its priority within that tier.
+    /// The site's priority within its tier.
     pub priority: u32,
     pub code: SiteCode,
-    /// The families in which it is healthy.
+    /// The address families in which the site is healthy.
     pub families: Vec<Family>,
-    /// As the line's observers measure it.
+    /// The site's latency, as the line's observers measure it.
     pub latency_ms: Option<u32>,
 }
 
-/// The choices for a line that has a healthy site.
+/// The sites that a policy plugin may choose from for one line. Exists only if the line has a healthy site.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Offer {
-    /// The best first.
+    /// The healthy sites that may serve the line, the best first.
     pub candidates: Vec<OfferedSite>,
-    /// Who serves the line now.
+    /// The sites that serve the line now, with their weights.
     pub owners: Shares,
     /// What the built-in rule would choose, in the first family that has a healthy site.
     pub built_in: Shares,
-    /// Whether the hold time keeps the line where it is.
+    /// Whether the line cannot be moved now, because of the policy's hold time or an evacuation.
     pub is_pinned: bool,
     /// What the built-in rule would choose in each family that has a healthy site.
     pub(super) by_family: BTreeMap<Family, Shares>,
 }
 
 impl Offer {
-    /// Adds the offer of a later family.
+    /// Merges the offer for the same line in another address family into this one.
     pub(super) fn join(mut self, other: Self) -> Self {
-        // The policy must see where it has moved the line, even if that concerns only one family.
+        // Show the policy the owners that differ from the built-in rule, so that it sees its own move even if that
+        // affected only one family.
         if self.owners == self.built_in && other.owners != other.built_in {
             self.owners = other.owners;
         }
@@ -63,8 +64,8 @@ impl Offer {
         self
     }
 
-    /// What a policy's choice means in each family. A family follows the built-in rule if the policy does, or if none
-    /// of the chosen sites has it.
+    /// Translates a policy's choice into a proposal for each address family. A family follows the built-in rule if the
+    /// policy chose the same, or if none of the chosen sites is healthy in that family.
     pub fn resolve(&self, chosen: &Shares, reason: &str) -> BTreeMap<Family, Proposed> {
         let is_built_in = match chosen.len() {
             1 => chosen.keys().eq(self.built_in.keys()),

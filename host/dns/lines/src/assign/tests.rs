@@ -1,4 +1,4 @@
-//! The order of the sites, as they themselves give it.
+//! Tests of line assignment by the sites' own lines, priorities and fallbacks.
 
 mod directed;
 mod own_choice;
@@ -118,7 +118,7 @@ fn a_line_waits_for_the_first_address_of_its_own_site() {
 }
 
 #[test]
-fn nobody_to_serve_a_line_leaves_it_where_it_is() {
+fn line_stays_with_its_owner_when_no_site_can_serve_it() {
     let (service, sites) = (service(json!({})), sites());
     let first = decide(&service, &sites, &[], &Owners::default());
     let down = ["bj", "hk", "sh"].map(|code| (code, Health::Down));
@@ -128,7 +128,7 @@ fn nobody_to_serve_a_line_leaves_it_where_it_is() {
 }
 
 #[test]
-fn what_is_not_known_moves_nothing() {
+fn unknown_health_moves_no_line() {
     let (service, sites) = (service(json!({})), sites());
     let first = decide(&service, &sites, &[], &Owners::default());
     let unknown = ["bj", "hk", "sh"].map(|code| (code, Health::Unknown));
@@ -140,7 +140,7 @@ fn what_is_not_known_moves_nothing() {
 }
 
 #[test]
-fn an_owner_that_is_just_back_keeps_what_it_has() {
+fn owner_that_has_just_recovered_keeps_its_lines() {
     let (service, sites) = (service(json!({})), sites());
     let first = decide(&service, &sites, &[], &Owners::default());
     let just = [("sh", Health::Returning { at_ms: 99 })];
@@ -148,7 +148,7 @@ fn an_owner_that_is_just_back_keeps_what_it_has() {
 }
 
 #[test]
-fn a_drained_site_gives_away_what_others_can_serve() {
+fn drained_site_gives_up_only_lines_that_others_can_serve() {
     let (service, mut sites) = (service(json!({})), sites());
     let first = decide(&service, &sites, &[], &Owners::default());
     sites[2].intent = Intent::Draining;
@@ -160,7 +160,7 @@ fn a_drained_site_gives_away_what_others_can_serve() {
 }
 
 #[test]
-fn the_operator_has_the_last_word() {
+fn forced_state_overrides_health() {
     let (service, mut sites) = (service(json!({})), sites());
     let first = decide(&service, &sites, &[], &Owners::default());
     sites[2].intent = Intent::ForcedUp;
@@ -184,7 +184,7 @@ fn a_line_is_spread_over_the_sites_that_serve_it() {
 }
 
 #[test]
-fn a_site_without_addresses_or_readiness_takes_nothing() {
+fn site_without_addresses_or_fallback_takes_over_no_line() {
     let (service, mut sites) = (service(json!({})), sites());
     let first = decide(&service, &sites, &[], &Owners::default());
     sites[1].addresses.clear();
@@ -229,10 +229,10 @@ fn any_health() -> impl Strategy<Value = Health> {
 }
 
 proptest! {
-    /// Whatever happens in whatever order: a line that was served stays served, by one site, and a second
+    /// For any sequence of health changes, a line that was served stays served by exactly one site, and a second
     /// decision on the same state changes nothing.
     #[test]
-    fn one_owner_at_a_time_and_never_none(
+    fn served_line_always_has_exactly_one_owner(
         worlds in proptest::collection::vec([any_health(), any_health(), any_health()], 1..20),
     ) {
         let (service, sites) = (service(json!({})), sites());

@@ -46,7 +46,7 @@ impl Given {
         }
     }
 
-    /// The result, its desired record sets as texts, and the warnings.
+    /// Composes the records with CNAMEs. Returns the result, its desired record sets as text, and the warnings.
     fn decide(self) -> (Composed, Vec<String>, String) {
         let code = |code| SiteCode::parse(code).unwrap();
         let at = |(site, address): (&'static str, &str)| {
@@ -162,7 +162,7 @@ fn any_provider_has_a_cname_at_a_name_with_one_line() {
 }
 
 #[test]
-fn a_view_follows_the_cname_of_default_unless_it_has_a_fixed_record() {
+fn view_follows_the_default_lines_cname_unless_it_has_a_fixed_record() {
     let mut given = Given::new();
     given.owners = json!({"default": {"ipv4": owner(&["cdn"])}});
     given.views = from_value(json!(["CMCC", "CT", "CU"])).unwrap();
@@ -186,7 +186,7 @@ fn a_cname_stays_when_its_site_is_gone() {
 }
 
 #[test]
-fn a_fixed_cname_keeps_a_line_that_the_service_gains() {
+fn fixed_cname_wins_over_a_line_that_the_service_gains() {
     let mut given = Given::new();
     given.records = vec![desired("www CNAME CT", &["other.test"])];
     let (composed, sets, _) = given.decide();

@@ -1,4 +1,5 @@
-//! The order of a service's sites for each line: what the sites say, unless the service says otherwise.
+//! The order of a service's sites for each line. It follows the sites' own lines and priorities, unless the service
+//! overrides them.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::{Service, SiteChoice, SitesTarget, Target};
 use crate::site::{Site, SiteLine};
 
-/// What a service uses in place of a site's own fields. Those that are left out stay the site's.
+/// The values that one service uses in place of a site's own fields. A field that is left out keeps the site's value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SiteOverride {
@@ -26,7 +27,7 @@ pub struct SiteOverride {
     pub weight: Option<u32>,
 }
 
-/// Reads a field that is there, even if it is `null`.
+/// Deserializes a field that is present as `Some`, even if it is `null`, to tell `null` from an absent field.
 fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(field: D) -> Result<Option<T>, D::Error> {
     T::deserialize(field).map(Some)
 }
@@ -34,11 +35,12 @@ fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(field: D) -> Result<Opt
 /// Why a site may serve a line. From best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tier {
-    /// It lists the line (0), or the line that is so many levels above it. The primary lists all lines.
+    /// The site lists the line itself (0), or the parent line this many levels above it. A primary site counts as
+    /// listing all lines.
     Lists(usize),
-    /// It takes lines over: it has a `fallback`, or is a spare.
+    /// The site takes over the lines of other sites: it has a `fallback`, or is a spare.
     TakesOver,
-    /// It serves only while no other site is healthy.
+    /// The site serves only while no other site is healthy.
     LastResort,
 }
 
@@ -51,12 +53,12 @@ pub(crate) struct Rank<'a> {
 }
 
 impl Service {
-    /// Whether its records may point to a site, if only as the last resort.
+    /// Whether the service's records may point to a site, even if only as the last resort.
     pub fn runs_at(&self, code: &SiteCode) -> bool {
         self.is_regular(code) || self.is_last_resort(code)
     }
 
-    /// Whether a site serves the service itself. The last resort does not.
+    /// Whether the service runs at a site as a regular site, not as its last resort.
     pub fn is_regular(&self, code: &SiteCode) -> bool {
         let is_chosen = |primary| primary == code || self.spares.contains(code);
         self.is_in_target(code)
@@ -78,7 +80,7 @@ impl Service {
         }
     }
 
-    /// The sites that it names by their codes, each with the field that does.
+    /// The sites that the service refers to by code, each with the name of the field that refers to it.
     pub fn named_sites(&self) -> impl Iterator<Item = (&'static str, &SiteCode)> {
         let listed = match &self.target {
             Target::Sites(SitesTarget { sites: SiteChoice::Some(codes) }) => Some(codes),
@@ -94,17 +96,18 @@ impl Service {
             .chain(sized.map(|it| ("policy.capacity", it)))
     }
 
-    /// Whether it names this site by its code, which running at all sites does not.
+    /// Whether the service refers to this site by its code. Running at `all` sites does not count.
     pub fn names(&self, code: &SiteCode) -> bool {
         self.named_sites().any(|(_, named)| named == code)
     }
 
-    /// Its check at a site. The last resort serves something else, so only the site's own check runs there.
+    /// The service's check at a site. `None` at the last resort, which serves different content, so only the site's own
+    /// check runs there.
     pub fn check_at(&self, code: &SiteCode) -> Option<&Check> {
         self.check.as_ref().filter(|_| !self.is_last_resort(code))
     }
 
-    /// The weight of a site for this service. `of_sites` are the sites' own.
+    /// The weight of a site for this service: its override, or else the site's own weight from `of_sites`.
     pub(crate) fn weight(
         &self,
         code: &SiteCode,
@@ -120,13 +123,14 @@ impl Service {
         own.and_then(|it| it.lines.as_ref()).unwrap_or(&site.lines)
     }
 
-    /// Whether a site lists this very line for this service.
+    /// Whether a site lists exactly this line for this service, rather than a parent line.
     pub fn is_listed(&self, line: &LineCode, site: &Site) -> bool {
         let rank = self.rank(line, site);
         rank.is_some_and(|rank| rank.tier == Tier::Lists(0))
     }
 
-    /// Whether one of its sites lists `default`. `default_sites` are those that do so for other services.
+    /// Whether one of the service's sites lists the line `default`. `default_sites` are the sites that list it in their
+    /// own configuration.
     pub(crate) fn lists_default(&self, default_sites: &[&Site]) -> bool {
         let default = LineCode::default_line();
         let mut overridden = self.overrides.values().flat_map(|it| &it.lines).flatten();
@@ -156,8 +160,8 @@ impl Service {
 
 /// The tier and the priority of the nearest of the `listed` lines that contains `line`.
 ///
-/// `default` counts only for provinces, countries and continents. For the other lines, `fallback` alone says which site
-/// takes them over.
+/// Listing `default` counts only for province, country and continent lines. For other lines, only `fallback` decides
+/// which site takes them over.
 fn nearest(line: &LineCode, listed: &[SiteLine]) -> Option<(Tier, u32)> {
     let mut levels = line.lineage().enumerate();
     levels.find_map(|(level, above)| {

@@ -1,4 +1,4 @@
-//! The limits of the fields with which a service chooses among its sites, and which of them go together.
+//! Validates the fields with which a service chooses among its sites: their limits, and which may be combined.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use portolan_types::{Message, message};
 
 use super::{Service, SiteOverride, Target};
 
-/// The most spares, overrides, and lines of one override.
+/// The limit on the number of spares, of overrides, and of lines in one override.
 const MAX_ENTRIES: usize = 512;
 
 fn without_quorum() -> Message {
@@ -30,7 +30,7 @@ fn masters_decide() -> Message {
     )
 }
 
-/// Two fields that exclude each other, and why.
+/// The pairs of service fields that exclude each other, each with the reason.
 fn conflicts() -> [(&'static str, &'static str, Message); 14] {
     [
         ("follow", "follow_resource", masters_decide()),
@@ -72,7 +72,7 @@ fn conflicts() -> [(&'static str, &'static str, Message); 14] {
 }
 
 impl Service {
-    /// Those of its fields that are set with which it chooses among its sites in its own way.
+    /// The names of the fields that the service sets to override the sites' own order, such as `primary` or `policy`.
     pub fn choice_fields(&self) -> impl Iterator<Item = &'static str> + use<> {
         let fields = [
             ("primary", self.primary.is_some()),
@@ -102,7 +102,7 @@ impl Service {
             "spread" => self.spread,
             _ => self.choice_fields().any(|it| it == field),
         };
-        // A resource is followed by the same rules as a cluster.
+        // `follow_resource` conflicts with the same fields as `follow`.
         let of_resource =
             conflicts().into_iter().filter(|it| it.0 == "follow" && it.1 != "follow_resource");
         let mut conflicts =
@@ -140,7 +140,8 @@ impl Service {
         self.fastest.map_or(Ok(()), |fastest| fastest.check())
     }
 
-    /// Checks that no site has two roles, and that the service runs at those that have one.
+    /// Checks that no site has two roles in the service (such as primary and spare), and that the service runs at each
+    /// site that has a role.
     fn check_roles(&self) -> Result<(), InvalidField> {
         let mut seen = BTreeSet::new();
         for (field, code) in self.named_sites().filter(|it| it.0 != "target.sites") {

@@ -1,4 +1,4 @@
-//! The decision: rule by rule, then in any situation.
+//! Tests of planning: each rule on its own, then properties that hold for any input.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::plan::{Action, ActionKind, Desired, Normalized, Owned, Ownership, Pla
 use crate::provider::{Caps, Features, Outcome, ProviderError};
 use crate::record::{RecordKey, RecordSet, cannot_coexist};
 
-/// A situation to decide on.
+/// The input of a plan: capabilities, and the desired, existing and owned record sets.
 #[derive(Debug, Clone)]
 struct Given {
     caps: Caps,
@@ -59,14 +59,14 @@ impl Given {
         }
     }
 
-    /// We wrote this set, and no change is under way.
+    /// Marks a set as written by Portolan, with no change pending.
     fn ours(mut self, set: RecordSet) -> Self {
         let owned = Owned { last: Some(set.data), ..Owned::default() };
         self.owned.insert(set.key, owned);
         self
     }
 
-    /// We were about to create this set.
+    /// Marks a set as one that Portolan was about to create.
     fn intended(mut self, set: RecordSet) -> Self {
         let pending = set.data.values.into_iter().map(|value| value.content).collect();
         self.owned.insert(set.key, Owned { pending, ..Owned::default() });
@@ -143,14 +143,14 @@ fn an_exchange_with_a_cname_warns_of_its_gap_and_deletes_nothing_early() {
     assert_eq!(given.decide().warnings, []);
     assert_eq!(given.decide().changes().count(), 2);
 
-    // An attempt has failed just now, so the next create waits. The addresses wait with it.
+    // A create has just failed, so the next attempt waits. The delete of the addresses waits with it.
     let mut given = given.intended(set("www CNAME", &new));
     (given.now_ms, given.caps.settle) = (1, std::time::Duration::from_secs(1));
     assert_eq!(given.decide().changes().count(), 0);
 }
 
 #[test]
-fn what_is_missing_is_created_and_what_differs_updated_in_place() {
+fn missing_set_is_created_and_differing_set_is_updated_in_place() {
     let given = Given::new(
         vec![desired("new A", &["192.0.2.1"]), desired("old A", &["192.0.2.2"])],
         vec![set("old A", &["192.0.2.1"])],
@@ -163,7 +163,7 @@ fn what_is_missing_is_created_and_what_differs_updated_in_place() {
 }
 
 #[test]
-fn what_is_not_ours_is_refused_even_when_it_is_the_same() {
+fn unmanaged_set_is_refused_even_when_it_matches() {
     for content in ["192.0.2.1", "192.0.2.9"] {
         let given =
             Given::new(vec![desired("www A", &["192.0.2.1"])], vec![set("www A", &[content])]);
@@ -174,7 +174,7 @@ fn what_is_not_ours_is_refused_even_when_it_is_the_same() {
 }
 
 #[test]
-fn what_is_not_known_stays_as_it_is() {
+fn kept_set_stays_unchanged_with_its_reason() {
     let mut given = Given::new(vec![], vec![set("www A", &["192.0.2.1"])]);
     given = given.ours(set("www A", &["192.0.2.1"]));
     let why = "kept: no ipv4 address of sh is known".to_owned();
@@ -195,7 +195,7 @@ fn another_ttl_than_the_wanted_one_is_a_warning() {
 }
 
 #[test]
-fn adopting_takes_over_what_stands() {
+fn adopt_takes_over_an_existing_set() {
     let adopted = Desired { adopt: true, ..desired("www A", &["192.0.2.1"]) };
     let mut same = Given::new(vec![adopted.clone()], vec![set("www A", &["192.0.2.1"])]);
     let plan = same.decide();
@@ -208,7 +208,7 @@ fn adopting_takes_over_what_stands() {
 }
 
 #[test]
-fn what_others_keep_beside_a_set_goes_along() {
+fn update_preserves_the_comment_and_extras_of_a_set() {
     let mut existing = set("www A", &["192.0.2.9"]);
     existing.comment = Some("ask ops".into());
     existing.extras = "proxied".into();
@@ -223,7 +223,7 @@ fn what_others_keep_beside_a_set_goes_along() {
 }
 
 #[test]
-fn only_ours_is_deleted_and_only_by_its_exact_key() {
+fn only_owned_sets_are_deleted_and_only_by_their_exact_key() {
     let observed = vec![
         set("www A", &["192.0.2.1"]),
         set("www A CT", &["192.0.2.1"]),
@@ -246,9 +246,9 @@ fn the_zones_own_ns_set_is_never_deleted() {
 }
 
 #[test]
-fn drift_is_told_from_a_new_wish_and_from_a_change_cut_off() {
+fn drift_is_distinguished_from_a_new_desired_state_and_an_interrupted_change() {
     let cases = [
-        // wanted, standing, last, pending; drift
+        // Columns: desired value, existing value, last written value, pending value, and whether that is drift.
         ("192.0.2.1", Some("192.0.2.9"), "192.0.2.1", None, true),
         ("192.0.2.1", None, "192.0.2.1", None, true),
         ("192.0.2.2", Some("192.0.2.1"), "192.0.2.1", None, false),
@@ -273,7 +273,7 @@ fn drift_is_told_from_a_new_wish_and_from_a_change_cut_off() {
 }
 
 #[test]
-fn a_create_that_was_cut_off_is_recognised_by_what_it_holds() {
+fn interrupted_create_is_recognised_by_its_values() {
     let wish = vec![desired("www A", &["192.0.2.1", "192.0.2.2"])];
     let intent = set("www A", &["192.0.2.1", "192.0.2.2"]);
     let half =
@@ -306,7 +306,7 @@ fn another_account_makes_ownership_doubtful() {
 }
 
 #[test]
-fn what_a_provider_cannot_hold_is_refused_alone() {
+fn set_that_a_provider_cannot_hold_is_refused_without_blocking_others() {
     let weighted = {
         let mut desired = desired("weight A", &["192.0.2.1"]);
         desired.values[0].weight = Some(1);
@@ -348,7 +348,7 @@ fn what_a_provider_cannot_hold_is_refused_alone() {
 }
 
 #[test]
-fn a_cname_replaces_ours_but_not_what_is_foreign() {
+fn cname_replaces_owned_sets_but_not_unmanaged_ones() {
     let wish = vec![desired("www CNAME", &["a.example.net"])];
     let given = Given::new(wish.clone(), vec![set("www A", &["192.0.2.1"])])
         .ours(set("www A", &["192.0.2.1"]));
@@ -376,7 +376,7 @@ fn nothing_is_deleted_where_its_replacement_cannot_be_written() {
 }
 
 #[test]
-fn what_is_new_comes_before_what_goes_and_the_default_line_first_and_last() {
+fn creates_precede_deletes_with_the_default_line_first_and_last() {
     let mut given = Given::new(
         vec![desired("z A CT", &["192.0.2.1"]), desired("z A", &["192.0.2.1"])],
         vec![set("a A", &["192.0.2.1"]), set("a A CT", &["192.0.2.1"])],
@@ -410,7 +410,7 @@ fn a_line_without_its_default_is_refused_where_the_provider_needs_one() {
 }
 
 #[test]
-fn a_zone_that_does_not_show_our_last_write_yet_is_left_to_settle() {
+fn plan_waits_for_the_provider_to_show_the_last_write() {
     let mut given =
         Given::new(vec![desired("www A", &["192.0.2.2"])], vec![set("www A", &["192.0.2.1"])])
             .ours(set("www A", &["192.0.2.2"]));
@@ -422,7 +422,7 @@ fn a_zone_that_does_not_show_our_last_write_yet_is_left_to_settle() {
     assert!(given.decide().changes().next().unwrap().drift);
 }
 
-/// Few keys, so that desired, existing and owned sets often have the same one.
+/// Generates record keys from a small pool, so that desired, existing and owned sets often share a key.
 fn any_key() -> impl Strategy<Value = RecordKey> {
     let names = prop::sample::select(vec!["@", "a", "b"]);
     let types = prop::sample::select(vec!["A", "CNAME", "TXT", "NS"]);
@@ -437,7 +437,7 @@ fn any_set() -> impl Strategy<Value = RecordSet> {
     })
 }
 
-/// At most one set of each key, and no CNAME beside another set.
+/// Generates a valid zone: at most one set of each key, and no CNAME beside another set.
 fn any_zone() -> impl Strategy<Value = Vec<RecordSet>> {
     prop::collection::vec(any_set(), 0..8).prop_map(|sets| {
         let mut zone: Vec<RecordSet> = Vec::new();
@@ -501,7 +501,7 @@ fn recognised(given: &Given, set: &RecordSet) -> bool {
     given.owned.get(&set.key).is_some_and(|owned| owned.recognises(&set.data))
 }
 
-/// About a second of work for both properties together.
+/// The number of cases for each property test. Both together take about a second.
 const CASES: u32 = 4_000;
 
 proptest! {
@@ -510,7 +510,7 @@ proptest! {
     /// Carrying out a plan brings owned sets to their desired state, leaves unmanaged sets unchanged, and
     /// leaves nothing more to do.
     #[test]
-    fn a_plan_converges_and_touches_only_what_is_ours(given in any_given()) {
+    fn plan_converges_and_touches_only_owned_sets(given in any_given()) {
         let plan = given.decide();
         let mut after = given.clone();
         after.carry_out(&plan);

@@ -17,13 +17,13 @@ fn schemas() -> AttributeSchemas {
     .unwrap()
 }
 
-/// `records` has the attributes of each content.
+/// An existing record set. `records` maps each content to its attributes.
 fn standing(key: &str, records: Value) -> RecordSet {
     let details = Details { attributes: from_value(records).unwrap(), ..Details::default() };
     set(key, &Vec::from_iter(details.attributes.keys().map(String::as_str))).with(details)
 }
 
-/// One round. Returns what the desired contents carry.
+/// Learns the attributes of the existing `sets`, and returns the attributes that the desired contents inherit.
 fn round(kept: &mut KeptAttributes, sets: &[&RecordSet], key: &str, contents: &[&str]) -> Value {
     let mut desired = desired(key, contents);
     kept.learn(sets, &Ownership::new());
@@ -42,7 +42,7 @@ fn a_change_at_the_provider_during_a_failover_survives_the_return() {
 }
 
 #[test]
-fn each_record_gets_its_own_attributes_back_and_a_further_one_only_the_switches() {
+fn recreated_record_regains_its_attributes_and_an_added_one_only_switches() {
     let kept = &mut KeptAttributes::default();
     let both =
         json!({ONE: {"proxied": true, "note": "rack 7"}, TWO: {"proxied": true, "note": "rack 8"}});
@@ -69,7 +69,7 @@ fn an_interrupted_create_is_not_taken_for_a_change_at_the_provider() {
 }
 
 #[test]
-fn what_a_provider_cannot_store_is_left_out_with_a_warning() {
+fn attribute_that_a_provider_cannot_store_is_dropped_with_a_warning() {
     let mut wanted = [desired("www A", &[ONE])];
     let given = json!({"proxied": "yes", "flat": true, "note": "too long a note", "tags": "b, a", "other": false});
     wanted[0].attributes = from_value(given).unwrap();

@@ -12,19 +12,20 @@ use crate::{
     Details, DomainName, ProviderError, RecordData, RecordKey, RecordSet, RecordValue, ZoneName,
 };
 
-/// The limit of one list, as the plugins' contract states it.
+/// The most pages of one list, as the plugin interface states it.
 const MAX_PAGES: usize = 10_000;
 
 /// The records of a zone, or of one name.
 #[derive(Default)]
 pub(super) struct Listed {
-    /// With their contents and weights in canonical form.
+    /// The records by key, with their contents and weights in canonical form.
     pub(super) records: BTreeMap<RecordKey, Vec<Record>>,
     /// How many records have no valid key.
     pub(super) foreign: usize,
 }
 
-/// Reads the whole list, or fails: what is missing from it would be taken for deleted.
+/// Reads all pages of a list of records, or fails. A partial list is never returned, because missing records would be
+/// taken for deleted.
 pub(super) async fn list(
     service: &impl RecordService,
     description: &Description,
@@ -59,12 +60,13 @@ pub(super) async fn list(
             if name.is_some_and(|name| *name != record.key.name) {
                 continue;
             }
-            // What has no canonical form was written by somebody else, and stays as it is.
+            // A content without a canonical form was written by someone else, and is kept as it is.
             if let Ok(content) = description.stored(&record.key.rtype, &record.value.content) {
                 record.value.content = content;
             }
             budget.spend(size(&record)).map_err(broken)?;
-            // Most keys have one record, and a vector that grows by itself begins with room for four.
+            // Allocate room for one record: most keys have only one, and a vector would otherwise start with room for
+            // four.
             let records = listed.records.entry(record.key.clone());
             records.or_insert_with(|| Vec::with_capacity(1)).push(record);
         }
@@ -88,7 +90,7 @@ pub(super) async fn list(
     Err(broken(message!("record-more-than-pages", "has more than {MAX_PAGES} pages")))
 }
 
-/// What a record takes at worst: alone under its key, and with the set that is made of it.
+/// The worst-case memory of a record: when it is alone under its key, and including the set that is built from it.
 fn size(record: &Record) -> usize {
     let listed = slot::<(RecordKey, Vec<Record>)>()
         + allocation(size_of::<Record>())
@@ -103,8 +105,8 @@ fn size(record: &Record) -> usize {
         + 2 * record.details.as_deref().map_or(0, crate::read_budget::details)
 }
 
-/// The records of one key as a set; none without records. If their TTLs differ, the smallest one counts (RFC 2181,
-/// 5.2). A content that is there twice is served if one of its records is.
+/// Combines the records of one key into a set; `None` if there are no records. If their TTLs differ, the smallest
+/// counts (RFC 2181, 5.2). A content that occurs twice is enabled if either record is.
 pub(super) fn set_of(records: &[Record]) -> Option<RecordSet> {
     let shortest = records.iter().min_by_key(|record| record.ttl)?;
     let mut values: Vec<RecordValue> = records.iter().map(|it| it.value.clone()).collect();

@@ -1,4 +1,4 @@
-//! The port to a service with single records.
+//! The port to a DNS service whose API has single records instead of record sets.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,53 +13,54 @@ use crate::{
     RecordSet, RecordType, RecordValue, ZoneName,
 };
 
-/// What a service supports.
+/// The capabilities of a DNS service with single records.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Description {
-    /// The types that it reads and writes.
+    /// The record types that the DNS service reads and writes.
     pub record_types: BTreeSet<RecordType>,
     /// The smallest TTL, in seconds.
     pub min_ttl: u32,
     /// The largest TTL, in seconds.
     pub max_ttl: u32,
-    /// Its lines besides `default`.
+    /// The lines that the DNS service supports besides `default`.
     pub lines: BTreeSet<LineCode>,
-    /// Whether a record on such a line needs one on `default`.
+    /// Whether a record on a line other than `default` requires a record on `default`.
     pub needs_default_line: bool,
     /// How long a list may still show the old state after a change.
     pub settle: Duration,
-    /// Whether it has TXT values as plain text.
+    /// Whether the DNS service takes and returns TXT values as plain text, without quotation marks.
     pub plain_txt: bool,
-    /// Whether it can keep a record without serving it.
+    /// Whether the DNS service can store a record without serving it.
     pub can_pause: bool,
-    /// None if its records have no weights.
+    /// The weights that the DNS service supports; `None` if its records have no weights.
     pub weights: Option<Weights>,
-    /// The attributes of its records.
+    /// The attributes that the DNS service's records can have.
     pub attributes: AttributeSchemas,
 }
 
 /// One record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// The service's id; empty in a record to add.
+    /// The record's ID at the DNS service; empty in a record that is to be added.
     pub id: String,
-    /// The set that it belongs to.
+    /// The key of the set that the record belongs to.
     pub key: RecordKey,
-    /// In seconds.
+    /// The TTL in seconds.
     pub ttl: u32,
-    /// Its content is in any spelling when it is listed, in canonical form or as plain text when it is written.
+    /// The record's value. In a listed record, the content may have any spelling. In a written one, it is in canonical
+    /// form or plain text.
     pub value: RecordValue,
-    /// Its facts, and one entry of attributes, under any content.
+    /// The record's facts and attributes. The attribute map has a single entry, whose key does not matter.
     pub details: Option<Box<Details>>,
 }
 
 impl Record {
-    /// Its attributes.
+    /// The record's attributes, if it has any.
     pub fn attributes(&self) -> Option<&Attributes> {
         self.details.as_ref()?.attributes.values().next()
     }
 
-    /// A value of a desired set as it is written, in place of `standing` if there is one.
+    /// The record to write for one value of a desired set. It updates the existing record `standing`, if there is one.
     pub(super) fn written(set: &RecordSet, value: &RecordValue, standing: Option<&Self>) -> Self {
         let attributes = set.attributes(&value.content).over(standing.and_then(Self::attributes));
         Self {
@@ -79,7 +80,7 @@ impl Record {
 /// A part of the list of a zone's records.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Page {
-    /// In any order.
+    /// The records, in any order.
     pub records: Vec<Record>,
     /// How many records were left out, because their keys are not valid.
     pub foreign: usize,
@@ -103,7 +104,8 @@ pub enum RecordRequest {
 /// An account at a service with single records.
 #[async_trait]
 pub trait RecordService: Send + Sync + Sized + 'static {
-    /// As [`DnsProvider::charged_to`](crate::DnsProvider::charged_to).
+    /// A copy whose requests count against a quota account, as in
+    /// [`DnsProvider::charged_to`](crate::DnsProvider::charged_to).
     fn charged_to(&self, _account: Arc<QuotaAccount>) -> Option<Self> {
         None
     }
@@ -114,7 +116,7 @@ pub trait RecordService: Send + Sync + Sized + 'static {
     /// The zones of the account.
     async fn zones(&self) -> Result<Vec<ZoneName>, ProviderError>;
 
-    /// One page of a zone's records. With `name`, it may still have those of other names.
+    /// One page of a zone's records. `name` is only a hint: the page may still contain records of other names.
     async fn list(
         &self,
         zone: &ZoneName,

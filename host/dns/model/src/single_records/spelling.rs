@@ -1,4 +1,4 @@
-//! Contents as a service has them.
+//! Converts record contents to and from the spelling that a DNS service uses.
 
 use portolan_rdata::{quote, strings};
 use portolan_types::Message;
@@ -8,7 +8,8 @@ use crate::content::canonical;
 use crate::names::RecordType;
 
 impl Description {
-    /// The canonical form of a content once the service has it. Plain text has no boundaries between its strings.
+    /// The canonical form that a content has after the DNS service stores it. A service with plain-text TXT values
+    /// loses the boundaries between strings.
     pub(super) fn stored(&self, rtype: &RecordType, content: &str) -> Result<String, Message> {
         let content = canonical(rtype, content)?;
         match self.is_plain(rtype) {
@@ -20,7 +21,8 @@ impl Description {
         }
     }
 
-    /// A canonical content as it is sent, or why it would not read back.
+    /// Converts a canonical content to the form that is sent to the DNS service. Fails if it would not read back
+    /// unchanged.
     pub(super) fn sent(&self, rtype: &RecordType, content: &str) -> Result<String, String> {
         if !self.is_plain(rtype) {
             return Ok(content.to_owned());

@@ -3,8 +3,9 @@
 use super::service::{Record, RecordRequest};
 use crate::{Attributes, RecordSet, RecordValue};
 
-/// The fewest steps. Records are updated in place, paused after all others are written, and deleted last: so the name
-/// is served at every moment, and records keep what else the service stores with them.
+/// The fewest requests that turn `records` into the desired set. Records are updated in place, so that they keep their
+/// other data at the vendor. Pauses come after the other writes, and deletes last, so that the name is served at every
+/// moment.
 pub(super) fn steps(records: &[Record], desired: Option<&RecordSet>) -> Vec<RecordRequest> {
     let Some(desired) = desired else {
         return records.iter().cloned().map(RecordRequest::Delete).collect();

@@ -1,4 +1,4 @@
-//! Record sets on a service in memory, which spells contents its own way and has tiny pages.
+//! Tests of record sets on an in-memory DNS service that has its own spelling of contents, and tiny pages.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -22,9 +22,9 @@ struct Service(Mutex<State>);
 struct State {
     records: Vec<Record>,
     writes: usize,
-    /// The number of the write that fails, from 1, and how.
+    /// Which write fails (counted from 1), and with which error.
     fault: Option<(usize, ProviderError)>,
-    /// Takes the place of every page.
+    /// If set, every list request returns this page.
     page: Option<Page>,
     can_pause: bool,
     weights: Option<Weights>,
@@ -139,7 +139,7 @@ fn weighing(implicit: Option<u32>) -> Service {
 }
 
 #[tokio::test]
-async fn pauses_and_weights_keep_the_contract_whatever_is_listed_for_no_weight() {
+async fn pauses_and_weights_keep_the_contract_whatever_the_implicit_weight_is() {
     for implicit in [None, Some(1), Some(50)] {
         let provider = RecordSets::new(weighing(implicit));
         let features = provider.describe().await.unwrap().features;
@@ -189,7 +189,7 @@ async fn the_suite_leaves_a_live_zone_as_it_was() {
 }
 
 #[tokio::test]
-async fn a_zone_in_use_is_as_before_wherever_the_suite_is_stopped() {
+async fn suite_restores_a_live_zone_wherever_it_is_stopped() {
     let names = ["@ TXT", "suite-room A", "portolan-test A", "www.portolan-test A"];
     let of = |(id, name)| Record { key: key(name), ..record(1_000 + id, 600, 1) };
     let records = Vec::from_iter(names.into_iter().enumerate().map(of));
@@ -210,7 +210,7 @@ async fn a_zone_in_use_is_as_before_wherever_the_suite_is_stopped() {
     }
 }
 
-/// It has one error for all that it refuses.
+/// A DNS service that returns the same vague error for every refusal.
 struct Vague(Service);
 
 fn blurred(error: ProviderError) -> ProviderError {
@@ -267,7 +267,7 @@ async fn ttls_are_kept_within_the_bounds_of_the_service() {
 }
 
 #[tokio::test]
-async fn a_change_that_stops_half_way_says_so_and_throttling_stops_the_rest() {
+async fn interrupted_change_has_an_unknown_outcome_and_throttling_stops_the_rest() {
     let transient = ProviderError::Transient("down".into());
     let throttled = ProviderError::Throttled { message: "slower".into(), retry_after: None };
     let changes = ["a A", "b A"].map(|name| Change {
@@ -290,7 +290,7 @@ async fn a_change_that_stops_half_way_says_so_and_throttling_stops_the_rest() {
 }
 
 #[tokio::test]
-async fn a_list_that_shifts_or_has_no_end_is_not_believed() {
+async fn list_that_shifts_or_never_ends_is_an_error() {
     let huge = Record { value: RecordValue::plain("x".repeat(257 << 20)), ..record(1, 600, 1) };
     for (records, reason) in [
         (vec![record(1, 600, 1)], "has an id twice"),

@@ -1,20 +1,20 @@
-//! Weights as a service has them.
+//! Normalizes the weights of records at a DNS service.
 
 use std::ops::RangeInclusive;
 
 use crate::RecordValue;
 
-/// The weights of a service.
+/// The record weights that a DNS service supports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Weights {
-    /// Those that it accepts.
+    /// The weights that the DNS service accepts.
     pub range: RangeInclusive<u32>,
-    /// What it lists for a record that was written without a weight.
+    /// The weight that the DNS service reports for a record that was written without one.
     pub implicit: Option<u32>,
 }
 
-/// Gives the weights of one set a single spelling, so that desired and listed sets can be compared: none at all if
-/// they are all implicit, and otherwise the implicit one wherever there is none.
+/// Normalizes the weights of one set, so that desired and listed sets can be compared. If all weights are the implicit
+/// one, all are removed. Otherwise each missing weight becomes the implicit one.
 pub(super) fn respell<'a>(
     weights: Option<&Weights>,
     values: impl IntoIterator<Item = &'a mut RecordValue>,

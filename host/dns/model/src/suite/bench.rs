@@ -1,4 +1,4 @@
-//! The suite's tools, for tests that check more of a provider.
+//! The conformance suite's helpers, for tests that make further checks of a provider.
 
 #![allow(clippy::panic, reason = "a broken contract ends the test that uses this")]
 
@@ -11,7 +11,7 @@ const STEP: &str = "a test of its own";
 pub struct Bench<'a>(Suite<'a>);
 
 impl<'a> Bench<'a> {
-    /// Asks the provider to describe itself.
+    /// Creates a bench, and asks the provider for its capabilities.
     pub async fn new(provider: &'a dyn DnsProvider, zone: &'a ZoneName) -> Self {
         Self(held(Suite::of(provider, zone).await))
     }
@@ -21,12 +21,12 @@ impl<'a> Bench<'a> {
         held(self.0.a(name, addresses))
     }
 
-    /// How a desired set will read back.
+    /// A desired set in the form in which the provider will store it.
     pub async fn normal(&self, set: &RecordSet) -> RecordSet {
         held(self.0.normal(STEP, set).await)
     }
 
-    /// The whole zone.
+    /// Reads the whole zone.
     pub async fn observe(&self) -> Observation {
         held(self.0.observe(STEP).await)
     }
@@ -36,12 +36,12 @@ impl<'a> Bench<'a> {
         held(self.0.read(STEP, key).await)
     }
 
-    /// The same, for a set that must exist.
+    /// Reads the set with this key, and panics if it does not exist.
     pub async fn existing(&self, key: &RecordKey) -> RecordSet {
         held(self.0.existing(STEP, key).await)
     }
 
-    /// Has one change made: a create without `before`, a delete without `after`.
+    /// Applies one change: a create if `before` is `None`, a delete if `after` is `None`, and otherwise an update.
     pub async fn change(
         &self,
         before: Option<&RecordSet>,

@@ -1,9 +1,9 @@
-//! Names, types and contents of every kind.
+//! Conformance checks of names, record types and contents of every kind.
 
 use super::{Broken, Checked, Place, Report, Suite, broken, change, ensure};
 use crate::{DomainName, ProviderError, RecordSet, ZoneName};
 
-/// A content of each type except A, as it reads back.
+/// A sample content for each record type except A, in canonical form.
 const OF_TYPES: &[(&str, &str)] = &[
     ("AAAA", "2001:db8::1"),
     ("AFSDB", "1 afs.example.net"),
@@ -60,8 +60,8 @@ const STEP: &str = "holds contents as they are";
 impl Suite<'_> {
     /// Writes and reads a content, if the provider supports its type.
     async fn holds(&self, (rtype, content): (&str, &str)) -> Checked {
-        // The zone's own name has other records as well, and an ALIAS is there because nothing else can do
-        // its work.
+        // Test an ALIAS at the zone's apex, where it is needed: the apex has other records, so a CNAME cannot be used
+        // there.
         let name = if rtype == "ALIAS" { "@" } else { "suite-type" };
         let set = self.set(name, rtype, &[content])?;
         if !self.caps.holds(&set.key.rtype) || name == "@" && self.place == Place::Subtree {
@@ -136,7 +136,7 @@ impl Suite<'_> {
         })?;
         let address = self.stands(STEP, &address).await?;
 
-        // One replaces the other, and back again.
+        // Replace the address with the CNAME, and then the CNAME with the address.
         self.swap(STEP, &address, &desired).await?;
         let alias = self.stands(STEP, &desired).await?;
         let again = RecordSet::desired(address.key.clone(), address.data.clone());
@@ -153,7 +153,8 @@ impl Suite<'_> {
 
     pub(super) async fn says_what_is_not_there(&self) -> Checked {
         const STEP: &str = "says what is not there";
-        // The embedded server's zones are created when they are first read.
+        // Skip this check for the embedded server, which creates a zone when it is first read, and when the suite is
+        // confined to a subtree.
         if !self.provider.is_remote() || self.place == Place::Subtree {
             return Ok(());
         }

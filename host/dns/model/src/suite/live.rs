@@ -1,4 +1,5 @@
-//! The suite in a zone at a real service, which may have other records and take its time.
+//! Runs the conformance suite in a zone at a real DNS service, which may have other records and be slow to show
+//! changes.
 
 use std::time::Duration;
 
@@ -11,15 +12,16 @@ pub const SUBTREE: &str = "portolan-test";
 /// Where the suite writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place {
-    /// At the names `suite-…` and at the apex of a zone that is not in use. It refuses one that has records there.
+    /// The suite writes at the names `suite-…` and at the apex of an unused zone. It refuses a zone that has records
+    /// there.
     Zone,
-    /// At the names `suite-…` below [`SUBTREE`], so no client of the zone notices it. It first deletes what an earlier run has
-    /// left there, and leaves out ALIAS records and the zone that does not exist.
+    /// The suite writes at the names `suite-…` below [`SUBTREE`], so no client of the zone notices it. It first deletes
+    /// the leftovers of an earlier run, and skips the checks of ALIAS records and of a nonexistent zone.
     Subtree,
 }
 
 impl Place {
-    /// A name of the suite, relative to the zone.
+    /// Places one of the suite's names, and returns it relative to the zone.
     pub(super) fn name(self, name: &str) -> String {
         match (self, name) {
             (Self::Zone, _) => name.to_owned(),
@@ -29,8 +31,8 @@ impl Place {
     }
 }
 
-/// As [`run`](super::run), but waits for each write as long as the provider says, and deletes its record sets after a
-/// violation, too. Once it `is_stopped`, its next write is such a violation.
+/// Like [`run`](super::run), but waits after each write for the provider's full settle time, and also deletes its
+/// record sets after a violation. Once `is_stopped` returns true, the next write fails as a violation.
 pub async fn run_live(
     provider: &dyn DnsProvider,
     zone: &ZoneName,
@@ -56,7 +58,7 @@ pub async fn run_live(
 }
 
 impl Suite<'_> {
-    /// Whether only the suite writes at a name.
+    /// Whether a name is one of the suite's own `suite-…` names.
     pub(super) fn is_own(&self, name: &DomainName) -> bool {
         let name = name.as_str();
         let is_in_place =
@@ -64,7 +66,7 @@ impl Suite<'_> {
         is_in_place && name.trim_start_matches(['*', '.', '_']).starts_with("suite-")
     }
 
-    /// The existing record sets where the suite writes, those of the line `default` last.
+    /// The keys of the existing record sets at the names where the suite writes, those of the line `default` last.
     async fn own_keys(&self, step: &'static str) -> Result<Vec<RecordKey>, Broken> {
         let is_own = |key: &RecordKey| {
             let is_apex_type = key.rtype.is("TXT") || key.rtype.is("ALIAS");
@@ -77,7 +79,7 @@ impl Suite<'_> {
         Ok(keys)
     }
 
-    /// Deletes all that it can, and returns the first failure.
+    /// Deletes as many of the suite's record sets as possible, and returns the first failure.
     async fn cleans_up(&self) -> Checked {
         const STEP: &str = "cleans up";
         let mut checked = Ok(());

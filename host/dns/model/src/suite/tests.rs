@@ -1,4 +1,4 @@
-//! The twin must pass the same suite as the plugins.
+//! The in-memory provider must pass the same conformance suite as the plugins.
 
 use crate::fixtures::zone;
 use crate::suite;

@@ -1,11 +1,11 @@
-//! The values of one set: added, removed, with another TTL, disabled, weighted.
+//! Conformance checks of a set's values: adding, removing, changing the TTL, disabling and weighting.
 
 use super::{Checked, Suite, broken, ensure};
 use crate::{AttributeType, AttributeValue, Attributes, Details, ProviderError, RecordSet};
 
-/// Longer than the smallest TTL of any provider.
+/// The two TTLs that the suite switches between. Both exceed the minimum TTL of any provider.
 const TTLS: [u32; 2] = [3_600, 7_200];
-/// For a provider that takes only the TTLs of a list, and refuses two hours.
+/// The second TTL to test at a provider that accepts only TTLs from a fixed list, and refuses two hours.
 const SIX_HOURS: u32 = 21_600;
 
 impl Suite<'_> {
@@ -51,13 +51,14 @@ impl Suite<'_> {
                 first.data.ttl, second.data.ttl
             )
         })?;
-        // It is kept, or changed to the TTL that the provider reports.
+        // A TTL of 0 must either be kept, or be raised to the TTL that the provider's `normalize` reports.
         set.data.ttl = 0;
         self.replace(STEP, &set).await?;
         self.clear(STEP, &set.key).await
     }
 
-    /// Only texts are tried: a service may refuse a switch or a list for the suite's addresses, or in a free plan.
+    /// Checks that the declared text attributes can be written. Switches and lists are not tried, because a DNS service
+    /// may refuse them for the suite's addresses, or in a free plan.
     pub(super) async fn writes_the_attributes_that_it_declares(&self) -> Checked {
         const STEP: &str = "writes the attributes that it declares";
         let texts = self
@@ -138,7 +139,7 @@ impl Suite<'_> {
         self.create(STEP, &set).await?;
         set.data.values[0].weight = Some(5);
         self.replace(STEP, &set).await?;
-        // As when a site is drained, and returns.
+        // Remove a weighted value and add it again, as happens when a site is drained and returns.
         let returning = set.data.values.remove(0);
         self.replace(STEP, &set).await?;
         set.data.values.push(returning);

@@ -14,10 +14,10 @@ use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
 const AT_ONCE: usize = 32;
-/// The longest query that is read. A query has one question and an OPT.
+/// The longest query that is read, in bytes. That is ample, because a query has only one question and an OPT record.
 const LONGEST_QUERY: usize = 4096;
 
-/// The address that a query was sent to, as a socket reports it that listens on all addresses.
+/// The local address that a query was sent to, as reported by a socket that listens on a wildcard address.
 #[derive(Clone, Copy, PartialEq)]
 enum Asked {
     V4(in_pktinfo),
@@ -25,7 +25,8 @@ enum Asked {
 }
 
 impl Asked {
-    /// The routes choose the interface of the response.
+    /// Extracts the destination address from a control message. The interface index is cleared, so that routing chooses
+    /// the interface of the response.
     fn of(message: ControlMessageOwned) -> Option<Self> {
         match message {
             ControlMessageOwned::Ipv4PacketInfo(info) => {
@@ -38,7 +39,7 @@ impl Asked {
         }
     }
 
-    /// What makes it the sender of a datagram, and room for exactly that.
+    /// The control message that makes this address the source of a datagram, and a buffer of exactly its size.
     fn as_sender(&self) -> (ControlMessage<'_>, Vec<u8>) {
         match self {
             Self::V4(info) => (ControlMessage::Ipv4PacketInfo(info), cmsg_space!(in_pktinfo)),
@@ -50,7 +51,7 @@ impl Asked {
 /// The queries that have arrived together, and their responses.
 pub(super) struct Datagrams {
     queries: Vec<u8>,
-    /// The length, the sender and the receiver of each.
+    /// The length, the source address and the destination address of each query.
     received: Vec<(usize, Option<SockaddrStorage>, Option<Asked>)>,
     responses: [Vec<u8>; AT_ONCE],
 }
@@ -64,7 +65,7 @@ impl Datagrams {
         }
     }
 
-    /// Waits for one query, and takes those that wait behind it, too.
+    /// Waits for one query, and also reads those that are already queued behind it.
     pub(super) async fn receive(&mut self, socket: &UdpSocket) -> io::Result<()> {
         self.received.clear();
         self.responses.iter_mut().for_each(Vec::clear);
@@ -83,7 +84,7 @@ impl Datagrams {
         socket.async_io(Interest::READABLE, receive).await
     }
 
-    /// Each query, its sender, and the place for its response.
+    /// Each query with its sender and the buffer for its response.
     pub(super) fn each(&mut self) -> impl Iterator<Item = (&[u8], IpAddr, &mut Vec<u8>)> {
         let queries = self.received.iter().zip(self.queries.chunks(LONGEST_QUERY));
         queries.zip(&mut self.responses).filter_map(|(((length, sender, _), query), response)| {
@@ -91,11 +92,11 @@ impl Datagrams {
         })
     }
 
-    /// Sends the responses that are not empty. One that cannot be sent does not hold the others back.
+    /// Sends the responses that are not empty. A response that cannot be sent does not hold back the others.
     pub(super) async fn send(&self, socket: &UdpSocket) {
         let mut all = Vec::from_iter(self.responses.iter().zip(&self.received));
         all.retain(|(response, _)| !response.is_empty());
-        // One call has one sender.
+        // Batch the responses by source address, because one system call can set only one.
         for batch in all.chunk_by(|(_, one), (_, other)| one.2 == other.2) {
             let (responses, receivers): (Vec<_>, Vec<_>) = batch
                 .iter()
@@ -152,7 +153,7 @@ mod tests {
                 datagrams.receive(&server).await.unwrap();
                 for (query, sender, response) in datagrams.each() {
                     assert!(sender.is_loopback());
-                    // The last is too long for UDP.
+                    // The third size, 70,000 bytes, is too long for UDP.
                     *response = query.repeat([1, 0, 70_000][usize::from(query[0] % 3)]);
                     seen += 1;
                 }

@@ -1,6 +1,7 @@
 //! Queries over TCP (RFC 7766): several on one connection, one after another.
 //!
-//! At the limit of connections, a new one replaces an old one, so that idle connections shut nobody out (§6.2.3).
+//! At the connection limit, a new connection replaces an idle one, so that idle connections cannot lock other clients
+//! out (RFC 7766 §6.2.3).
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -27,12 +28,12 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// An open connection.
 struct Open {
     client: IpAddr,
-    /// When it was accepted, or has last taken an answer.
+    /// When the connection was accepted, or last received an answer.
     active: Arc<Mutex<Instant>>,
     task: AbortHandle,
 }
 
-/// Closes the connection that has been idle for longest, among those of the address that has the most.
+/// Closes one connection: the one that has been idle for longest, of the client address with the most connections.
 fn evict(open: &mut HashMap<Id, Open>) {
     let mut counts = HashMap::<IpAddr, usize>::new();
     for connection in open.values() {
@@ -65,7 +66,8 @@ pub(crate) async fn serve(
                     tracing::error!(%error, "a dns connection ended abnormally");
                 }
             }
-            // An evicted connection holds its descriptor until its task has ended.
+            // Stop accepting while evicted connections are still closing, because each holds its file descriptor until
+            // its task has ended.
             accepted = accept(&listeners), if connections.len() <= limit => match accepted {
                 Ok((stream, client)) => {
                     if open.len() >= limit {
@@ -128,7 +130,7 @@ async fn converse(
     }
 }
 
-/// The messages that answer a request without a signature; none if it is no query.
+/// The response messages for a request without a TSIG signature; empty if the packet is not a query.
 fn respond(shared: &Shared, packet: &[u8], client: IpAddr) -> Vec<Vec<u8>> {
     match shared.respond(packet, client, Transport::Tcp) {
         Response::Silence => Vec::new(),

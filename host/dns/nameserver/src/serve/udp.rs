@@ -56,12 +56,12 @@ async fn work(shared: Arc<Shared>, socket: Arc<UdpSocket>) {
             reply(&shared, &mut responses, (&catalog, &lines, &keys), packet, source, out);
         }
         datagrams.send(&socket).await;
-        // Under a flood, Raft must get its turn.
+        // Yield after each batch, so that a flood of queries cannot starve Raft.
         tokio::task::yield_now().await;
     }
 }
 
-/// Writes the bytes to send back into `out`, or leaves it empty.
+/// Writes the response to a UDP packet into `out`, or leaves `out` empty if nothing is to be sent.
 fn reply(
     shared: &Shared,
     responses: &mut Responses,
@@ -76,7 +76,7 @@ fn reply(
         Response::Reply(reply) => Some(reply),
         Response::Transfer(transfer) => Some(transfer.over_udp(shared, source)),
     };
-    // A query counts once, even if its prepared response turns out to be too long.
+    // Ask the rate limiter only once per query, even if the cached response is too long and another is built.
     let mut verdict = None;
     let mut admit = |kind, subject: &LowerName| {
         *verdict.get_or_insert_with(|| shared.admit(source, kind, subject)) == Verdict::Send

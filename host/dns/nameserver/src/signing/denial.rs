@@ -1,4 +1,4 @@
-//! Proves what a signed zone does not have: a name, a type, or the DS of a delegation (RFC 9824). Pure.
+//! Proves that a name, a type, or the DS of a delegation does not exist in a signed zone (RFC 9824). Pure.
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType::{
@@ -12,8 +12,8 @@ use crate::catalog::Catalog;
 use crate::node::Node;
 use crate::zone::{Apex, Found, Zone};
 
-/// Completes an answer for a client that validates. A name that does not exist gets NOERROR, as its NSEC record
-/// suggests to older validators, unless the client `knows_nxname` (RFC 9824 §5.1).
+/// Adds NSEC or DS records to an answer for a validating client. A name that does not exist gets NOERROR, which is what
+/// its NSEC record implies to older validators, unless the client `knows_nxname` (RFC 9824 §5.1).
 pub(crate) fn add_proofs(
     answer: &mut Answer,
     catalog: &Catalog,
@@ -37,8 +37,8 @@ pub(crate) fn add_proofs(
             Some(RData::CNAME(target)) => &target.0,
             _ => question.name,
         };
-        // A zone below this one on the same server works without NS records here. Validators would take its answers
-        // for forged ones of this zone, unless they learn that it is delegated.
+        // Prove a delegation for a child zone on the same server, even if this zone has no NS records for it. Otherwise
+        // validators would take the child's answers for forged answers of this zone.
         let lower = LowerName::new(name);
         let is_child = lower != apex.origin && catalog.zone(&lower).is_some();
         let (denied, mut types) = match is_child {
@@ -47,7 +47,8 @@ pub(crate) fn add_proofs(
         };
         types.retain(|rtype| *rtype != question.rtype);
         let record = proof(name, denied, &types);
-        // Every name has these two types, as its NSEC record says.
+        // A query for NSEC or RRSIG gets a positive answer, because the generated NSEC record says that every name has
+        // these two types.
         let is_asked_for = matches!(question.rtype, NSEC | RRSIG);
         if is_asked_for {
             answer.authorities.clear();
@@ -61,8 +62,8 @@ pub(crate) fn add_proofs(
     }
 }
 
-/// The types that a name has on any line. A resolver may deny from its cache whatever an NSEC record lacks (RFC 8198),
-/// and may have clients on several lines.
+/// The types for a name's NSEC record: those that the name has on any line. A resolver may deny from its cache any type
+/// that an NSEC record lacks (RFC 8198), and may have clients on several lines.
 fn types_at(
     zone: &Zone,
     apex: &Apex,
@@ -78,7 +79,8 @@ fn types_at(
                 types.retain(|rtype| matches!(rtype, NS | DS));
                 return (Denied::Delegation, types);
             }
-            // Validators reject a denial at a name that has a CNAME. On other lines it stands for addresses.
+            // If the CNAME is only on other lines, list A and AAAA in its place: validators reject a denial whose NSEC
+            // record lists a CNAME.
             if types.contains(&CNAME) && node.get(question.line, CNAME).is_none() {
                 types.retain(|rtype| *rtype != CNAME);
                 types.extend([A, AAAA]);

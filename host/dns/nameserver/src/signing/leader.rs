@@ -1,5 +1,5 @@
-//! The leader's part: it asks the members and the parent of each signed zone, and stores the step that follows. Only
-//! the times of the next looks are in its memory, so the next leader goes on where it has stopped.
+//! The leader's DNSSEC loop: it queries the members and the parent of each signed zone, and stores the next step. Only
+//! the times of the next checks are kept in memory, so a new leader continues where the old one stopped.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -23,16 +23,16 @@ use crate::documents::{SetDocument, ZoneDocument, sets_of, zone_key};
 
 /// How many parents are asked at the same time.
 const AT_ONCE: usize = 8;
-/// A zone that waits for nothing is looked at in every so many intervals.
+/// A zone in the phase `secure` is checked only once in this many intervals.
 const WHEN_SECURE: u32 = 10;
 /// The pause after the store has failed.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// For each zone, the revision of its keys that was looked at, and when the next look is due.
+/// For each zone, the revision of its keys at the last check, and when the next check is due.
 type Looks = HashMap<ZoneName, (Revision, Instant)>;
 
 impl ZoneSigning {
-    /// Takes the steps of all signed zones while this member leads, until `stop`.
+    /// Advances the signing phases of all signed zones while this member leads, until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let this = &*self;
         let work = |term: CancellationToken, worker: Worker| async move {
@@ -58,7 +58,7 @@ impl ZoneSigning {
         }
     }
 
-    /// Looks at the zones that are due, or whose keys somebody else has changed.
+    /// Checks the zones that are due, or whose keys have changed since their last check.
     async fn round(&self, looks: &mut Looks) -> Result<(), DocumentError> {
         let (before, now) = (std::mem::take(looks), Instant::now());
         let mut due = Vec::new();
@@ -73,14 +73,14 @@ impl ZoneSigning {
         if due.is_empty() {
             return Ok(());
         }
-        // Only after the keys were read: a member that responds then has them.
+        // Ask the members only after reading the keys, so that any member that responds has at least these keys.
         let members = self.ask_members().await;
         for some in due.chunks(AT_ONCE) {
             let steps = some.iter().map(|(zone, keys)| self.step(zone, keys, &members));
             for ((zone, _), stepped) in some.iter().zip(join_all(steps).await) {
                 match stepped {
                     Ok(look) => drop(looks.insert(zone.clone(), look)),
-                    // An order came in between, and starts another round.
+                    // An operator changed the keys in the meantime. That change triggers another round.
                     Err(error) if error.is_lost_race() => {}
                     Err(error) => return Err(error),
                 }
@@ -132,7 +132,7 @@ impl ZoneSigning {
         Ok((revision, Instant::now() + pause))
     }
 
-    /// The time until the next look at a zone that has stayed in its phase.
+    /// The time until the next check of a zone that has stayed in its phase.
     fn pause(&self, keys: &ZoneKeys, now_ms: u64) -> Duration {
         match keys.until_ms().filter(|until| *until > now_ms) {
             Some(until) => self.interval.min(Duration::from_millis(until - now_ms)),
@@ -141,7 +141,7 @@ impl ZoneSigning {
         }
     }
 
-    /// Of all records on all lines. Denials have no longer one than the SOA.
+    /// The longest TTL of the zone's records on all lines. The SOA's TTL is included, and also bounds that of denials.
     async fn longest_ttl(&self, zone: &ZoneName) -> Result<u32, DocumentError> {
         let own = self.documents.load::<ZoneDocument>(&zone_key(zone), Stale).await?;
         let sets = self.member.scan(Space::Steering, Scan::prefix(sets_of(zone)), Stale).await?;

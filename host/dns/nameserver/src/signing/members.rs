@@ -1,4 +1,4 @@
-//! Asks all members whether they can serve the signed zones as these are stored now.
+//! Asks all members whether they can serve the signed zones with the currently stored keys.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,19 +14,20 @@ use serde::{Deserialize, Serialize};
 use super::orders::{ZoneSigning, signed_zones};
 
 const TOPIC: &str = "nameserver/signing";
-/// Enough for two round trips to another city.
+/// How long to wait for a member's report: enough for two round trips to another city.
 const WITHIN: Duration = Duration::from_secs(3);
 
-/// What a member says once it has applied all that was committed before it was asked.
+/// A member's report on its ability to serve signed zones. It is made after the member has applied everything that was
+/// committed before the request.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct MemberReport {
-    /// Whether its options name secondaries.
+    /// Whether the member's configuration names secondary name servers.
     has_secondaries: bool,
-    /// The zones whose keys it cannot open.
+    /// The zones whose keys the member cannot decrypt.
     locked: BTreeSet<ZoneName>,
 }
 
-/// The report of each member; none of those that do not respond.
+/// The report of each member; `None` for a member that does not respond.
 pub(super) struct MemberReports(Vec<(MemberId, Option<MemberReport>)>);
 
 impl MemberReports {
@@ -35,7 +36,7 @@ impl MemberReports {
         silent.map(|(id, _)| *id).collect()
     }
 
-    /// What keeps members from serving a zone signed.
+    /// The problems that keep members from serving a zone signed.
     pub(super) fn faults(&self, zone: &ZoneName) -> Vec<Message> {
         let mut faults = Vec::new();
         for (id, report) in &self.0 {

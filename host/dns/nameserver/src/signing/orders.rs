@@ -1,4 +1,5 @@
-//! The orders of operators: to sign a zone, to replace its key, and to end signing. Each only stores what is wanted.
+//! The DNSSEC commands of operators: sign a zone, replace its key, and disable signing. Each only stores the desired
+//! state, which the leader then carries out.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,15 +24,15 @@ pub struct ZoneSigning {
     pub(super) member: Member,
     pub(super) documents: Documents,
     pub(super) parents: Arc<dyn Parents>,
-    /// How often the leader asks the parent of a zone that waits for it.
+    /// How often the leader queries the parent of a zone that waits for a change of its DS.
     pub(super) interval: Duration,
     pub(super) answers_queries: bool,
     pub(super) has_secondaries: bool,
 }
 
 impl ZoneSigning {
-    /// `options` are those of this member's server. `interval` is how often the leader asks the parent of a zone that
-    /// waits for it.
+    /// Creates the manager of zone keys. `options` are those of this member's DNS server. `interval` is how often the
+    /// leader queries the parent of a zone that waits for a change of its DS.
     pub fn new(
         member: Member,
         options: &Options,
@@ -50,24 +51,25 @@ impl ZoneSigning {
         signing
     }
 
-    /// The same, read and written through another handle.
+    /// A copy that reads and writes the store through another member handle.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         Self { member: member.clone(), documents: self.documents.through(member), ..self.clone() }
     }
 
-    /// All signed zones.
+    /// The DNSSEC status of all signed zones.
     pub async fn list(&self) -> Result<Vec<SigningView>, DnssecError> {
         let zones = signed_zones(&self.member, Linearizable).await?;
         Ok(zones.iter().map(|(zone, keys)| keys.document.view(zone)).collect())
     }
 
-    /// One zone, if it is signed.
+    /// The DNSSEC status of one zone; `None` if it is not signed.
     pub async fn get(&self, zone: &ZoneName) -> Result<Option<SigningView>, DnssecError> {
         Ok(self.load(zone).await?.map(|keys| keys.document.view(zone)))
     }
 
-    /// Signs a zone from now on. One that is signed keeps its keys, and its `parent_servers` unless others are given.
+    /// Enables signing for a zone. A zone that is already signed keeps its keys, and also its `parent_servers` unless
+    /// others are given.
     pub async fn enable(
         &self,
         zone: &ZoneName,
@@ -115,7 +117,7 @@ impl ZoneSigning {
             )));
         }
         self.change(zone, |keys| {
-            // Operators and validators tell keys apart by their tags.
+            // Generate keys until the tag is unused, because operators and validators tell keys apart by their tags.
             let mut key = self.draw(zone)?;
             while keys.has_tag(key.tag()) {
                 key = self.draw(zone)?;
@@ -125,7 +127,7 @@ impl ZoneSigning {
         .await
     }
 
-    /// Begins to end the signing of the zone.
+    /// Starts to disable signing for the zone.
     pub async fn disable(&self, zone: &ZoneName) -> Result<SigningView, DnssecError> {
         self.change(zone, |keys| {
             keys.disable();
@@ -134,7 +136,8 @@ impl ZoneSigning {
         .await
     }
 
-    /// Takes an operator's word that a parent that cannot be asked has what the zone waits for.
+    /// Records an operator's confirmation that the parent has the DS records that the zone waits for. This is for a
+    /// parent that cannot be queried.
     pub async fn confirm(&self, zone: &ZoneName) -> Result<SigningView, DnssecError> {
         self.change(zone, |keys| keys.confirm(zone)).await
     }

@@ -15,7 +15,8 @@ use crate::server_keys::ServerKeys;
 pub(crate) struct SignedZone {
     name: ZoneName,
     keys: ZoneKeys,
-    /// Opened at the first query, because a member that returns may get the cluster key later than the zone.
+    /// The decrypted keys. They are decrypted at the first query, because a returning member may get the cluster key
+    /// later than the zone.
     signer: OnceLock<Arc<Signer>>,
 }
 
@@ -25,14 +26,16 @@ impl SignedZone {
         Self { name, keys, signer }
     }
 
-    /// The zone's DNSKEY, CDS or CDNSKEY records, which may be none. None for any other type.
+    /// The zone's DNSKEY, CDS or CDNSKEY records, possibly an empty list. `None` for any other record type.
     ///
-    /// Records of these types at the `apex` are those of other signers (RFC 8901 §2.1.2), and join ours.
+    /// Stored DNSKEY, CDS and CDNSKEY records at the `apex` belong to other signers (RFC 8901 §2.1.2), and are served
+    /// together with Portolan's own.
     pub(crate) fn records(&self, rtype: RecordType, apex: Option<&Node>) -> Option<Vec<RData>> {
         let mut ours = self.keys.records(&self.name, rtype)?;
         let theirs = apex.and_then(|it| it.get(&LineCode::default_line(), rtype));
         let theirs = theirs.map_or_else(Vec::new, |it| it.all(&Name::root()));
-        // A parent that followed our records alone would remove the DS of the others.
+        // With another signer, withhold Portolan's CDS and CDNSKEY if they would stand alone or ask for deletion: a
+        // parent that followed them would remove the other signer's DS.
         if rtype != RecordType::DNSKEY
             && apex.is_some_and(|it| it.has(RecordType::DNSKEY))
             && (theirs.is_empty() || self.keys.is_ending())
@@ -44,7 +47,7 @@ impl SignedZone {
         Some(ours)
     }
 
-    /// What a response needs to be signed later. None if this member cannot open the keys.
+    /// The signer with which a response is signed later. `None` if this member cannot decrypt the keys.
     pub(crate) fn unsigned(&self, keys: &ServerKeys) -> Option<Unsigned> {
         let signer = match self.signer.get() {
             Some(signer) => signer,
@@ -61,7 +64,7 @@ impl SignedZone {
     }
 }
 
-/// The signatures that a response still lacks. They cost more than all the rest, so they are made only for a response
+/// The deferred signing of a response. Signatures cost more than all the rest, so they are made only for a response
 /// that passes the rate limit.
 #[derive(Debug)]
 pub(crate) struct Unsigned {
@@ -71,12 +74,13 @@ pub(crate) struct Unsigned {
 }
 
 impl Unsigned {
-    /// Puts the signatures after each record set. The NS records of a delegation and their addresses belong to the
-    /// other zone, and get none (RFC 4035 §2.2).
+    /// Adds the signatures after each record set. The NS records of a delegation and their addresses belong to the
+    /// child zone, and are not signed (RFC 4035 §2.2).
     pub(crate) fn sign(&self, message: &mut Message) -> Option<()> {
         message.answers = self.signed(&message.answers, |_| true)?;
         message.authorities = self.signed(&message.authorities, |it| it != RecordType::NS)?;
-        // One signature is enough for a question for all of them (RFC 8482 §7). It is that of the name's NSEC.
+        // A query for RRSIG gets only one signature (RFC 8482 §7): that of the name's NSEC record, without the NSEC
+        // record itself.
         if message.queries.first()?.query_type == RecordType::RRSIG {
             message.answers.retain(|it| it.record_type() != RecordType::NSEC);
         }
@@ -89,7 +93,8 @@ impl Unsigned {
         let mut signed = Vec::new();
         for set in records.chunk_by(are_one_set) {
             signed.extend_from_slice(set);
-            // Validators derive the CNAME below a DNAME themselves (RFC 6672 §5.3.1).
+            // Do not sign the CNAME that is synthesized from a DNAME: validators derive it themselves (RFC 6672
+            // §5.3.1).
             let redirects = |it: &Record| {
                 it.record_type() == RecordType::DNAME
                     && it.name != set[0].name

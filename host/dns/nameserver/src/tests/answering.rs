@@ -67,7 +67,7 @@ fn ask(catalog: &Catalog, name: &str, rtype: RecordType, line: &str, dice: u64) 
 const SOA: &str =
     "example.com. 60 SOA ns.example.com. hostmaster.example.com. 7 3600 600 1209600 60";
 
-/// Asks `www.example.com A` or `www.example.com A@CT`.
+/// Asks a question such as `www.example.com A`, or `www.example.com A@CT` for a line, and checks the answer.
 fn check(catalog: &Catalog, question: &str, rcode: ResponseCode, answers: &[&str], soa: bool) {
     let (name, rtype) = question.split_once(' ').unwrap();
     let (rtype, line) = rtype.split_once('@').unwrap_or((rtype, "default"));
@@ -80,7 +80,7 @@ fn check(catalog: &Catalog, question: &str, rcode: ResponseCode, answers: &[&str
 }
 
 #[test]
-fn what_stands_there_is_answered() {
+fn existing_records_are_answered() {
     let catalog = catalog();
     let soa = SOA.replacen(" 60 ", " 3600 ", 1);
     let cases: [(&str, &[&str]); 17] = [
@@ -89,7 +89,7 @@ fn what_stands_there_is_answered() {
         ("example.com. NS", &["example.com. 3600 NS ns.example.com."]),
         ("example.com. MX", &["example.com. 300 MX 10 mail."]),
         ("www.example.com. A", &["www.example.com. 300 A 192.0.2.80"]),
-        // In the client's spelling.
+        // The answer repeats the name in the client's spelling.
         ("WwW.eXample.com. A", &["WwW.eXample.com. 300 A 192.0.2.80"]),
         // A wildcard matches names at any depth, and itself.
         ("q.wild.example.com. A", &["q.wild.example.com. 300 A 192.0.2.7"]),
@@ -120,7 +120,7 @@ fn what_stands_there_is_answered() {
 }
 
 #[test]
-fn what_is_not_there_is_denied_with_the_soa() {
+fn missing_name_or_type_is_denied_with_the_soa() {
     let catalog = catalog();
     let none: [(&str, ResponseCode); 12] = [
         ("example.com. TXT", ResponseCode::NoError),
@@ -136,7 +136,7 @@ fn what_is_not_there_is_denied_with_the_soa() {
         ("ent.wild.example.com. A", ResponseCode::NoError),
         ("q.ent.wild.example.com. A", ResponseCode::NXDomain),
         ("q.wild.example.com. TXT", ResponseCode::NoError),
-        // All of its values are disabled.
+        // A name whose values are all disabled does not exist.
         ("off.example.com. A", ResponseCode::NXDomain),
     ];
     for (question, rcode) in none {
@@ -153,7 +153,7 @@ fn what_is_not_there_is_denied_with_the_soa() {
 }
 
 #[test]
-fn a_line_answers_before_the_line_default() {
+fn clients_own_line_takes_precedence_over_default() {
     let catalog = catalog();
     let cases: [(&str, &[&str], bool); 12] = [
         ("www.example.com. A@CT", &["www.example.com. 300 A 192.0.2.81"], false),
@@ -193,7 +193,7 @@ fn a_line_answers_before_the_line_default() {
 }
 
 #[test]
-fn a_zone_below_is_referred_to_with_the_addresses_that_are_known() {
+fn delegation_gets_a_referral_with_glue() {
     let catalog = catalog();
     for name in ["sub", "www.sub", "hidden.sub", "ns.sub"] {
         let got = ask(&catalog, &format!("{name}.example.com."), RecordType::A, "default", 0);
@@ -220,7 +220,7 @@ fn a_zone_below_is_referred_to_with_the_addresses_that_are_known() {
 }
 
 #[test]
-fn what_is_not_ours_is_refused_and_loops_end() {
+fn foreign_zone_is_refused_and_cname_loops_end() {
     let catalog = catalog();
     for name in ["example.net.", "com.", ".", "aexample.com."] {
         let got = ask(&catalog, name, RecordType::A, "default", 0);
@@ -232,7 +232,7 @@ fn what_is_not_ours_is_refused_and_loops_end() {
 }
 
 #[test]
-fn a_cname_into_another_zone_is_the_end_even_if_it_is_served_here() {
+fn cname_into_another_zone_is_not_followed_even_if_it_is_served_here() {
     let catalog = catalog();
     let got = ask(&catalog, "tochild.example.com.", RecordType::A, "default", 0);
     let expected = ["tochild.example.com. 300 CNAME www.child.example.com."];
@@ -242,7 +242,7 @@ fn a_cname_into_another_zone_is_the_end_even_if_it_is_served_here() {
 }
 
 #[test]
-fn names_without_number_have_their_source_in_common() {
+fn wildcard_referral_and_nxdomain_answers_share_a_rate_limit_name() {
     let catalog = catalog();
     let cases = [
         ("www.example.com.", None),

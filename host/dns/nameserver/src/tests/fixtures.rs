@@ -79,7 +79,7 @@ pub(crate) fn add_zone(catalog: &mut Catalog, name: &str, sets: &[&str]) {
     }
 }
 
-/// Signs `example.com`, and returns the keys of a server that can open its key.
+/// Enables signing for `example.com`, and returns server keys that can decrypt the zone's key.
 pub(crate) fn sign(catalog: &mut Catalog) -> ServerKeys {
     let cluster = ClusterKey::random();
     let keys = ZoneKeys::new(ZoneKey::generate(&cluster, &zone(), 0).unwrap());
@@ -94,7 +94,7 @@ pub(crate) fn shown(records: &[WireRecord]) -> Vec<String> {
     records.iter().map(show).collect()
 }
 
-/// A group of one member, with the provider on top.
+/// A group of one member, with the provider `local` on top.
 pub(crate) struct Rig {
     pub(crate) member: Member,
     pub(crate) providers: LocalProviders,

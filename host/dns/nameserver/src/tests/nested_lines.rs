@@ -1,4 +1,4 @@
-//! Clients get the records of the nearest line that they are within.
+//! Tests that clients get the records of the nearest line that contains them.
 
 use hickory_proto::rr::{Name, RecordType};
 use portolan_dns::LineCode;
@@ -24,7 +24,7 @@ fn seen(sets: &[&str], line: &str) -> String {
 }
 
 #[test]
-fn a_line_without_records_gets_those_of_the_nearest_line_around_it() {
+fn line_without_records_gets_those_of_its_nearest_parent_line() {
     let sets = [
         "www A 192.0.2.1",
         "www A@CT 192.0.2.2",

@@ -1,4 +1,4 @@
-//! A prepared response says what one that is made anew says.
+//! Tests that a cached response equals a freshly built one.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -35,7 +35,7 @@ fn query(name: &str, rtype: RecordType) -> Message {
     message
 }
 
-/// Half of them are damaged.
+/// Generates a random query packet. Half of the packets are corrupted.
 fn some_packet(random: &mut StdRng) -> Vec<u8> {
     use RecordType::{A, AAAA, ANY, AXFR, DS, HTTPS, MX};
     let names = ["", "www.", "WwW.", "alias.", "some.", "no.", "X.any.", "sub.", "a.sub.", "not"];
@@ -75,7 +75,7 @@ fn some_packet(random: &mut StdRng) -> Vec<u8> {
 }
 
 #[test]
-fn both_ways_give_the_same_response() {
+fn cached_and_fresh_responses_are_equal() {
     let some: String = (0..40).map(|host| format!(" 198.51.100.{host}")).collect();
     let (catalog, keys) = catalog(&[
         "www A 192.0.2.80",

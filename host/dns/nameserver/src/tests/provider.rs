@@ -45,7 +45,7 @@ fn change(before: Option<&RecordSet>, after: Option<&RecordSet>) -> Change {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_keeps_the_contract_of_providers() {
+async fn local_provider_passes_the_conformance_suite() {
     let rig = Rig::start().await;
     let provider = rig.local();
     // The zone exists once a binding has used it.
@@ -54,7 +54,7 @@ async fn it_keeps_the_contract_of_providers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_zone_comes_to_be_at_the_first_look_and_nothing_is_written_without_a_change() {
+async fn first_read_creates_the_zone_and_nothing_is_written_without_a_change() {
     let rig = Rig::start().await;
     let provider = rig.local();
     assert_eq!(serial(&rig).await, None);
@@ -123,7 +123,7 @@ async fn each_change_has_its_own_result() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cname_and_what_it_replaces_change_in_one_call() {
+async fn cname_replaces_an_address_in_one_call() {
     let rig = Rig::start().await;
     rig.create(&["www A 192.0.2.1"]).await;
     let before = all(&rig).await.remove(0);
@@ -193,7 +193,7 @@ async fn sets_that_no_message_can_hold_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_binding_that_does_not_fit_is_refused_with_the_path() {
+async fn invalid_binding_is_refused_with_the_path() {
     let rig = Rig::start().await;
     let refused = |plugin, settings| rig.connect(plugin, settings).err().unwrap().to_string();
     let error = refused("local", json!({"ns": []}));

@@ -66,7 +66,7 @@ fn with_subnet(name: &str, address: &str, source: u8, scope: u8) -> Message {
 }
 
 #[test]
-fn a_reply_repeats_the_question_and_says_who_answers() {
+fn reply_repeats_the_question_and_is_authoritative() {
     let asked = query("wWw.example.com.", RecordType::A);
     let got = ask(&asked, "192.0.2.1", UDP);
     assert_eq!(got.metadata.id, 4711);
@@ -78,7 +78,7 @@ fn a_reply_repeats_the_question_and_says_who_answers() {
 }
 
 #[test]
-fn the_client_subnet_decides_and_otherwise_the_source() {
+fn client_subnet_decides_the_line_or_else_the_source_address() {
     let subnet = |message: &Message| match message.edns.as_ref()?.option(EdnsCode::Subnet)? {
         EdnsOption::Subnet(subnet) => Some(*subnet),
         _ => None,
@@ -125,7 +125,7 @@ fn the_client_subnet_decides_and_otherwise_the_source() {
 }
 
 #[test]
-fn a_client_subnet_of_no_family_is_no_client_subnet() {
+fn client_subnet_of_family_0_is_ignored() {
     let mut packet = with_subnet("www.example.com.", "0.0.0.0", 0, 0).to_vec().unwrap();
     let option = [0, 8, 0, 4, 0, 1, 0, 0];
     let at = packet.windows(8).position(|bytes| bytes == option).unwrap();
@@ -152,14 +152,14 @@ fn edns_is_answered_with_edns() {
         edns.set_version(1);
     });
     let got = ask(&newer, "::1", UDP);
-    // The code is shared with BADSIG.
+    // Compare the number, because BADVERS shares the code 16 with BADSIG.
     assert_eq!(u16::from(got.metadata.response_code), 16);
     assert_eq!(got.edns.unwrap().version(), 0);
     assert!(got.answers.is_empty());
 }
 
 #[test]
-fn what_does_not_fit_is_truncated_and_comes_whole_over_tcp() {
+fn long_response_is_truncated_over_udp_and_complete_over_tcp() {
     let plain = query("many.example.com.", RecordType::A);
     let some = query("some.example.com.", RecordType::A);
     let offered = |bytes: u16| {
@@ -192,7 +192,7 @@ fn what_does_not_fit_is_truncated_and_comes_whole_over_tcp() {
 }
 
 #[test]
-fn what_is_no_query_is_refused_or_ignored() {
+fn invalid_query_is_refused_or_ignored() {
     let good = query("www.example.com.", RecordType::A).to_vec().unwrap();
     let edited = |edit: &dyn Fn(&mut Vec<u8>)| {
         let mut bytes = good.clone();
@@ -242,7 +242,7 @@ proptest! {
         survives(&packet)?;
     }
 
-    /// The same for packets that are almost queries.
+    /// A query with random corruptions gets either a well-formed response or nothing.
     #[test]
     fn mutated_queries_get_a_response_or_nothing(
         name in prop::sample::select(vec!["www", "many", "*", "a.b.c", "."]),

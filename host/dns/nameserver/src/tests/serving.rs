@@ -18,7 +18,7 @@ use crate::meter::Meter;
 use crate::options::{Options, RateOptions};
 use crate::{Nameserver, StartError, delete_zone};
 
-/// Longer than any expected event takes.
+/// The timeout of these tests: longer than any expected event takes.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 struct Served {
@@ -65,7 +65,7 @@ impl Served {
         shown(&self.udp(&query(name, RecordType::A)).await.answers)
     }
 
-    /// Repeats the question until this is the answer.
+    /// Repeats an A query for `name` until the answer is `expected`.
     async fn comes_to_answer(&self, name: &str, expected: &[&str]) {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -130,9 +130,9 @@ async fn changes_are_served_as_they_come_and_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_falls_behind_the_history_reads_again() {
+async fn follower_that_falls_behind_the_history_reloads_all_zones() {
     let rig = Rig::start().await;
-    // The history keeps 16 MiB.
+    // Write more than the 16 MiB that the store's history keeps.
     for round in 0..12 {
         let txn = Txn::new().put(Space::User, format!("blob-{round}"), vec![b'x'; 3 << 19]);
         rig.member.txn(txn).await.unwrap();
@@ -180,7 +180,8 @@ async fn idle_connections_shut_no_client_out() {
     }
     let mut late = TcpStream::connect(served.address).await.unwrap();
     assert_eq!(exchange(&mut late, &question).await.answers.len(), 1);
-    // It is the oldest, but the address with the most connections gives way.
+    // The neighbour's connection survives although it is the oldest, because the address with the most connections is
+    // evicted first.
     assert_eq!(exchange(&mut neighbour, &question).await.answers.len(), 1);
     let end = timeout(PATIENCE, idle[0].read(&mut [0; 1])).await;
     assert_eq!(end.unwrap().unwrap_or(0), 0);
@@ -200,7 +201,7 @@ async fn a_flood_is_answered_in_part() {
     let served = serve(Rig::start().await, options).await;
     served.rig.create(&["www A 192.0.2.1", "*.wild A 192.0.2.2", "sub NS ns.sub"]).await;
     let mut truncated = 0;
-    // The same name, and random names.
+    // Flood with one repeated name, and then with many names below a wildcard, a delegation and a missing name.
     for within in [None, Some("wild"), Some("sub"), Some("nothing")] {
         let before = truncated;
         for number in 0..100 {
@@ -220,7 +221,7 @@ async fn a_flood_is_answered_in_part() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_zone_is_transferred_to_whom_it_may_be() {
+async fn zone_is_transferred_only_to_allowed_clients() {
     let rig = Rig::start().await;
     rig.create(&["www A 192.0.2.1", "www A@CT 192.0.2.2", "w A 1*192.0.2.3 2*192.0.2.4"]).await;
     let many: Vec<String> = (0..2_000).map(|host| format!("host-{host} A 192.0.2.9")).collect();
@@ -244,7 +245,7 @@ async fn a_zone_is_transferred_to_whom_it_may_be() {
         messages += 1;
     }
     assert!(messages > 1);
-    // Two SOAs, an NS, www, two values of w, and the hosts; nothing of the line CT.
+    // The transfer has two SOAs, an NS, `www`, two values of `w`, and the hosts. It has nothing of the line CT.
     assert_eq!(records.len(), 2 + 1 + 1 + 2 + 2_000);
     assert_eq!(records.first(), records.last());
     assert!(!shown(&records).iter().any(|record| record.ends_with("192.0.2.2")));
@@ -274,7 +275,7 @@ async fn secondaries_are_told_of_each_serial_until_they_answer() {
             let received = timeout(PATIENCE, secondary.recv_from(&mut buffer)).await;
             let (length, from) = received.unwrap().unwrap();
             let message = Message::from_vec(&buffer[..length]).unwrap();
-            // The secondary is also asked for its serial.
+            // Skip the SOA queries with which the server asks the secondary for its serial.
             if message.metadata.op_code == OpCode::Notify {
                 break (message, from);
             }
@@ -322,7 +323,7 @@ async fn lines_are_read_again_when_they_change() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_keeps_it_from_starting_is_named() {
+async fn startup_error_names_its_cause() {
     let rig = Rig::start().await;
     let start =
         async |options| Nameserver::start(rig.member.clone(), options, &Registry::new()).await;

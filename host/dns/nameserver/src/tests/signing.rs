@@ -1,4 +1,5 @@
-//! What signed responses consist of, and when signatures are made. Real validators judge them in `tests/blackbox`.
+//! Tests of the records in signed responses, and of when signatures are made. `tests/blackbox` checks them with real
+//! validators.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -52,7 +53,7 @@ impl Server {
         }
     }
 
-    /// The short way. None if the response is not sent.
+    /// Sends a query through the fast path. `None` if the rate limit suppresses the response.
     fn send(&mut self, query: &Message, is_within_rate: bool) -> Option<Message> {
         let (known, mut out) = ((&self.catalog, &Lines::default(), &self.keys), Vec::new());
         let (packet, source) = (query.to_vec().unwrap(), IpAddr::from(CLIENT));
@@ -86,7 +87,7 @@ fn outline(records: &[Record]) -> String {
     let show = |record: &Record| match record.record_type() {
         NSEC => {
             let data = record.data.to_bytes().unwrap();
-            // Each of these has one window.
+            // Each NSEC record in these tests has a single bitmap window.
             let end = data.windows(4).position(|it| it == b"com\0").unwrap();
             let bitmap = &data[end + 6..];
             let all =
@@ -106,7 +107,7 @@ fn each_kind_of_answer_has_its_signatures_and_its_proof() {
         ("x.y.any.", A, "A RRSIG", ""),
         ("", DNSKEY, "DNSKEY RRSIG", ""),
         ("", CDS, "", "SOA RRSIG NSEC[2, 6, 48, 60] RRSIG"),
-        // Another line's type is not denied, unless it is asked for.
+        // The NSEC record also lists types that exist only on another line, except the type that was queried.
         ("www.", MX, "", "SOA RRSIG NSEC[1, 28] RRSIG"),
         ("www.", AAAA, "", "SOA RRSIG NSEC[1] RRSIG"),
         ("mixed.", A, "", "SOA RRSIG NSEC[16, 28] RRSIG"),
@@ -207,7 +208,7 @@ fn a_cookie_can_be_asked_for_alone_and_a_malformed_one_is_an_error() {
 }
 
 #[test]
-fn a_member_that_cannot_open_the_key_sends_validators_to_another_until_it_can() {
+fn member_answers_servfail_until_it_can_decrypt_the_key() {
     let mut server = Server::new();
     let right = server.keys.cluster.replace(ClusterKey::random());
     assert_eq!(server.ask("www.", A).metadata.response_code, ResponseCode::ServFail);

@@ -1,4 +1,4 @@
-//! What the cells of a table say, as vendors write them and as spreadsheets save them again.
+//! Parses the cells of a table, as vendors write them and as spreadsheets save them again.
 
 use portolan_dns::RecordType;
 use portolan_rdata::narrow;
@@ -6,7 +6,7 @@ use portolan_types::{Message, message};
 
 use crate::tables::Cell;
 
-/// With these, a cell is a formula or a number to a spreadsheet.
+/// Whether a spreadsheet would take this text for a formula or a number, judging by its first character.
 fn needs_guard(text: &str) -> bool {
     text.starts_with(|it: char| {
         "=+-@'＝＋－＠".contains(it) || it.is_ascii_digit() || it.is_whitespace()
@@ -21,14 +21,14 @@ pub(super) fn guarded(text: &str) -> String {
     }
 }
 
-/// The text without such an apostrophe, or without the `="…"` by which other programs guard it.
+/// The text without the leading apostrophe, or the `="…"`, that keeps a spreadsheet from converting it.
 pub(super) fn unguarded(text: &str) -> &str {
     let as_formula = || text.strip_prefix("=\"")?.strip_suffix('"');
     let guarded = text.strip_prefix('\'').filter(|rest| needs_guard(rest));
     guarded.or_else(as_formula).unwrap_or(text)
 }
 
-/// Refuses a name or a value that is probably not what was typed: `1.10` becomes 1.1, and `1-2` a date.
+/// Refuses a name or a value that a spreadsheet has probably converted: `1.10` becomes 1.1, and `1-2` a date.
 pub(super) fn check_unconverted(cell: &Cell) -> Result<(), Message> {
     let text = cell.text.as_str();
     if text.contains(char::REPLACEMENT_CHARACTER) {
@@ -37,7 +37,8 @@ pub(super) fn check_unconverted(cell: &Cell) -> Result<(), Message> {
             "has a character that is neither UTF-8 nor GBK"
         ));
     }
-    // A date is stored as its days since 1900, and a number keeps 15 digits.
+    // Trust a numeric cell only outside of the range in which dates are stored (as days since 1900), and within the 15
+    // digits that a spreadsheet keeps.
     let is_exact = matches!(text.parse::<u64>(), Ok(..30_000 | 60_000..1_000_000_000_000_000));
     let is_scientific = text.contains("E+") && text.parse::<f64>().is_ok();
     let is_date = text.replace(|it: char| it.is_ascii_digit(), "") == "月日";
@@ -52,17 +53,18 @@ pub(super) fn check_unconverted(cell: &Cell) -> Result<(), Message> {
     }
 }
 
-/// `A`, also as the consoles show it: `A记录`.
+/// Parses a record type such as `A`, also as the vendors' consoles show it: `A记录`.
 pub(super) fn record_type(text: &str) -> Result<RecordType, Message> {
     Ok(RecordType::parse(text.trim_end_matches("记录").trim_end())?)
 }
 
-/// Recorded are `显性URL`, `隐性URL`, `REDIRECT_URL` and `FORWARD_URL`. No type of DNS has these letters.
+/// Whether a type is a vendor's URL forwarding. The recorded names are `显性URL`, `隐性URL`, `REDIRECT_URL` and
+/// `FORWARD_URL`; no real DNS type contains `URL`.
 pub(super) fn is_forwarding(rtype: &str) -> bool {
     rtype.to_ascii_uppercase().contains("URL")
 }
 
-/// A status, or an answer. Recorded are `正常`, `启用` and `暂停`; the others are guessed.
+/// Parses a status or a yes/no cell. `正常`, `启用` and `暂停` are recorded from real exports; the other words are guessed.
 pub(super) fn is_on(text: &str) -> Result<bool, Message> {
     const ON: &str =
         "正常 启用 已启用 开启 已开启 啟用 是 enable enabled normal active on yes true 1";
@@ -77,13 +79,15 @@ pub(super) fn is_on(text: &str) -> Result<bool, Message> {
     }
 }
 
-/// `6.00E+02`. Usual values from 100,000 on have lost digits in this form: a week becomes `6.05E+05`.
+/// Parses scientific notation such as `6.00E+02`. Values from 100,000 on are refused, because they have usually lost
+/// digits: a week becomes `6.05E+05`.
 fn scientific(text: &str) -> Option<u32> {
     let number: f64 = text.contains("E+").then(|| text.replace(',', ".").parse().ok())??;
     (number.fract() == 0.0 && (0.0..1e5).contains(&number)).then_some(number as u32)
 }
 
-/// Also `600.0`, `600,00` and `86,400`. `3.000` is refused: it is 3 in one country and 3000 in another.
+/// Parses a whole number, also written as `600.0`, `600,00` or `86,400`. `3.000` is refused: it is 3 in one country and
+/// 3000 in another.
 pub(crate) fn whole_number(text: &str) -> Result<u32, Message> {
     let narrow = narrow(text);
     if let Some(number) = scientific(&narrow) {

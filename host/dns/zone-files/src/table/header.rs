@@ -1,4 +1,4 @@
-//! The header of a table, which says which column has what.
+//! The header of a table, which gives the meaning of each column.
 //!
 //! These headers are recorded, from exports that users have published and from programs that read them:
 //!
@@ -8,7 +8,7 @@
 //! DNSPod, English  Type,Host,Split Zone,Value,MX,TTL,Remarks
 //! ```
 //!
-//! The other names are guessed from the words of the vendors' consoles.
+//! The column names that are not in these recorded headers are guessed from the wording of the vendors' consoles.
 
 use portolan_types::{Message, message};
 
@@ -21,10 +21,10 @@ pub(crate) fn no_header() -> Message {
     )
 }
 
-/// The header of a text is looked for in so many lines.
+/// How many lines at the start of a text are searched for the header.
 const FIRST_LINES: usize = 50;
 
-/// What a column has.
+/// The meaning of a table's column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Column {
     Name,
@@ -35,7 +35,7 @@ pub(super) enum Column {
     Priority,
     Weight,
     Status,
-    /// The zone, in a table of several. Without a column of names, it has the names.
+    /// The zone, in a table of several zones. If the table has no name column, this column holds the record names.
     Domain,
     SetId,
     Adopt,
@@ -64,15 +64,15 @@ const NAMES: [(Column, &str); 12] = [
     (Column::Remark, "remark remarks 备注 備註"),
 ];
 
-/// What Alibaba calls the column of lines.
+/// The names that Alibaba's exports use for the column of lines.
 const ALIBABAS_LINE: &str = "解析线路 解析请求来源 请求来源 解析線路 ispline line/isp requestsource dnsrequestsource querysource resolutionline";
 
-/// Whose table it is, which decides what its lines are called.
+/// Which vendor a table comes from, which decides how its lines are named.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Dialect {
     Portolan,
     Alibaba,
-    /// DNSPod's, or a person's.
+    /// A table from DNSPod, or one that a person wrote.
     Other,
 }
 
@@ -80,15 +80,17 @@ pub(super) enum Dialect {
 #[derive(Debug)]
 pub(super) struct Header<'a> {
     pub(super) row: &'a Row,
-    /// What each cell of the row names, if anything that is imported.
+    /// The meaning of each cell in the header row; `None` for a column that is not imported.
     pub(super) columns: Vec<Option<Column>>,
     pub(super) dialect: Dialect,
 }
 
 impl<'a> Header<'a> {
-    /// None unless the row names three columns, the type or the value among them.
+    /// Recognises a row as a header. `None` unless it names at least three known columns, including the type or the
+    /// value.
     pub(super) fn of(row: &'a Row) -> Option<Self> {
-        // Every row is asked. A record shows by its TTL, which is quicker than looking up all names.
+        // Reject a row with a number, such as a record's TTL, first. This runs for every row, and is quicker than
+        // looking up all column names.
         let is_number = |text: &str| text.parse::<u32>().is_ok();
         if row.cells.iter().any(|cell| is_number(&cell.text)) {
             return None;
@@ -123,7 +125,7 @@ impl<'a> Header<'a> {
         self.index(column).is_some()
     }
 
-    /// Why no record can be read with it.
+    /// Why the header cannot be used: a required column is missing, or two columns mean the same.
     pub(super) fn flaw(&self) -> Option<Message> {
         for (column, name) in [
             (Column::Name, message!("import-name", "`name` (主机记录)")),
@@ -148,18 +150,18 @@ impl<'a> Header<'a> {
     }
 }
 
-/// A header's cell without what varies: case, spaces, a mark for "required", and an explanation in brackets.
+/// Normalizes a header cell: removes case, spaces, a mark for "required", and an explanation in brackets.
 fn plain(name: &str) -> String {
     let name = name.split(['(', '（', '[', '\n']).next().unwrap_or_default();
     let kept = name.chars().filter(|it| it.is_alphanumeric() || *it == '/');
     kept.flat_map(char::to_lowercase).collect()
 }
 
-/// The cells of a text; none if it has no header, with any delimiter.
+/// Splits a delimited text into cells. `None` if no delimiter gives a recognisable header.
 pub(crate) fn delimited_sheet(text: &str) -> Option<Result<Sheet, TableError>> {
     let mut lines = text.split('\n').take(FIRST_LINES).enumerate();
     let (index, delimiter, header) = lines.find_map(|(index, line)| {
-        // A zone file may name its columns in a comment.
+        // Do not take a zone file's comment for a header, even if it names columns.
         let is_comment =
             line.trim_start_matches(';').starts_with([' ', '\t']) && line.starts_with(';');
         let delimiters: &[u8] = match (is_comment, line.starts_with(';')) {
@@ -177,7 +179,7 @@ pub(crate) fn delimited_sheet(text: &str) -> Option<Result<Sheet, TableError>> {
     if delimiter != b'|' || next.matches('|').count() >= 2 && !next.contains('\t') {
         return Some(read_delimited(text, delimiter));
     }
-    // DNSPod has bars only in its header, and tabs or spaces in its rows.
+    // DNSPod separates only its header with `|`, and its rows with tabs or spaces.
     let sheet = read_delimited(text, if next.contains('\t') { b'\t' } else { b' ' });
     Some(sheet.map(|mut sheet| {
         if let Some(row) = sheet.rows.iter_mut().find(|row| row.number == index + 1) {
@@ -187,7 +189,7 @@ pub(crate) fn delimited_sheet(text: &str) -> Option<Result<Sheet, TableError>> {
     }))
 }
 
-/// Whether a text that is no zone file was meant to be a table.
+/// Whether a text that does not parse as a zone file was probably meant to be a table.
 pub(crate) fn resembles_table(text: &str) -> bool {
     let is_row = |line: &str| {
         let first = line.split_whitespace().next().unwrap_or_default();

@@ -1,7 +1,8 @@
-//! What vendors call lines in their tables.
+//! Maps the names that vendors use for lines in their tables to line codes.
 //!
-//! Recorded are the Chinese names of the common lines, DNSPod's `广东电信`, and the form of Alibaba's `中国地区_西北` and
-//! `亚洲_日本`. Guessed from those are `中国电信_广东`, most countries, and the English names but `Default`.
+//! These names are recorded from real exports: the Chinese names of the common lines, DNSPod's `广东电信`, and the form of
+//! Alibaba's `中国地区_西北` and `亚洲_日本`. These are guessed from them: `中国电信_广东`, most countries, and all English names
+//! except `Default`.
 
 use portolan_dns::{InvalidValue, LineCode};
 
@@ -37,7 +38,8 @@ const COUNTRIES: &str = "
     US=美国,UnitedStates,USA UZ=乌兹别克斯坦,Uzbekistan VE=委内瑞拉,Venezuela VN=越南,Vietnam
     ZA=南非,SouthAfrica";
 
-/// These count only after their continent. By itself, such a name is DNSPod's own code, and must stay that.
+/// The countries whose names are recognised only after their continent. By itself, such a name is DNSPod's own line
+/// code, and must not be translated.
 const SMALLER_COUNTRIES: &str = "
     AD=安道尔 AF=阿富汗 AG=安提瓜和巴布达 AL=阿尔巴尼亚 AM=亚美尼亚 AO=安哥拉 AZ=阿塞拜疆 BA=波黑
     BB=巴巴多斯 BD=孟加拉,孟加拉国 BF=布基纳法索 BH=巴林 BI=布隆迪 BJ=贝宁 BM=百慕大 BN=文莱 BO=玻利维亚
@@ -54,14 +56,16 @@ const SMALLER_COUNTRIES: &str = "
     TM=土库曼斯坦 TN=突尼斯 TO=汤加 TT=特立尼达和多巴哥 TZ=坦桑尼亚 UG=乌干达 UY=乌拉圭 VA=梵蒂冈
     VU=瓦努阿图 WS=萨摩亚 YE=也门 ZM=赞比亚 ZW=津巴布韦";
 
-/// The provinces that a vendor spells in a way of its own.
+/// The provinces that a vendor spells in its own way.
 const PROVINCES: &str = "nm=内蒙,neimenggu,InnerMongolia xz=xizang";
 
-/// Alibaba's codes for the lines that only it has. DNSPod's go by their names.
+/// Alibaba's codes for the lines that only Alibaba has. DNSPod's own lines need no list, because their names are their
+/// codes.
 const ALIBABAS_LINES: &str = "
     search=搜索引擎,SearchEngine baidu=百度,baidu google=谷歌,google biying=必应,bing sougou=搜狗,sogou qihu=奇虎
     youdao=有道,youdao yahoo=雅虎,yahoo drpeng=鹏博士,中国鹏博士 btvn=广电网,中国广电网 cstnet=科技网 aliyun=阿里云";
-/// The two halves of its codes for parts of China, such as `cn_region_xibei`.
+/// The network part of Alibaba's codes for parts of China, such as `region` in `cn_region_xibei`. The next list has the
+/// region part.
 const ALIBABAS_NETWORKS: &str = "region=country-CN telecom=CT unicom=CU mobile=CMCC edu=CNEdu";
 const ALIBABAS_REGIONS: &str = "
     dongbei=东北 huabei=华北 huadong=华东 huanan=华南 huazhong=华中 xibei=西北 xinan=西南
@@ -70,8 +74,8 @@ const ALIBABAS_REGIONS: &str = "
     neimenggu=内蒙古 ningxia=宁夏 qinghai=青海 shaanxi=陕西 shandong=山东 shanghai=上海 shanxi=山西 sichuan=四川
     tianjin=天津 xinjiang=新疆 xizang=西藏 yunnan=云南 zhejiang=浙江";
 
-/// The line that a table means. A name that is not known here is taken for a provider's own code, and the server
-/// refuses it unless a provider of the zone lists it.
+/// The line code for a line's name in a table. An unknown name is taken as a provider's own code, which the server
+/// refuses unless a provider of the zone lists it.
 pub(super) fn line_named(text: &str, dialect: Dialect) -> Result<LineCode, InvalidValue> {
     let name = text.replace(char::is_whitespace, "");
     let known = (dialect != Dialect::Portolan).then(|| known(&name, dialect));
@@ -97,13 +101,13 @@ fn known(name: &str, dialect: Dialect) -> Option<LineCode> {
     let halves = name.char_indices().map(|(at, _)| name.split_at(at));
     halves.take(32).find_map(|(one, other)| {
         let of_isp = |isp, province| of_province(find(LINES, isp)?, province);
-        // Two letters are too few to be sure of.
+        // Do not split off a part of only two letters, which could match a code by chance.
         (one.len() > 2 && other.len() > 2)
             .then(|| of_isp(other, one).or_else(|| of_isp(one, other)))?
     })
 }
 
-/// The line called `narrow` within the one with the code `wide`.
+/// The line named `narrow` within the line that has the code `wide`, such as a province within an ISP.
 fn part_of(wide: &str, narrow: &str, is_alibabas: bool) -> Option<LineCode> {
     let nested = if wide == "OverSea" || wide.starts_with("continent-") {
         let continent = find(LINES, narrow).filter(|it| it.starts_with("continent-"));
@@ -126,7 +130,7 @@ fn of_province(isp: &str, province: &str) -> Option<LineCode> {
     LineCode::of_province(isp, find(PROVINCES, province).unwrap_or(province))
 }
 
-/// The code that has this name in a list.
+/// Looks up a name in a list of `CODE=NAME,NAME` entries, and returns its code.
 fn find(list: &'static str, name: &str) -> Option<&'static str> {
     list.split_ascii_whitespace().find_map(|entry| {
         let (code, names) = entry.split_once('=')?;

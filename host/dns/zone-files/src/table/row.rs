@@ -17,7 +17,7 @@ use crate::note::{Place, RepeatedNotes};
 use crate::read::ReadOptions;
 use crate::tables::{Row, column_letters};
 
-/// What both vendors give a record without a TTL, in seconds.
+/// The TTL that Alibaba and DNSPod give a record without one, in seconds.
 const VENDORS_TTL: i64 = 600;
 
 /// One value of a record set.
@@ -28,22 +28,22 @@ pub(super) struct RowRecord {
     pub(super) adopt: bool,
     pub(super) attributes: Attributes,
     pub(super) was_cname: bool,
-    /// Whether it is from an export of Portolan, in which everything is meant as it is written.
+    /// Whether the row is from an export of Portolan, and so is taken exactly as written.
     pub(super) is_exact: bool,
     pub(super) place: Place,
 }
 
 /// What a row stands for.
 pub(super) enum RowMeaning {
-    /// One for each line in the cell of its value.
+    /// DNS records: one for each line of text in the row's value cell.
     Records(Vec<RowRecord>),
-    /// A redirection of browsers, which the vendor's web servers make.
+    /// URL forwarding, which the vendor's web servers perform. It is not a DNS record.
     Forwarding(DomainName),
-    /// The SOA or the name servers of the zone.
+    /// The zone's SOA or NS record, which the provider manages.
     ProvidersOwn(RecordType),
 }
 
-/// A row under its header.
+/// Reads one row of a table, using the table's header.
 pub(super) struct RowReader<'a> {
     pub(super) header: &'a Header<'a>,
     pub(super) row: &'a Row,
@@ -60,7 +60,7 @@ impl RowReader<'_> {
             .transpose()
     }
 
-    /// What a row that cannot be imported may be about.
+    /// The name and type of a row that cannot be imported, as far as they can be read.
     pub(super) fn doubt(&self) -> Doubt {
         let rtype = self.required(Column::Type, cells::record_type);
         (self.name().ok(), rtype.ok())
@@ -76,7 +76,8 @@ impl RowReader<'_> {
             return Err(self.place.note_in(&column_letters(self.row.cells.len() - 1), reason));
         }
         let name = self.name()?;
-        // To a vendor, it would be `www.example.com.example.com`.
+        // Note a name that ends in the zone's name. The import takes it as absolute, while a vendor would read it as
+        // `www.example.com.example.com`.
         if self.text(Column::Name).ends_with(&format!(".{zone}")) {
             notes.add(
                 self.place,
@@ -120,7 +121,7 @@ impl RowReader<'_> {
         };
         let enabled = self.optional(Column::Status, cells::is_on)?.unwrap_or(true);
         let weight = self.optional(Column::Weight, cells::whole_number)?;
-        // DNSPod gives the weight 0 to the types that have none.
+        // Ignore the weight 0 for types that have no weights, because DNSPod writes it for them.
         let has_weights =
             is_exact || was_cname || matches!(spec.rtype.as_str(), "A" | "AAAA" | "CNAME");
         let weight = weight.filter(|weight| has_weights || *weight > 0);
@@ -163,7 +164,7 @@ impl RowReader<'_> {
 
     fn name(&self) -> Result<DomainName, ImportNote> {
         self.refuse_converted(Column::Name)?;
-        // An empty cell is not taken for the zone's own name: it may be merged with the one above it.
+        // An empty name cell is an error, not the zone's apex: it may be merged with the cell above it.
         let name = self.text(Column::Name).replace('＠', "@").replace('＊', "*");
         self.within(Column::Name, DomainName::in_zone(&name, self.options.zone))
     }
@@ -185,7 +186,7 @@ impl RowReader<'_> {
         self.within(Column::Ttl, Ttl::new(seconds.unwrap_or(VENDORS_TTL)))
     }
 
-    /// The values as a zone file has them: with the priority of their column in front.
+    /// The row's values in zone file form, with the number from the priority column in front where the type needs one.
     fn contents(&self, rtype: &RecordType) -> Result<Vec<String>, ImportNote> {
         self.refuse_converted(Column::Value)?;
         let text = self.text(Column::Value);
@@ -217,7 +218,8 @@ impl RowReader<'_> {
                     );
                     return self.within(Column::Priority, Err(reason));
                 }
-                // DNSPod has 0 where the column does not count.
+                // The priority column conflicts with the value only if it is not 0, which DNSPod writes where the
+                // column does not apply.
                 (Some(written), Some(priority)) if priority != 0 && priority != written => {
                     let reason = message!(
                         "import-is-and-value-has-priority",
@@ -236,7 +238,7 @@ impl RowReader<'_> {
         self.within(column, cell.map_or(Ok(()), cells::check_unconverted))
     }
 
-    /// Empty if the table has no such column.
+    /// The text of this row's cell in a column; empty if the table has no such column.
     fn text(&self, column: Column) -> &str {
         let cell = self.header.index(column).and_then(|it| self.row.cells.get(it));
         cell.map_or("", |cell| cells::unguarded(&cell.text))
@@ -263,7 +265,7 @@ impl RowReader<'_> {
         self.within(column, found.ok_or(message!("check-is-empty", "is empty")))
     }
 
-    /// Gives an error its row and its column.
+    /// Attaches the row and the column to an error.
     fn within<T>(
         &self,
         column: Column,

@@ -1,7 +1,7 @@
 //! Joins the records of a table into record sets.
 //!
-//! A vendor keeps single records, and lets paused ones stand beside any others. A record set has rules that hold for
-//! its paused values, too. Where the two disagree, what is served wins.
+//! A vendor stores single records, and lets paused ones stand beside any others. The rules of a record set also apply
+//! to its paused values. Where a paused record conflicts with a served one, the served one wins.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,13 +30,13 @@ pub(super) fn join_records(records: Vec<RowRecord>, file: &mut FileRecords) {
             file.left_out.extend(records.iter().map(|it| it.place.note(&reason)));
             continue;
         }
-        // Of equal values, the one that is served comes first.
+        // Sort the enabled records first, so that the enabled one of two equal values is kept.
         records.sort_by_key(|it| !it.value.enabled);
         leave_out_repeated(&mut records, file);
         if !records.iter().any(|it| it.is_exact) {
             settle_weights(&key, &mut records, file, &mut notes);
         }
-        // The TTL of a paused record is served to nobody.
+        // Paused records get the TTL of the served ones, because their own TTL reaches no client.
         let served = records.first().filter(|it| it.value.enabled).map(|it| it.ttl);
         for record in records {
             let ttl = served.filter(|_| !record.value.enabled).unwrap_or(record.ttl);
@@ -61,7 +61,8 @@ pub(super) fn join_records(records: Vec<RowRecord>, file: &mut FileRecords) {
     file.notes.extend(notes.into_notes());
 }
 
-/// Whether a set is wholly paused, and cannot stand beside another one. Of two paused sets, the CNAME gives way.
+/// Whether a fully paused set must be left out because it conflicts with another set. If both are paused, the CNAME is
+/// left out.
 fn is_displaced(key: &RecordKey, sets: &BTreeMap<RecordKey, Vec<RowRecord>>) -> bool {
     let is_served = |records: &[RowRecord]| records.iter().any(|it| it.value.enabled);
     let mut rivals = at_name(sets, &key.name).filter(|(other, _)| cannot_coexist(key, other));
@@ -92,7 +93,8 @@ fn leave_out_repeated(records: &mut Vec<RowRecord>, file: &mut FileRecords) {
     });
 }
 
-/// Vendors show the weight 1 where none is set, and answer with several CNAMEs in turn.
+/// Normalizes the weights of a set from a vendor's table. Vendors show the weight 1 where none is set, so weights that
+/// are all 1 are dropped. Several CNAMEs, which vendors serve in turn, get the weight 1 each.
 fn settle_weights(
     key: &RecordKey,
     records: &mut Vec<RowRecord>,

@@ -15,10 +15,11 @@ use crate::note::{Place, RepeatedNotes};
 use crate::read::ReadOptions;
 use crate::tables::{Row, Sheet, column_letters};
 
-/// Excel cuts the name of a sheet after so many characters.
+/// Excel truncates the name of a sheet to this many characters.
 const LONGEST_SHEET_NAME: usize = 31;
 
-/// Fails if there is no header that will do, or if all records are those of other zones.
+/// Reads the zone's records from all sheets. Fails if no sheet has a usable header, or if all records belong to other
+/// zones.
 pub(crate) fn read_sheets(
     sheets: &[Sheet],
     options: ReadOptions<'_>,
@@ -98,7 +99,8 @@ impl Reader<'_> {
             let mut filled = row.cells.iter().filter(|it| !it.text.is_empty());
             let only = filled.next().filter(|_| filled.next().is_none());
             let only = only.map(|cell| cell.text.as_str());
-            // One word may be a record that has lost its other cells.
+            // A row with a single plain word is not taken as a title, because it may be a record that has lost its
+            // other cells.
             let is_prose = |text: &str| !text.is_ascii() || text.contains([' ', '#', ':']);
             let is_text = only.is_some_and(|text| is_above_header || is_prose(text));
             match &header {
@@ -119,7 +121,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// `owner` is the zone that the sheet or a title names.
+    /// Reads one row below a header. `owner` is the zone that the sheet's name or a title row names.
     fn row(&mut self, header: &Header<'_>, row: &Row, place: Place, owner: Option<&ZoneName>) {
         let reader = RowReader { header, row, place: &place, options: self.options };
         let owner = match reader.zone() {
@@ -162,7 +164,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Lists times and whatever else a record has that a desired record has not.
+    /// Reports the cells in columns that the import does not use, such as modification times.
     fn unused_cells(&mut self, header: &Header<'_>, row: &Row, place: &Place) {
         for (index, (cell, column)) in row.cells.iter().zip(&header.columns).enumerate() {
             if column.is_none() && !matches!(cell.text.as_str(), "" | "-") {
@@ -177,12 +179,13 @@ impl Reader<'_> {
     }
 }
 
-/// The zone after which a sheet is named. It is recorded that Alibaba names its sheets so.
+/// The zone that a sheet is named after. Recorded exports of Alibaba name their sheets that way.
 fn zone_of_sheet(name: &str, zone: &ZoneName) -> Option<ZoneName> {
     if name.len() == LONGEST_SHEET_NAME && zone.as_str().starts_with(name) {
         return Some(zone.clone());
     }
-    // A program that converts a file names the sheet after it: `example.com_1700000000`, `example.com.csv`.
+    // Allow a suffix, because a program that converts a file names the sheet after the file: `example.com_1700000000`,
+    // `example.com.csv`.
     let word = name.split(['_', ' ', '(', '（']).next()?;
     match word.strip_prefix(zone.as_str()) {
         Some(rest) if rest.starts_with('-') || !rest.is_ascii() => Some(zone.clone()),
@@ -202,7 +205,8 @@ fn zone_of_title(title: &str) -> Option<ZoneName> {
     }
 }
 
-/// A word, if it is a domain with a top-level domain of letters, and perhaps the extension of a file after it.
+/// Parses a word as a zone name, ignoring a file extension after it. `None` unless it has a top-level domain of
+/// letters.
 fn zone_in(word: &str) -> Option<ZoneName> {
     let extensions = [".csv", ".xlsx", ".xls", ".txt"];
     let bare = extensions.iter().find_map(|it| word.strip_suffix(it));

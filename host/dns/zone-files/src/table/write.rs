@@ -12,13 +12,15 @@ use crate::tables::write_csv;
 const HEADER: [&str; 9] =
     ["name", "type", "line", "value", "ttl", "weight", "status", "set_id", "adopt"];
 
-/// CSV with a row for each value. No cell is a formula: an apostrophe stands before what could be one.
+/// Writes a zone as CSV with one row for each value. A cell that a spreadsheet could take for a formula gets a leading
+/// apostrophe.
 pub fn write_table(zone: &ZoneName, sets: &ZoneSets) -> String {
     let rows = sets.iter().flat_map(|(key, set)| {
         set.values.iter().map(move |value| {
             let rtype = key.rtype.as_str();
             let content = with_dots(rtype, &value.content);
-            // An address, or the `10 mail.example.com.` of an MX, stays a text by itself.
+            // An address, or an MX value such as `10 mail.example.com.`, needs no apostrophe: a spreadsheet keeps it as
+            // text.
             let is_text = is_known(rtype) && content.starts_with(|it: char| it.is_ascii_digit());
             [
                 guarded(&relative(&key.name, zone)),
@@ -36,7 +38,8 @@ pub fn write_table(zone: &ZoneName, sets: &ZoneSets) -> String {
     write_csv(once(HEADER.map(String::from)).chain(rows))
 }
 
-/// The name within its zone, unless that would read as another one: `a.example.com.example.com`.
+/// A name relative to its zone. It stays absolute if the relative form would be misread, as for
+/// `a.example.com.example.com`.
 fn relative(name: &DomainName, zone: &ZoneName) -> String {
     let short = name.as_str().strip_suffix(&format!(".{zone}")).unwrap_or("@");
     match DomainName::in_zone(short, zone).as_ref() == Ok(name) {

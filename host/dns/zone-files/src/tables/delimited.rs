@@ -8,10 +8,10 @@ use csv::{ReaderBuilder, StringRecord, Terminator, WriterBuilder};
 use crate::tables::TableError;
 use crate::tables::sheet::{Collector, Sheet};
 
-/// The library keeps eight bytes for each cell of a row, also for an empty one.
+/// The length limit of a CSV row, in MiB. The CSV library takes eight bytes for each cell of a row, even an empty one.
 pub(crate) const MAX_ROW_MIB: usize = 1;
 
-/// A text that ends with an error once more than `left` bytes are read.
+/// A reader that fails once more than `left` bytes are read from it.
 struct Rationed<'a> {
     text: &'a [u8],
     left: &'a Cell<usize>,
@@ -29,7 +29,7 @@ impl Read for Rationed<'_> {
 /// Reads a text whose lines end in line feeds. With the delimiter space, several spaces count as one.
 ///
 /// # Errors
-/// A limit is passed, or a quotation mark is not closed.
+/// If a limit is exceeded, or a quotation mark is not closed.
 pub fn read_delimited(text: &str, delimiter: u8) -> Result<Sheet, TableError> {
     let left = Cell::new(MAX_ROW_MIB << 20);
     let mut reader = ReaderBuilder::new()
@@ -46,7 +46,7 @@ pub fn read_delimited(text: &str, delimiter: u8) -> Result<Sheet, TableError> {
             _ => TableError::RowTooLong(line),
         }
     };
-    // Nothing else can fail: the text is UTF-8 and in memory.
+    // The only possible error is an overlong row, because the text is valid UTF-8 and in memory.
     while reader.read_record(&mut record).map_err(|_| overlong(start, line))? {
         left.set(MAX_ROW_MIB << 20);
         let end = reader.position().byte() as usize;
@@ -60,7 +60,8 @@ pub fn read_delimited(text: &str, delimiter: u8) -> Result<Sheet, TableError> {
         } else if written.contains('\n') || written.matches('"').count() % 2 == 1 {
             return Err(TableError::OpenQuote(number));
         } else {
-            // A program that joins cells without quoting them has kept the marks of `"a" "b"` as a part of the text.
+            // Split the row as it is written. A program that does not quote cells has left the quotation marks of
+            // `"a" "b"` as a part of the text.
             Box::new(written.split(char::from(delimiter)))
         };
         let cells = cells.filter(|cell| delimiter != b' ' || !cell.is_empty());
@@ -71,15 +72,15 @@ pub fn read_delimited(text: &str, delimiter: u8) -> Result<Sheet, TableError> {
     Ok(sheet)
 }
 
-/// Whether each cell that begins with a quotation mark also ends with one. The library takes any text, and drops marks
-/// or joins rows where that is not so.
+/// Whether each cell that begins with a quotation mark also ends with one. The CSV library accepts any text, and
+/// otherwise silently drops quotation marks or joins rows.
 fn is_well_quoted(row: &str, delimiter: u8) -> bool {
     #[derive(Clone, Copy, PartialEq)]
     enum Within {
         Nothing,
         Plain,
         Quotes,
-        /// After a mark that closes the cell, unless another one follows.
+        /// Just after a quotation mark that closes the cell, unless a second one follows as an escape.
         Closed,
     }
     let mut within = Within::Nothing;
@@ -100,7 +101,7 @@ pub fn write_csv<const N: usize>(rows: impl IntoIterator<Item = [String; N]>) ->
     let mut writer =
         WriterBuilder::new().terminator(Terminator::CRLF).from_writer(Vec::from("\u{feff}"));
     for row in rows {
-        // Nothing can fail: it writes to memory, and all rows have one length.
+        // This cannot fail: the writer writes to memory, and all rows have the same length.
         let _ = writer.write_record(row);
     }
     String::from_utf8(writer.into_inner().unwrap_or_default()).unwrap_or_default()

@@ -9,8 +9,8 @@ use zip::{CompressionMethod, ZipArchive, ZipWriter};
 
 const RELATIONS: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
 
-/// An xlsx with these sheets, each a name and lines of cells between commas. As in a spreadsheet, what reads as a
-/// number becomes one. A sheet whose name begins with `~` is hidden.
+/// Builds an xlsx with these sheets, each given as a name and lines of comma-separated cells. As in a spreadsheet, a
+/// cell that parses as a number is stored as one. A sheet whose name begins with `~` is hidden.
 pub fn xlsx(sheets: &[(&str, &str)]) -> Vec<u8> {
     let mut archive = ZipWriter::new(Cursor::new(Vec::new()));
     let mut add = |name: &str, root: &str, content: &str| {

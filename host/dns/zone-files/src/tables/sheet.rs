@@ -2,7 +2,7 @@
 
 use crate::tables::TableError;
 
-/// In all sheets together.
+/// The maximum number of rows in all sheets together.
 pub(crate) const MAX_ROWS: usize = 250_000;
 pub(crate) const MAX_COLUMNS: usize = 32;
 pub(crate) const MAX_TEXT_MIB: usize = 64;
@@ -10,29 +10,29 @@ pub(crate) const MAX_TEXT_MIB: usize = 64;
 /// A sheet of a workbook, or all of a CSV.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sheet {
-    /// Empty for a CSV.
+    /// The sheet's name; empty for a CSV.
     pub name: String,
-    /// Whether a spreadsheet does not show it.
+    /// Whether the sheet is hidden in the workbook.
     pub is_hidden: bool,
-    /// Those that have a cell with more than white space.
+    /// The rows that are not blank.
     pub rows: Vec<Row>,
 }
 
 /// A row of a sheet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
-    /// From 1. In a CSV, it is the line of the file on which the row begins.
+    /// The row's number, from 1. In a CSV, it is the line of the file on which the row begins.
     pub number: usize,
-    /// From the column A to the last one that is not empty.
+    /// The cells from column A to the last one that is not empty.
     pub cells: Vec<Cell>,
 }
 
 /// A cell of a row.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cell {
-    /// Without white space around it.
+    /// The cell's text, without surrounding white space.
     pub text: String,
-    /// Whether a workbook stores it as a number or a date, which may differ from what was typed.
+    /// Whether a workbook stores the cell as a number or a date, so that its text may differ from what was typed.
     pub is_number: bool,
 }
 
@@ -51,7 +51,7 @@ pub(crate) struct Collector {
 }
 
 impl Collector {
-    /// Cells come row by row. `column` counts from 0.
+    /// Adds a cell to a sheet. Cells must be added row by row. `column` counts from 0.
     pub(crate) fn add(
         &mut self,
         sheet: &mut Sheet,
@@ -63,7 +63,7 @@ impl Collector {
         if self.text_bytes > MAX_TEXT_MIB << 20 {
             return Err(TableError::TooMuchText);
         }
-        // What is copied from a web page can have spaces of no width around it.
+        // Also trim zero-width characters, which text copied from a web page can have around it.
         let text = text.trim_matches(|it: char| {
             it.is_whitespace() || matches!(it, '\u{200b}'..='\u{200f}' | '\u{feff}')
         });

@@ -5,7 +5,7 @@ use crate::tables::sheet::{Collector, MAX_ROWS};
 use crate::tables::workbook::{LimitedReader, unpack};
 use crate::tables::{Sheet, TableError, WorkbookFormat, column_letters, read_delimited, write_csv};
 
-/// `3: a|b` for each row, with `#` before numbers.
+/// Renders each row as `3: a|b`, with `#` before numeric cells.
 fn listed(sheet: &Sheet) -> Vec<String> {
     let rows = sheet.rows.iter().map(|row| {
         let cells = row.cells.iter();
@@ -35,7 +35,7 @@ fn an_open_quotation_mark_swallows_no_rows() {
 }
 
 #[test]
-fn excel_is_told_the_encoding() {
+fn csv_begins_with_a_byte_order_mark_for_excel() {
     let rows = [["电信", "a,\"b"].map(String::from)];
     assert_eq!(write_csv(rows), "\u{feff}电信,\"a,\"\"b\"\r\n");
     assert_eq!([0, 25, 26].map(column_letters), ["A", "Z", "AA"]);

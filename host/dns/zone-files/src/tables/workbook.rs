@@ -12,13 +12,13 @@ use crate::tables::TableError;
 use crate::tables::sheet::{Collector, MAX_COLUMNS, MAX_ROWS, Sheet};
 
 pub(crate) const MAX_SHEETS: usize = 256;
-/// 100,000 rows of ten cells take about half of it.
+/// The size limit of an unpacked workbook, in MiB. 100,000 rows of ten cells take about half of it.
 pub(crate) const MAX_UNPACKED_MIB: u64 = 128;
 
-/// An element, how many there may be, and what they are.
+/// A limit on an XML element of a workbook: its tag, the maximum count, and its name for messages.
 type Limit = (&'static str, usize, fn() -> Message);
 
-/// The elements that the library keeps in memory before the first cell.
+/// The limits on the XML elements that the workbook library loads into memory before it reads the first cell.
 const COLLECTED: [Limit; 4] = [
     ("si", 2_000_000, || message!("import-shared-strings", "shared strings")),
     ("Relationship", 250_000, || message!("import-links", "links")),
@@ -31,13 +31,13 @@ const COLLECTED: [Limit; 4] = [
 pub enum WorkbookFormat {
     /// Office Open XML.
     Xlsx,
-    /// Excel 97 to 2003. The library expands all of its cells before a limit can apply, so a made-up file can take
-    /// any amount of memory: a server must not read it.
+    /// Excel 97 to 2003. The library expands all cells before a limit can apply, so a crafted file can take any amount
+    /// of memory. A server must not read this format.
     Xls,
 }
 
 impl WorkbookFormat {
-    /// By the first bytes of a file; none if it is no workbook.
+    /// Detects the workbook format from the first bytes of a file; `None` if it is not a workbook.
     pub fn of(bytes: &[u8]) -> Option<Self> {
         match bytes {
             [b'P', b'K', 3, 4, ..] => Some(Self::Xlsx),
@@ -49,7 +49,7 @@ impl WorkbookFormat {
     /// All sheets that have cells. A formula counts as its stored result.
     ///
     /// # Errors
-    /// A limit is passed, or the file is damaged.
+    /// If a limit is exceeded, or the file is damaged.
     pub fn read(self, bytes: &[u8]) -> Result<Vec<Sheet>, TableError> {
         match self {
             Self::Xlsx => read_xlsx(bytes),
@@ -85,7 +85,7 @@ fn read_xlsx(bytes: &[u8]) -> Result<Vec<Sheet>, TableError> {
     Ok(sheets)
 }
 
-/// Counts the elements of [`COLLECTED`] before the library does.
+/// Checks the number of each element in [`COLLECTED`] against its limit, before the library loads them.
 fn check_collections(xml: &[u8]) -> Result<(), TableError> {
     let mut counts = [0; COLLECTED.len()];
     for tag in xml.split(|byte| *byte == b'<').filter(|it| !it.starts_with(b"/")) {
@@ -141,8 +141,9 @@ fn add(
     collector.add(sheet, place, &value.to_string(), is_number)
 }
 
-/// The archive's XML without compression, if it has at most `room` bytes. The sizes that an archive declares can be
-/// wrong, so they are measured. Styles are left out, because the library copies a font for each style that has it.
+/// Repacks the XML parts of an xlsx without compression, if they have at most `room` bytes. Sizes are measured, because
+/// those that an archive declares can be wrong. Styles are left out, because the library copies a font for each style
+/// that uses it.
 pub(crate) fn unpack(bytes: &[u8], mut room: u64) -> Result<Vec<u8>, TableError> {
     let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(damaged)?;
     let mut unpacked = ZipWriter::new(Cursor::new(Vec::new()));
@@ -161,7 +162,8 @@ pub(crate) fn unpack(bytes: &[u8], mut room: u64) -> Result<Vec<u8>, TableError>
     Ok(unpacked.finish().map_err(damaged)?.into_inner())
 }
 
-/// An archive that can be read about twice. All sheets of a made-up workbook can name the same large part.
+/// A reader that fails after the archive has been read about twice. This stops a crafted workbook whose sheets all
+/// refer to the same large part.
 pub(crate) struct LimitedReader<'a> {
     bytes: Cursor<&'a [u8]>,
     left: usize,

@@ -1,4 +1,4 @@
-//! The headers here are those that `table/header.rs` lists as recorded. The rows are made up.
+//! Tests of importing tables. Their headers are those that `table/header.rs` lists as recorded; their rows are made up.
 
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
@@ -54,7 +54,7 @@ fn alibabas_table_becomes_sets_and_the_rest_is_listed() {
 }
 
 #[test]
-fn it_means_the_same_however_it_is_saved() {
+fn table_imports_the_same_in_every_file_format_and_encoding() {
     let utf16 =
         |text: &str, bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
     let reversed = |row: &str| Vec::from_iter(row.split(',').rev()).join(",") + "\n";
@@ -113,7 +113,7 @@ fn only_the_records_of_the_zone_are_taken() {
 }
 
 #[test]
-fn what_is_wrong_is_told_with_its_row_and_column() {
+fn invalid_cell_is_reported_with_its_row_and_column() {
     let table = "name,type,value,ttl,status,priority
 a,A,192.0.2,60
 ,A,192.0.2.1,60
@@ -218,7 +218,7 @@ fn lines_are_found_by_the_names_of_the_vendors_and_by_guessed_ones() {
     for own in ["百度", "不丹"] {
         assert_eq!(line("线路", own), own);
     }
-    // What a plugin writes for a nested line reads as that line.
+    // Each line name in the manifests of the plugins must be imported as the nested line that it stands for.
     for manifest in [
         include_str!("../../../../../plugins/dnspod/src/manifest.json"),
         include_str!("../../../../../plugins/alidns/src/manifest.json"),
@@ -245,7 +245,7 @@ fn an_exported_table_has_no_formula() {
 }
 
 #[test]
-fn a_table_replaces_all_lines_and_what_the_server_refuses_is_a_problem() {
+fn table_replaces_all_lines_and_sets_refused_by_the_server_become_problems() {
     let existing = read("name,type,line,value\nold,A,联通,192.0.2.9").sets;
     let options = ImportOptions { replace: true, ..ImportOptions::default() };
     let file = FileImport::read(&zone(), ALIBABA.as_bytes(), &options).unwrap();

@@ -8,7 +8,7 @@ use crate::merge::merge;
 use crate::read::{ImportContext, ReadOptions, read_file};
 use crate::{DesiredSet, ZoneDiff, ZoneSets, write_table, write_zone_file as write};
 
-/// The file, and the desired sets after its import.
+/// Imports a zone file. Returns the parsed file, and the desired sets after the import.
 fn import(existing: &ZoneSets, text: &str, line: &str, replace: bool) -> (FileRecords, ZoneSets) {
     let options =
         ReadOptions { zone: &zone(), line: &LineCode::parse(line).unwrap(), with_ns: false };
@@ -22,7 +22,7 @@ fn read(text: &str) -> (FileRecords, ZoneSets) {
 }
 
 #[test]
-fn records_become_sets_and_what_is_the_providers_stays_out() {
+fn records_become_sets_and_provider_managed_records_are_left_out() {
     let (file, sets) = read(
         "$TTL 300
 @ SOA ns1 admin 1 2 3 4 5
@@ -61,7 +61,7 @@ ftp.example.com A 192.0.2.3 ; weight 3 (for now)
 }
 
 #[test]
-fn what_cannot_be_desired_is_told_with_its_line() {
+fn invalid_record_is_reported_with_its_line_number() {
     let (file, sets) = read(
         "$TTL 300
 www CNAME a.example.net.
@@ -147,7 +147,7 @@ c 86400 AWS ALIAS A lb.example.net. Z1 false
 }
 
 #[test]
-fn what_could_be_read_in_two_ways_is_a_problem() {
+fn ambiguous_entry_is_a_problem() {
     let (file, _) = read("\\052.app 60 IN A 192.0.2.1\n");
     assert!(file.problems[0].reason.contains("write `*`"));
 
@@ -204,7 +204,7 @@ fn a_set_loses_nothing_to_an_entry_that_is_skipped() {
 }
 
 #[test]
-fn other_servers_read_only_what_everybody_is_served() {
+fn export_comments_out_records_that_other_servers_must_not_serve() {
     let (_, sets) = read(
         "www 0 A 192.0.2.1 ; weight 3
 ; switched off: www 0 IN A 192.0.2.2
@@ -226,7 +226,7 @@ fn other_servers_read_only_what_everybody_is_served() {
     assert!(write(&zone(), &sets, &[]).contains("--ns"));
 }
 
-/// Types, and patterns of their contents.
+/// Record types, each with a pattern that generates contents for it.
 const CONTENTS: [(&str, &str); 12] = [
     ("A", "192\\.0\\.2\\.[1-9]"),
     ("MX", "[0-9] (\\.|localhost|mx\\.example\\.com|[a-z]\\.example\\.net)"),
@@ -277,9 +277,9 @@ fn any_set() -> impl Strategy<Value = (RecordKey, DesiredSet)> {
 
 proptest! {
     #[test]
-    fn an_export_imports_as_what_was_exported(sets in vec(any_set(), 1..8), before in vec(any_set(), 0..4)) {
+    fn exported_zone_file_imports_unchanged(sets in vec(any_set(), 1..8), before in vec(any_set(), 0..4)) {
         let sets = ZoneSets::from_iter(sets);
-        // What is adopted stays so.
+        // Clear `adopt` in the existing sets, because an import would carry that flag over.
         let before = before.into_iter().map(|(key, set)| (key, DesiredSet { adopt: false, ..set }));
         let text = write(&zone(), &sets, &[DomainName::parse("a.ns.cloudflare.com").unwrap()]);
         let (file, imported) = import(&before.collect(), &text, "default", true);
@@ -288,8 +288,9 @@ proptest! {
     }
 
     #[test]
-    fn a_table_imports_as_what_was_exported(sets in vec(any_set(), 1..8)) {
-        // A cell keeps no white space around it, and the server takes no value twice.
+    fn exported_table_imports_unchanged(sets in vec(any_set(), 1..8)) {
+        // Skip sets that cannot round-trip: a cell loses its surrounding white space, and the server refuses a repeated
+        // value.
         let is_trimmed = |text: &str| text.trim() == text;
         let mut sets = ZoneSets::from_iter(sets);
         sets.retain(|key, set| is_trimmed(key.set_id.as_str()) && set.values.iter().all(|it| is_trimmed(&it.content)));

@@ -1,7 +1,8 @@
-//! What an export says in comments, because a zone file cannot say it. Pure.
+//! Marks: the comments in which an exported zone file stores what the format cannot express, such as lines and weights.
+//! Pure.
 //!
-//! A record that another DNS server should serve has its marks after it. Any other is a comment itself, with its
-//! marks before it, so that its content can be any text:
+//! A record that another DNS server should serve has its marks in a comment after it. Any other record is commented
+//! out, with its marks before it so that its content can be any text:
 //!
 //! ```text
 //! www 60 IN A 192.0.2.1 ; weight 9, set_id "blue", adopt true
@@ -16,7 +17,7 @@ use serde_json::{Deserializer, json};
 /// The first comment of an export. Such a file has all desired records of its zone.
 pub(super) const HEADER: &str =
     "Exported by Portolan, with all lines. The comments are part of the data.";
-/// The comment after NS records that only serve to make an export a complete zone.
+/// The comment after NS records that are not desired records, and are exported only to make the file a complete zone.
 pub(super) const NOT_DESIRED: &str = "managed by the provider";
 
 const LINE: &str = "on the line ";
@@ -27,12 +28,12 @@ const WEIGHT: &str = "weight ";
 const SET_ID: &str = "set_id ";
 const ADOPT: &str = "adopt true";
 
-/// The marks of one record.
+/// The properties of one record that an exported zone file stores in comments.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Marks {
     pub(super) line: Option<String>,
     pub(super) is_off: bool,
-    /// Whether it has the weight 0 beside values that have more.
+    /// Whether the value is never answered, because it has the weight 0 beside values with higher weights.
     pub(super) is_idle: bool,
     pub(super) has_own_type: bool,
     pub(super) weight: Option<u32>,
@@ -41,7 +42,7 @@ pub(super) struct Marks {
 }
 
 impl Marks {
-    /// The record's line of the file, with the marks.
+    /// Formats a record's line of the zone file, with the marks before or after it.
     pub(super) fn around(&self, record: &str) -> String {
         let line = self.line.as_ref().map(|line| match line.contains([' ', '"']) {
             true => format!("{LINE}{}", json!(line)),
@@ -64,14 +65,14 @@ impl Marks {
         }
     }
 
-    /// The marks in the comment after a record; none if it is a person's remark.
+    /// Parses the marks in the comment after a record; `None` if it is an ordinary comment.
     pub(super) fn after_record(comment: &str) -> Option<Self> {
         let comment = format!("{comment}, ");
         let (marks, rest) = Self::read(&comment, ", ");
         (rest.is_empty() && !marks.hide_the_record()).then_some(marks)
     }
 
-    /// The marks and the record in a line that is a comment; none if it is a person's remark.
+    /// Parses a commented-out record into its marks and the record's text; `None` if it is an ordinary comment.
     pub(super) fn before_record(comment: &str) -> Option<(Self, &str)> {
         let (marks, record) = Self::read(comment, ": ");
         marks.hide_the_record().then_some((marks, record))
@@ -81,7 +82,7 @@ impl Marks {
         self.line.is_some() || self.is_off || self.is_idle || self.has_own_type
     }
 
-    /// The marks at the front, each followed by `end`, and the rest.
+    /// Parses the marks at the start of `text`, each followed by `end`. Returns them and the remaining text.
     fn read<'a>(mut text: &'a str, end: &str) -> (Self, &'a str) {
         let mut marks = Self::default();
         while let Some(rest) = marks.read_one(text, end) {
@@ -110,7 +111,7 @@ impl Marks {
     }
 }
 
-/// Whether a comment that is not understood looks like marks that were edited.
+/// Whether an unrecognised comment looks like an export's marks that someone has edited.
 pub(super) fn resembles_marks(comment: &str) -> bool {
     let words: Vec<&str> = comment.split_whitespace().collect();
     let is_number = |word: &str| word.starts_with(|it: char| it.is_ascii_digit());
@@ -119,7 +120,7 @@ pub(super) fn resembles_marks(comment: &str) -> bool {
         || words.windows(4).any(is_record)
 }
 
-/// A JSON string or a word before `end`, and what follows that.
+/// Parses a JSON string or a single word that is followed by `end`. Returns it and the remaining text.
 fn label<'a>(text: &'a str, end: &str) -> Option<(String, &'a str)> {
     let mut strings = Deserializer::from_str(text).into_iter();
     if let Some(Ok(label)) = strings.next()
@@ -131,7 +132,8 @@ fn label<'a>(text: &'a str, end: &str) -> Option<(String, &'a str)> {
     (!word.contains(' ')).then(|| (word.to_owned(), rest))
 }
 
-/// A record within a comment, and its own comment. The content of a provider's own type is the rest of the line.
+/// Parses a commented-out record, and returns it with its own trailing comment. For a provider's own type, the whole
+/// rest of the line is the content.
 pub(super) fn commented_record<'a>(
     written: &'a str,
     origin: &str,

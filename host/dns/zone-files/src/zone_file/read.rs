@@ -16,18 +16,18 @@ use crate::file_records::{FileRecords, FileSet};
 use crate::note::{Place, RepeatedNotes};
 use crate::read::{ImportContext, ReadOptions};
 
-/// ZONEMD. The digest of a zone is wrong once anything in it has changed.
+/// The type ZONEMD, which is not imported: the digest of a zone is wrong once anything in it has changed.
 const ZONE_DIGEST: &str = "TYPE63";
-/// BIND notes in these how far it has signed a zone.
+/// The private record type in which BIND notes how far it has signed a zone.
 const SIGNING_STATE: &str = "TYPE65534";
 
-/// Reads a file.
+/// Reads a zone file into record sets.
 pub(crate) fn read_zone_file(
     text: &str,
     options: ReadOptions<'_>,
     context: ImportContext<'_>,
 ) -> FileRecords {
-    // The comments of an export have contents as they are.
+    // Normalize unusual spaces, except in comment lines, where an export stores record contents verbatim.
     let lines = text.split_inclusive('\n').map(|line| match line.starts_with(';') {
         true => line.into(),
         false => plain_spaces(line),
@@ -41,7 +41,8 @@ pub(crate) fn read_zone_file(
     read_entries(entries, Place::Line, options, context)
 }
 
-/// Reads the entries of a file. `place` says what their numbers count.
+/// Reads the parsed entries of a file into record sets. `place` turns an entry's number into a line number or a JSON
+/// index.
 pub(crate) fn read_entries(
     entries: Vec<Entry<'_>>,
     place: fn(usize) -> Place,
@@ -108,7 +109,7 @@ struct Reader<'a> {
     options: ReadOptions<'a>,
     place: fn(usize) -> Place,
     is_of_cloudflare: bool,
-    /// The weighted sets of Route 53 so far.
+    /// The key and set identifier of each weighted Route 53 set read so far.
     identifiers: BTreeSet<(RecordKey, String)>,
     repeated: RepeatedNotes,
     /// The types that are left to the provider, with the first line and the number of records.
@@ -136,7 +137,7 @@ impl Reader<'_> {
         self.repeated.add(&(self.place)(line), reason);
     }
 
-    /// Skips a comment, and says so if it may have been meant as data.
+    /// Skips a comment, with a note if it looks like the marks of an export.
     fn remark(&mut self, line: usize, comment: &str) {
         if resembles_marks(comment) {
             let reason = message!(
@@ -147,7 +148,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Takes the record that an export has put into a comment, if there is one.
+    /// Imports the commented-out record of an export in this comment, if there is one.
     fn comment(&mut self, line: usize, text: &str, origin: &str) {
         let Some((marks, written)) = Marks::before_record(text) else {
             return self.remark(line, text);
@@ -166,7 +167,7 @@ impl Reader<'_> {
                 self.record(&Record { line, ..record }, Marks { weight, ..marks }, "");
             }
             Err(reason) if self.file.is_complete => self.problem(line, reason, None, None),
-            // It may be a person's remark, so it does not stop the import.
+            // Outside of an export this may be an ordinary comment, so it is noted and does not stop the import.
             Err(reason) => {
                 let reason = message!(
                     "import-comment-begins-like-record-export",

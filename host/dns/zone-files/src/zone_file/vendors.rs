@@ -1,4 +1,4 @@
-//! What the exports of vendors mean. Pure.
+//! Interprets the vendor-specific parts of zone files from Cloudflare and Route 53. Pure.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use portolan_types::{Message, message};
 
 /// The TTL that Cloudflare writes for "automatic".
 pub(super) const AUTOMATIC: u32 = 1;
-/// What Cloudflare serves for it, in seconds.
+/// The TTL that Cloudflare serves for "automatic", in seconds.
 pub(super) const AUTOMATIC_SECONDS: u32 = 300;
 
 /// Whether an entry shows that its file is from Cloudflare.
@@ -21,7 +21,8 @@ pub(super) fn is_of_cloudflare(entry: &Entry<'_>) -> bool {
     is_its_soa || comment.contains("cf_tags=")
 }
 
-/// Whether a name server belongs to a DNS service, and so stays behind when a zone leaves that.
+/// Whether a name server belongs to a known DNS vendor, and so no longer serves a zone that moves away from that
+/// vendor.
 pub(super) fn is_vendors_server(host: &str) -> bool {
     #[rustfmt::skip]
     const VENDORS: &[&str] = &[
@@ -50,7 +51,7 @@ pub(super) fn attributes_of_cloudflare(comment: &str) -> Result<Attributes, Mess
             separators.contains(it) && !is_quoted
         }
     };
-    // A semicolon begins a remark that somebody has added to the file, unless a switch follows it.
+    // A semicolon begins a remark that someone has added to the file, unless a `cf-` tag follows it.
     let remarked = tags
         .split_once(unquoted(";"))
         .filter(|(_, rest)| !rest.to_ascii_lowercase().contains("cf-"));
@@ -83,13 +84,13 @@ pub(super) fn attributes_of_cloudflare(comment: &str) -> Result<Attributes, Mess
 #[derive(Debug)]
 pub(super) struct Routing<'a> {
     pub(super) weight: Option<u32>,
-    /// Names one of Route 53's sets at the name.
+    /// The set identifier that distinguishes Route 53's sets at one name.
     pub(super) identifier: &'a str,
     pub(super) has_health_check: bool,
 }
 
-/// The policy in a comment of cli53: `AWS routing="WEIGHTED" weight=9 identifier="blue"`. Fails for one that picks
-/// values in a way that a record set cannot: all of them would be served to everybody.
+/// Parses the Route 53 routing policy in a comment of cli53: `AWS routing="WEIGHTED" weight=9 identifier="blue"`. Fails
+/// for a policy that a record set cannot express, because all of its values would then be served to everybody.
 pub(super) fn routing(comment: &str) -> Result<Option<Routing<'_>>, Message> {
     let Some(fields) = comment.strip_prefix("AWS ") else {
         return Ok(None);
@@ -110,7 +111,7 @@ pub(super) fn routing(comment: &str) -> Result<Option<Routing<'_>>, Message> {
             ))?)
         }
         Some("MULTIVALUE") => None,
-        // The default location.
+        // The country code `*` is Route 53's default location, which a plain record set can express.
         Some("GEOLOCATION") if field("countryCode") == Some("*") => None,
         Some(policy) => {
             return Err(message!(

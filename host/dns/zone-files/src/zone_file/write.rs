@@ -9,8 +9,8 @@ use crate::{DesiredSet, ZoneSets};
 /// The TTL of the zone's own SOA and NS records, in seconds.
 const APEX_TTL: u32 = 3_600;
 
-/// Writes a file. With `servers`, or with NS records of the zone itself among the desired ones, it begins
-/// with a SOA record, which DNS servers require. What a zone file cannot express is written in comments.
+/// Writes a zone file. It begins with the SOA record that DNS servers require, if `servers` are given or the zone's own
+/// NS records are among the desired ones. Anything that the format cannot express is written in comments.
 pub fn write_zone_file(zone: &ZoneName, sets: &ZoneSets, servers: &[DomainName]) -> String {
     let origin = zone.as_str();
     let mut lines = vec![format!("$ORIGIN {origin}."), format!("; {HEADER}")];
@@ -34,7 +34,7 @@ pub fn write_zone_file(zone: &ZoneName, sets: &ZoneSets, servers: &[DomainName])
         }));
     }
     for (key, set) in sets {
-        // Clients see sets that differ only in their set id as one.
+        // Look for weights in all sets that differ only in their set ID, because clients see these as one set.
         let mut alike = at_name(sets, &key.name)
             .filter(|(it, _)| (&it.rtype, &it.line) == (&key.rtype, &key.line));
         let is_weighted = !set.values.iter().all(has_share)
@@ -48,7 +48,7 @@ fn has_share(value: &RecordValue) -> bool {
     value.enabled && value.weight.is_some_and(|it| it > 0)
 }
 
-/// The lines of a record set.
+/// The lines of the zone file for one record set.
 fn of(zone: &str, key: &RecordKey, set: &DesiredSet, is_weighted: bool) -> Vec<String> {
     let (name, rtype) = (key.name.as_str(), key.rtype.as_str());
     let lines = set.values.iter().map(|value| {
@@ -66,7 +66,7 @@ fn of(zone: &str, key: &RecordKey, set: &DesiredSet, is_weighted: bool) -> Vec<S
     lines.collect()
 }
 
-/// Serials of later files are higher.
+/// The SOA serial of an export: the current time in seconds, so that later files have higher serials.
 fn now() -> u32 {
     (portolan_types::now_ms() / 1_000).max(1) as u32
 }

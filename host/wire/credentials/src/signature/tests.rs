@@ -1,4 +1,4 @@
-//! Published examples, and OpenSSL as an independent implementation.
+//! Tests of signatures against published examples, and against OpenSSL as an independent implementation.
 
 use std::fs;
 use std::path::Path;
@@ -65,7 +65,7 @@ fn hmac_md5_of_rfc_2202() {
 }
 
 #[test]
-fn md5_takes_a_credential_behind_chosen_blocks_only_with_the_use_digest() {
+fn hmac_md5_of_a_credential_after_a_long_prefix_needs_the_use_digest() {
     let mut usual = Credentials::default();
     usual.give("key", "sesame");
     let refused = Err(CredentialError::OtherUse("key".into(), Use::Digest));
@@ -89,7 +89,7 @@ fn md5_takes_a_credential_behind_chosen_blocks_only_with_the_use_digest() {
 }
 
 #[test]
-fn rfc_2202_and_4231() {
+fn hmacs_match_the_examples_of_rfc_2202_and_4231() {
     let what = "what do ya want for nothing?";
     assert_eq!(
         hex::encode(signed(Hash::Sha1, "Jefe", &[what])),
@@ -101,10 +101,10 @@ fn rfc_2202_and_4231() {
     );
 }
 
-/// One published example of each signature in the plugin contract: the credential with its
-/// prefix and suffix, the steps, the result.
+/// Checks one published example of each kind of request signature in the plugin contract. An example is the credential
+/// with its prefix and suffix, the steps, and the result.
 #[test]
-fn published_signatures() {
+fn request_signatures_match_published_examples() {
     use Hash::{Sha1, Sha256};
     let rpc = "GET&%2F&AccessKeyId%3Dtestid%26Action%3DDescribeDomainRecords%26DomainName%3Dexample.com\
             %26Format%3DXML%26SignatureMethod%3DHMAC-SHA1\
@@ -193,7 +193,7 @@ fn openssl_accepts_the_signatures_of_its_keys() {
         let signature = holding(&key).sign("key", algorithm, b"claims").unwrap();
         fs::write(folder.join("signature"), &signature).unwrap();
         if let Algorithm::Es256 | Algorithm::Es384 = algorithm {
-            // OpenSSL takes the two numbers in ASN.1.
+            // Convert the ECDSA signature's two numbers to ASN.1, which OpenSSL expects.
             let (r, s) = signature.split_at(signature.len() / 2);
             let (r, s) = (hex::encode(r), hex::encode(s));
             let pair = format!("asn1=SEQUENCE:pair\n[pair]\nr=INTEGER:0x{r}\ns=INTEGER:0x{s}\n");

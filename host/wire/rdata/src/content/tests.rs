@@ -6,7 +6,8 @@ fn read(rtype: &str, text: &str) -> Result<String, String> {
     canonical(rtype, text, &as_written)
 }
 
-/// What people write, its canonical form, and its octets as BIND's `named-rrchecker -u` prints them.
+/// Test contents: the type, the text as people write it, its canonical form, and its octets as BIND's
+/// `named-rrchecker -u` prints them.
 const CONTENTS: &[(&str, &str, &str, &str)] = &[
     ("A", " 192.0.2.1 ", "192.0.2.1", "c0000201"),
     ("AAAA", "2001:DB8:0:0::1", "2001:db8::1", "20010db8000000000000000000000001"),
@@ -82,7 +83,7 @@ const CONTENTS: &[(&str, &str, &str, &str)] = &[
 ];
 
 #[test]
-fn a_content_has_one_spelling_and_the_octets_of_other_servers() {
+fn content_has_one_spelling_and_the_same_octets_as_in_bind() {
     for (rtype, written, expected, octets) in CONTENTS {
         let spelling = read(rtype, written).unwrap();
         assert_eq!(spelling, *expected, "{rtype} {written}");
@@ -95,7 +96,7 @@ fn a_content_has_one_spelling_and_the_octets_of_other_servers() {
 }
 
 #[test]
-fn what_is_wrong_is_told_with_the_word_and_the_form() {
+fn error_names_the_invalid_word_and_the_expected_form() {
     for (rtype, written, reason) in [
         ("MX", "mail.example.com", "the preference `mail.example.com` is not a number"),
         ("MX", "70000 a", "0 to 65535"),
@@ -125,7 +126,7 @@ fn what_is_wrong_is_told_with_the_word_and_the_form() {
 }
 
 #[test]
-fn dots_return_to_all_host_names() {
+fn with_dots_adds_the_trailing_dot_to_all_host_names() {
     for (rtype, content, expected) in [
         ("MX", "10 mail.example.com", "10 mail.example.com."),
         ("MX", "0 .", "0 ."),
@@ -140,7 +141,7 @@ fn dots_return_to_all_host_names() {
 }
 
 #[test]
-fn names_are_read_as_the_caller_says() {
+fn host_names_are_resolved_by_the_callers_function() {
     let in_zone = |name: &str| match name.strip_suffix('.') {
         Some(absolute) => Ok(absolute.to_owned()),
         None => Ok(format!("{name}.example.com")),
@@ -152,7 +153,7 @@ fn names_are_read_as_the_caller_says() {
 
 #[test]
 fn pointers_in_messages_are_followed() {
-    // `a.b` at 0, and a NAPTR's fields that end in a pointer to it.
+    // The message has the name `a.b` at offset 0, followed by NAPTR data that ends in a pointer to that name.
     let message = b"\x01a\x01b\0\0\x01\0\x02\x01u\0\0\xc0\0after";
     let data = expand("NAPTR", message, 5, 15).unwrap();
     assert_eq!(decode("NAPTR", &data).unwrap(), r#"1 2 "u" "" "" a.b"#);
@@ -177,7 +178,7 @@ fn rtypes() -> impl Strategy<Value = &'static str> {
 }
 
 proptest! {
-    /// Whatever octets a server sends, their text means the same octets, and is in canonical form.
+    /// For any octets that a server sends, the decoded text is in canonical form and encodes to the same octets.
     #[test]
     fn octets_survive_as_text(
         rtype in rtypes(),

@@ -1,4 +1,5 @@
-//! Types that zone files name, and that providers know only by their numbers (RFC 3597).
+//! Converts record types that zone files give by name, but that providers know only by number, to the generic form of
+//! RFC 3597.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -15,7 +16,8 @@ const TYPES: [(&str, u16, Encode); 5] = [
     ("EUI64", 109, |words, _| identifier(words, 8)),
 ];
 
-/// The type by its number, and the content in octets, which is none if it is wrong. None for any other type.
+/// Converts a record to the generic form: `TYPE` with its number, and the content in octets, which is `None` if it is
+/// invalid. Returns `None` for a type that needs no conversion.
 pub(super) fn convert(
     rtype: &str,
     words: &[&str],
@@ -33,7 +35,7 @@ pub(super) fn convert(
     Some((format!("TYPE{code}"), content))
 }
 
-/// RFC 3123 §4.
+/// Encodes the address prefixes of an APL record (RFC 3123 §4).
 fn prefixes(words: &[&str]) -> Option<Vec<u8>> {
     let mut data = Vec::new();
     for word in words {
@@ -53,7 +55,7 @@ fn prefixes(words: &[&str]) -> Option<Vec<u8>> {
     Some(data)
 }
 
-/// RFC 4025 §2.
+/// Encodes an IPSECKEY record (RFC 4025 §2).
 fn ipsec_key(words: &[&str], names: &Names<'_>) -> Option<Vec<u8>> {
     let [precedence, kind, algorithm, gateway, key @ ..] = words else {
         return None;
@@ -72,7 +74,7 @@ fn ipsec_key(words: &[&str], names: &Names<'_>) -> Option<Vec<u8>> {
     Some(data)
 }
 
-/// RFC 8976 §2.2.
+/// Encodes a ZONEMD record (RFC 8976 §2.2).
 fn zone_digest(words: &[&str]) -> Option<Vec<u8>> {
     let [serial, scheme, algorithm, digest @ ..] = words else {
         return None;
@@ -83,7 +85,7 @@ fn zone_digest(words: &[&str]) -> Option<Vec<u8>> {
     Some(data)
 }
 
-/// RFC 7043 §3.2 and §4.2.
+/// Encodes an EUI48 or EUI64 record (RFC 7043 §3.2 and §4.2).
 fn identifier(words: &[&str], octets: usize) -> Option<Vec<u8>> {
     let [word] = words else { return None };
     let has_pairs = word.split('-').all(|pair| pair.len() == 2);

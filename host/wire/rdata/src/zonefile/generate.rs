@@ -9,7 +9,8 @@ pub(super) fn numbers(range: &str) -> Option<impl Iterator<Item = u32>> {
     (start <= stop && step > 0).then(|| (start..=stop).step_by(step))
 }
 
-/// The template with the number in place of `$` and of `${offset,width,base}`. `$$` and `\$` are the sign itself.
+/// Expands a `$GENERATE` template: the number replaces `$` and `${offset,width,base}`. `$$` and `\$` stand for a
+/// literal `$`.
 pub(super) fn expand(template: &str, number: u32) -> Option<String> {
     let (mut text, mut rest) = (String::new(), template);
     while let Some(at) = rest.find(['$', '\\']) {
@@ -39,7 +40,7 @@ fn modified(number: u32, modifiers: &str) -> Option<String> {
     let mut fields = modifiers.splitn(3, ',');
     let number = number.checked_add_signed(fields.next()?.parse().ok()?)?;
     let width = usize::from(fields.next().unwrap_or("0").parse::<u8>().ok()?);
-    // The digits from the lowest on, each as a label. The dots count for the width.
+    // Nibble format: the hexadecimal digits from the lowest up, each as a label. The dots count towards the width.
     let nibbles = |digits: String| {
         let labels = digits.chars().rev().flat_map(|it| [it, '.']);
         labels.take(width.max(2 * digits.len() - 1)).collect()

@@ -3,19 +3,19 @@
 /// The words of an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Line<'a> {
-    /// The line where it begins, counted from 1.
+    /// The line of the file where the entry begins, counted from 1.
     pub(super) number: usize,
-    /// Whether it begins with a blank: then it is about the name before it.
+    /// Whether the entry begins with a blank, and so has the owner name of the previous entry.
     pub(super) continues: bool,
-    /// With their quotation marks and escapes. Empty if the line is only a comment.
+    /// The entry's words, with their quotation marks and escapes. Empty if the line is only a comment.
     pub(super) words: Vec<&'a str>,
-    /// Its last comment, without the semicolon.
+    /// The entry's last comment, without the semicolon.
     pub(super) comment: &'a str,
-    /// Why the words end early.
+    /// The syntax error at which the entry's words end early, if any.
     pub(super) flaw: Option<&'static str>,
 }
 
-/// How deep parentheses may nest. It bounds how often a file with unclosed ones is searched for their end.
+/// How deep parentheses may nest. This bounds how often a file with unclosed parentheses is rescanned for their end.
 const MAX_DEPTH: usize = 8;
 
 /// The entries of a file, in order.
@@ -46,7 +46,8 @@ pub(super) fn lines(text: &str) -> Vec<Line<'_>> {
 }
 
 impl<'a> Line<'a> {
-    /// Reads the entry at the front. Returns its length including its end, or its flaw and the place of that.
+    /// Reads the entry at the start of `text`. Returns its length including its line end, or a syntax error and its
+    /// offset.
     fn fill(&mut self, text: &'a str) -> Result<usize, (&'static str, usize)> {
         let (mut depth, mut at) = (0_usize, 0);
         while let Some(byte) = text.as_bytes().get(at) {
@@ -65,7 +66,8 @@ impl<'a> Line<'a> {
                 _ => {
                     let open = ("has a quotation mark without a second one", at);
                     let (word, rest) = text[at..].split_at(word(&text[at..]).ok_or(open)?);
-                    // `""a b""` would be four strings, and the text would lose its space.
+                    // Refuse doubled quotation marks: `""a b""` would be read as four strings, and the text would lose
+                    // its space.
                     if word == "\"\"" && rest.starts_with(char::is_alphanumeric) {
                         return Err(("has doubled quotation marks; remove one pair", at));
                     }
@@ -81,7 +83,7 @@ impl<'a> Line<'a> {
     }
 }
 
-/// The end of the line at `at`: a broken entry costs no more than that line.
+/// The offset after the line that contains `at`. Parsing resumes there, so a broken entry loses no later line.
 fn end(text: &str, at: usize) -> usize {
     let rest = length(&text[at..], |byte| byte == b'\n');
     (at + rest + 1).min(text.len())

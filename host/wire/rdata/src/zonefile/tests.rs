@@ -60,7 +60,7 @@ fn a_missing_ttl_is_the_last_one_or_the_soas() {
 }
 
 #[test]
-fn what_cannot_be_read_is_told_with_its_line_and_costs_no_other() {
+fn unreadable_entry_is_reported_with_its_line_and_the_rest_is_read() {
     let text = "\
 $TTL 60\r
 a A 192.0.2.1\r
@@ -102,7 +102,7 @@ j MX ( 10
 }
 
 #[test]
-fn a_written_line_reads_as_what_was_written() {
+fn written_line_parses_to_the_same_record() {
     for (name, rtype, content) in [
         ("example.com", "MX", "10 mail.example.net"),
         ("*.a.example.com", "TXT", r#""a;b" "c\"d""#),
@@ -115,7 +115,7 @@ fn a_written_line_reads_as_what_was_written() {
 }
 
 #[test]
-fn what_follows_a_broken_entry_is_not_given_to_another_name() {
+fn records_after_a_broken_entry_are_not_given_to_another_name() {
     let text = "\
 $TTL 60
 a A 192.0.2.1

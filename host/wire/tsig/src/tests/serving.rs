@@ -1,4 +1,4 @@
-//! The server's side, checked against the client's.
+//! Tests of the server's side of TSIG, against this crate's client.
 
 use proptest::prelude::*;
 
@@ -54,7 +54,7 @@ fn a_client_learns_why_its_signature_is_rejected() {
 }
 
 #[test]
-fn a_part_of_the_right_mac_is_not_enough() {
+fn truncated_mac_is_rejected() {
     let mac = Server::accept(&signed_with(key(), NOW).1).last_mac;
     let cut = |length| rejection(&sealed(&question(), FINE, &mac[..length]));
     assert_eq!(cut(32), None);
@@ -65,7 +65,7 @@ fn a_part_of_the_right_mac_is_not_enough() {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
-    // The id is left out: a forwarder may change it.
+    // The message ID is not mutated in this test, because a forwarder may change it without invalidating the signature.
     #[test]
     fn no_octet_of_a_signed_request_can_be_changed(at in 0..2_000_usize, flip in 1..=255_u8) {
         let mut bytes = signed_with(key(), NOW).1;

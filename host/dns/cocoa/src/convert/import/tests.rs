@@ -1,10 +1,10 @@
-//! The contract's own example, and unusual deployments.
+//! Tests of the import, with CocoaSyncer's own example and with unusual deployments.
 
 use serde_json::from_value;
 
 use super::*;
 
-/// As the contract shows it, with codes and addresses filled in.
+/// CocoaSyncer's example deployment, with codes and addresses filled in.
 fn example() -> Value {
     let service = |name: &str, record: &str| {
         json!({"serviceName": name, "domain": "luckykeeper.site", "record": record,
@@ -68,7 +68,7 @@ fn the_contracts_example_becomes_an_account_sites_and_services() {
 }
 
 #[test]
-fn only_the_zones_that_were_named_are_taken_over() {
+fn import_is_limited_to_the_named_zones() {
     let mut deployment = example();
     let services = deployment["cocoaManagedService"].as_array_mut().unwrap();
     services.push(json!({"serviceName": "other", "domain": "other.example", "record": "@",
@@ -85,7 +85,7 @@ fn only_the_zones_that_were_named_are_taken_over() {
 }
 
 #[test]
-fn what_cannot_be_taken_over_is_told_without_secrets() {
+fn import_notes_name_skipped_parts_without_secrets() {
     let mut deployment = example();
     deployment["cloudPlatformInfo"][0]["platformProvider"] = json!("Huawei");
     deployment["otherCocoaSyncer"][1]["nodeCode"] = json!("bei jing");
@@ -106,7 +106,7 @@ fn what_cannot_be_taken_over_is_told_without_secrets() {
 }
 
 #[test]
-fn the_network_type_says_which_records_there_are() {
+fn network_type_decides_the_record_types() {
     let node = |network_type: &str| NodeInfo {
         network_type: network_type.to_owned(),
         ..NodeInfo::default()

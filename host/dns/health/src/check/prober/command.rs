@@ -1,4 +1,4 @@
-//! Checks by a command that the operator of this member has enabled.
+//! Health checks that run a command which this member's operator has enabled.
 
 use std::io;
 use std::net::IpAddr;
@@ -17,11 +17,11 @@ use crate::check::probe::ProbeFailure;
 const ADDRESS: &str = "PORTOLAN_ADDRESS";
 /// How much of a command's output the message shows. Characters.
 const MAX_WORDS: usize = 200;
-/// How much of the output is kept until then. Bytes.
+/// How many bytes of a command's output are kept while it runs.
 const MAX_KEPT: usize = 4096;
 
-/// Runs a command. Status 0 means up, any other status means down. A command that was ended by a signal has
-/// not said either.
+/// Runs a command. Exit status 0 means up, and any other status means down. A command that was killed by a signal gives
+/// no result.
 pub(super) async fn run(
     name: &str,
     program: &str,
@@ -79,7 +79,7 @@ impl Group {
             status = self.0.wait() => status?,
             () = keep_reading(&mut stderr, &mut said) => self.0.wait().await?,
         };
-        // The last of its output may still be in the pipe.
+        // The end of the command's output may still be in the pipe.
         let _rest = keep_reading(&mut stderr, &mut said).now_or_never();
         Ok((status, said))
     }
@@ -87,16 +87,16 @@ impl Group {
 
 impl Drop for Group {
     fn drop(&mut self) {
-        // The process ID stays reserved until the process has been waited for, so it is no other process's.
+        // The process ID stays reserved until the child has been waited for, so the signal cannot hit another process.
         let id = self.0.id().and_then(|id| i32::try_from(id).ok());
         if let Some(id) = id {
-            // An error means that the group has already ended.
+            // An error means that the process group has already ended.
             let _ = killpg(Pid::from_raw(id), Signal::SIGKILL);
         }
     }
 }
 
-/// Reads to the end, so that the writer never blocks, and keeps the beginning.
+/// Reads a stream to its end, so that the writer never blocks, and keeps only the first bytes.
 async fn keep_reading(from: &mut (impl AsyncRead + Unpin), kept: &mut Vec<u8>) {
     let mut buffer = [0; 1024];
     while let Ok(length @ 1..) = from.read(&mut buffer).await {

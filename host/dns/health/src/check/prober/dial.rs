@@ -1,4 +1,4 @@
-//! TCP connections, and who is at fault when one fails.
+//! Opens TCP connections, and decides whether a failure is the target's fault or this member's.
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 
 use crate::check::probe::ProbeFailure;
 
-/// Any port works to ask for a route. This one is "discard" (RFC 863).
+/// The port used to look up a route. Any port works; this one is "discard" (RFC 863).
 const ROUTE_PORT: u16 = 9;
 
 /// Opens a new connection.
@@ -21,8 +21,8 @@ pub(super) async fn connect(address: IpAddr, port: u16) -> Result<TcpStream, Pro
     }
 }
 
-/// A socket that connects to this very host may get the port that it dials as its own. TCP then connects it
-/// with itself although nobody listens (simultaneous open, RFC 9293 §3.5).
+/// Whether a socket is connected to itself. A socket that connects to its own host may get the destination port as its
+/// source port, and TCP then connects it although nobody listens (simultaneous open, RFC 9293 §3.5).
 fn is_self_connected(stream: &TcpStream) -> bool {
     matches!((stream.local_addr(), stream.peer_addr()), (Ok(own), Ok(peer)) if own == peer)
 }
@@ -36,7 +36,8 @@ pub(super) fn unreachable(address: IpAddr, error: &io::Error) -> ProbeFailure {
         | ErrorKind::ConnectionReset
         | ErrorKind::ConnectionAborted => ProbeFailure::Down(words(error)),
         ErrorKind::TimedOut => ProbeFailure::Silent(words(error)),
-        // Either a router on the way reports this, or this host has no route and sent nothing.
+        // An "unreachable" error either comes from a router on the way, or means that this host has no route and sent
+        // nothing.
         ErrorKind::NetworkUnreachable | ErrorKind::HostUnreachable => match has_route(address) {
             true => ProbeFailure::Silent(words(error)),
             false => ProbeFailure::Unable(message!(

@@ -14,12 +14,12 @@ const ECHO_REPLY_V4: u8 = 0;
 const ECHO_REQUEST_V4: u8 = 8;
 const ECHO_REQUEST_V6: u8 = 128;
 const ECHO_REPLY_V6: u8 = 129;
-/// Type, code, checksum, identifier, sequence number. Bytes.
+/// The length of an ICMP echo header in bytes: type, code, checksum, identifier and sequence number.
 const HEADER: usize = 8;
-/// Random data that identifies the reply. The identifier cannot do that: for an unprivileged process, the
-/// kernel sets it.
+/// Random data that matches an echo reply to its request. The ICMP identifier cannot do that, because the kernel sets
+/// it for an unprivileged process.
 type Token = [u8; 16];
-/// Larger than any reply to these requests, including the IP header.
+/// The size of the receive buffer: larger than any reply to the probe's echo request, including the IP header.
 const BUFFER: usize = 256;
 
 /// Sends an echo request to `address` and waits until the reply comes.
@@ -131,7 +131,7 @@ mod tests {
     const TOKEN: Token = *b"0123456789abcdef";
 
     #[test]
-    fn the_checksum_is_that_of_the_rfc() {
+    fn checksum_matches_the_rfc_example() {
         // The example of RFC 1071 §3: the sum is ddf2.
         let bytes = [0x00, 0x01, 0xf2, 0x03, 0xf4, 0xf5, 0xf6, 0xf7];
         assert_eq!(checksum(&bytes), !0xddf2);
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_reply_to_the_own_request_counts() {
+    fn only_the_reply_with_the_requests_token_counts() {
         let (v4, v6) = (IpAddr::from([127, 0, 0, 1]), IpAddr::from([0; 16]));
         let packet = |kind: u8, token: &Token| {
             let mut packet = vec![kind, 0, 1, 2, 3, 4, 5, 6];

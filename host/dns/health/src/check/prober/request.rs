@@ -19,9 +19,9 @@ use super::trust::Trust;
 use crate::check::probe::ProbeFailure;
 use crate::check::spec::{HttpCheck, Method};
 
-/// How much of a body is read. Bytes.
+/// How many bytes of a response body are read at most.
 pub(super) const MAX_BODY: usize = 64 * 1024;
-/// How much of an answer's head is read. Bytes.
+/// How many bytes of a response's status line and headers are read at most.
 const MAX_HEAD: usize = 64 * 1024;
 pub(super) const AGENT: &str = concat!("portolan/", env!("CARGO_PKG_VERSION"));
 
@@ -103,7 +103,8 @@ pub(super) async fn exchange<T, F: Future<Output = Result<T, ProbeFailure>>>(
         read(response).await
     };
     tokio::pin!(answer);
-    // The connection makes progress only while it is polled. It may end before its last bytes are checked.
+    // Poll the connection together with the response, because it makes progress only while it is polled. It may end
+    // before the response has been checked.
     tokio::select! {
         result = &mut answer => result,
         _ended = connection => answer.await,
@@ -148,7 +149,7 @@ async fn holds(mut body: Incoming, wanted: &[u8]) -> Result<bool, hyper::Error> 
         let Ok(data) = frame?.into_data() else {
             continue;
         };
-        // The text may have begun in earlier frames.
+        // The wanted text may have begun in an earlier frame.
         let new_from = read.len().saturating_sub(wanted.len().saturating_sub(1));
         let room = MAX_BODY - read.len();
         read.extend_from_slice(&data[..data.len().min(room)]);

@@ -14,9 +14,9 @@ use super::{ProbeOptions, Prober};
 use crate::check::{Check, ProbeFailure, Probed};
 
 const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
-/// Longer than any server here takes to answer.
+/// A probe timeout that is longer than any test server takes to answer.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// For servers that never answer.
+/// A short probe timeout, for servers that never answer.
 const IMPATIENCE: Duration = Duration::from_millis(200);
 
 fn prober() -> Prober {
@@ -53,7 +53,7 @@ async fn why_unable(prober: &Prober, address: IpAddr, given: Value) -> String {
 }
 
 #[test]
-fn options_that_cannot_be_are_refused_at_the_start() {
+fn invalid_probe_options_are_refused_at_startup() {
     let dir = tempfile::tempdir().unwrap();
     let empty = dir.path().join("empty.pem");
     std::fs::write(&empty, "no certificate").unwrap();

@@ -23,14 +23,14 @@ use crate::check::spec::TlsCheck;
 
 const DAY_S: i64 = 86_400;
 
-/// TLS settings without the protocols to negotiate. Each probe adds those.
+/// The TLS client settings of probes, without the ALPN protocols, which each probe adds.
 pub(super) struct Trust {
-    /// Trusts the operating system's certificates and the extra ones. The error says why this host trusts
-    /// none.
+    /// The TLS settings that trust the operating system's certificates and the extra ones. The error says why this host
+    /// trusts none.
     verified: Result<ClientConfig, Message>,
-    /// Accepts any certificate.
+    /// The TLS settings that accept any certificate.
     anybody: ClientConfig,
-    /// The verifier of `verified`.
+    /// The certificate verifier that the `verified` settings use.
     pub(super) verifier: Option<Arc<dyn ServerCertVerifier>>,
 }
 
@@ -53,7 +53,7 @@ impl Trust {
         Ok(Self { verified, anybody, verifier })
     }
 
-    /// Makes the handshake. `named` is the server's name if the check does not give one.
+    /// Performs the TLS handshake. `named` is used as the server name if the check does not set one.
     pub(super) async fn handshake(
         &self,
         stream: TcpStream,
@@ -96,7 +96,7 @@ fn config(verifier: Arc<dyn ServerCertVerifier>) -> Result<ClientConfig, ProbeSe
         })?;
     let mut config =
         builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();
-    // A resumed session shows no certificate, so one that has expired since would be accepted.
+    // Disable resumption: a resumed session presents no certificate, so one that has expired since would be accepted.
     config.resumption = Resumption::disabled();
     Ok(config)
 }
@@ -153,8 +153,8 @@ fn expired(left_s: i64) -> Message {
     )
 }
 
-/// Checks the expiry of the server's own certificate. The verifier checks those above it, and servers also
-/// send some that no chain needs.
+/// Checks that the server's leaf certificate is valid for `min_days` more. The rest of the chain is left to the
+/// verifier, because servers also send certificates that no chain needs.
 fn check_expiry(chain: &[CertificateDer<'_>], min_days: u32) -> Result<(), ProbeFailure> {
     let unreadable = || {
         ProbeFailure::Down(message!(
@@ -231,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_certificate_lasts_long_enough_or_says_how_long() {
+    fn expiry_error_says_how_many_days_are_left() {
         let cases = [
             (7 * DAY_S, 7, Ok(())),
             (0, 0, Ok(())),
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn who_trusts_nobody_cannot_look_at_whom_it_would_have_to_trust() {
+    fn member_without_trusted_roots_is_unable_to_run_verifying_checks() {
         let mut trust = Trust::new(None).unwrap();
         trust.verified = Err("no certificates found".into());
         let (strict, lax) = (

@@ -1,4 +1,5 @@
-//! Asks a server for its front page, as a visitor would. It takes any certificate in order to describe it, so it sends no secret.
+//! Requests a server's front page, as a visitor would. It accepts any certificate in order to describe it, and
+//! therefore sends no secret.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -19,21 +20,22 @@ use crate::check::spec::TlsCheck;
 use crate::visit::{Certificate, Page, Scheme, Visit};
 
 const PATIENCE: Duration = Duration::from_secs(3);
-/// How long a server has to speak first, which no web server does.
+/// How long to wait for a greeting after connecting. A server that speaks first is not a web server.
 const GREETING: Duration = Duration::from_millis(300);
-/// The usual ports of other protocols. Their servers may take a web request for an attack, and ban the member.
+/// Well-known ports of protocols other than HTTP, which are never explored. Their servers may take a web request for an
+/// attack, and ban the member.
 const OTHER_PORTS: [u16; 24] = [
     21, 22, 25, 53, 110, 143, 389, 445, 465, 587, 993, 995, 1433, 1521, 1883, 3306, 3389, 5432,
     5672, 6379, 6666, 9092, 11211, 27017,
 ];
 
 impl Prober {
-    /// What a visitor of `host` gets from a server, within three seconds.
+    /// Requests the front page of `host` from a server, and waits up to three seconds.
     pub async fn visit(&self, server: SocketAddr, host: &str, scheme: Scheme) -> Visit {
         self.visit_path(server, host, scheme, "/").await
     }
 
-    /// The same for another page.
+    /// Requests the page at `path` of `host` from a server, and waits up to three seconds.
     pub async fn visit_path(
         &self,
         server: SocketAddr,
@@ -87,7 +89,8 @@ impl Prober {
         Visit { certificate, page }
     }
 
-    /// The same at a port whose protocol is not known. None if it speaks neither HTTP nor TLS.
+    /// Requests the front page at a port whose protocol is unknown, over both HTTPS and HTTP. `None` if the server
+    /// speaks neither.
     pub async fn explore(&self, server: SocketAddr, host: &str) -> Option<(Scheme, Visit)> {
         if OTHER_PORTS.contains(&server.port()) || !self.may_reach(server.ip()) {
             return None;
@@ -108,7 +111,7 @@ impl Prober {
     }
 }
 
-/// A body that does not end counts as far as it has come.
+/// Reads a response. If the body has not ended by `deadline`, uses the part that has arrived.
 async fn read(
     response: Response<Incoming>,
     server: SocketAddr,

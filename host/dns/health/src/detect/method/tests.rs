@@ -37,7 +37,7 @@ fn methods_are_read_as_documented() {
 }
 
 #[test]
-fn what_is_wrong_is_named_with_its_path() {
+fn invalid_method_is_refused_with_the_path_of_the_field() {
     let interface = |field: &str, value: Value| {
         let mut method = json!({"method": "interface", "name": "eth0"});
         method[field] = value;
@@ -82,7 +82,7 @@ fn what_is_wrong_is_named_with_its_path() {
 }
 
 #[test]
-fn no_method_leaves_through_another_uplink_than_the_others() {
+fn all_methods_of_a_list_must_use_the_same_uplink() {
     let check = |second: Value| {
         let methods = json!([{"method": "sources", "via": "ppp0"}, second]);
         let methods: Vec<Detection> = serde_json::from_value(methods).unwrap();
@@ -96,7 +96,7 @@ fn no_method_leaves_through_another_uplink_than_the_others() {
 }
 
 #[test]
-fn the_well_known_ones_pass_their_own_check() {
+fn default_sources_and_resolvers_are_valid() {
     for family in Family::ALL {
         let by = BySources { urls: None, via: None, allow_private: false };
         let urls = Some(by.urls_for(family));

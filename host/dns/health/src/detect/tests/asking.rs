@@ -1,4 +1,4 @@
-//! Interfaces, sources and commands.
+//! Tests of address detection by interfaces, web sources and commands.
 
 use portolan_stub::{Answer, Stub};
 
@@ -29,7 +29,7 @@ async fn two_sources_that_agree_are_believed() {
 }
 
 #[tokio::test]
-async fn a_liar_a_babbler_and_a_sleeper_are_outvoted() {
+async fn wrong_garbled_and_hanging_sources_are_outvoted() {
     let found = asked(vec![
         Answer::ok("9.9.9.9"),
         Answer::ok("<html>please log in</html>"),
@@ -42,7 +42,7 @@ async fn a_liar_a_babbler_and_a_sleeper_are_outvoted() {
 }
 
 #[tokio::test]
-async fn disagreement_is_no_answer_and_names_who_said_what() {
+async fn disagreement_fails_and_lists_each_sources_answer() {
     let error = asked(vec![Answer::ok("8.8.8.8"), Answer::ok("9.9.9.9")]).await;
     let error = error.unwrap_err();
     assert!(matches!(error.tried[0].failure, Failure::Disagreement(_)));
@@ -55,7 +55,7 @@ async fn disagreement_is_no_answer_and_names_who_said_what() {
 }
 
 #[tokio::test]
-async fn what_is_no_answer_is_told_for_each_source() {
+async fn error_gives_the_reason_for_each_failed_source() {
     let long = "8.8.8.8 ".repeat(1000);
     let redirect = Answer::Page(302, "location: http://127.0.0.1/\r\n".into(), "8.8.8.8".into());
     let error = asked(vec![
@@ -85,7 +85,7 @@ async fn what_is_no_answer_is_told_for_each_source() {
 }
 
 #[tokio::test]
-async fn private_sources_and_answers_take_a_choice() {
+async fn private_sources_and_answers_need_allow_private() {
     let (one, two) =
         (Stub::new([Answer::ok("10.0.0.1")]).await, Stub::new([Answer::ok("10.0.0.1")]).await);
     let urls = [one.url(), two.url()];
@@ -97,7 +97,7 @@ async fn private_sources_and_answers_take_a_choice() {
 }
 
 #[tokio::test]
-async fn a_source_is_asked_over_the_family_alone() {
+async fn source_is_contacted_only_over_the_detected_family() {
     let stubs = [
         Stub::at("127.0.0.1:0", Answer::ok("2400:3200::1")).await,
         Stub::at("127.0.0.1:0", Answer::ok("2400:3200::1")).await,
@@ -123,7 +123,7 @@ async fn sources_over_ipv6_answer_for_ipv6() {
 }
 
 #[tokio::test]
-async fn a_certificate_that_is_not_trusted_is_no_source() {
+async fn source_with_an_untrusted_certificate_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let files = ["one.pem", "two.pem"].map(|name| directory.path().join(name));
     let one = Stub::tls(&files[0], Answer::ok("8.8.8.8")).await;

@@ -1,4 +1,4 @@
-//! Name servers on loopback.
+//! Tests of address detection by name servers on loopback.
 
 use std::net::SocketAddr;
 
@@ -123,7 +123,7 @@ async fn a_name_server_that_lies_or_is_silent_is_outvoted() {
 }
 
 #[tokio::test]
-async fn what_is_no_answer_is_told_for_each_name_server() {
+async fn error_gives_the_reason_for_each_failed_name_server() {
     let refused: Behaviour = |query| {
         let mut refused = response(query, Vec::new());
         refused.metadata.response_code = ResponseCode::Refused;
@@ -158,7 +158,7 @@ async fn what_is_no_answer_is_told_for_each_name_server() {
 }
 
 #[tokio::test]
-async fn private_name_servers_take_a_choice() {
+async fn private_name_servers_need_allow_private() {
     let server = NameServer::new(true_a).await;
     let resolvers = [
         json!({"server": server.address.to_string(), "name": "my.example.com"}),

@@ -1,5 +1,5 @@
-//! The part of a line's choice that comes before the service's own order: the masters that it follows, the site that
-//! takes over in an evacuation, and the return.
+//! The choices of a line's owner that override the service's own site order: following a cluster's masters, handing
+//! over to a named site in an evacuation, and restoring the owner afterwards.
 
 use portolan_dns::SiteCode;
 use portolan_types::{Message, message};
@@ -13,13 +13,16 @@ use crate::service::Tier;
 use crate::site::{Intent, Site};
 
 impl<'a, S: HealthView> Choice<'a, S> {
-    /// The owner among the sites of the followed masters. None if none of them can serve the line.
+    /// Chooses the owner among the sites that host the followed cluster's masters. `None` if none of them can serve the
+    /// line.
     pub(super) fn by_masters(&self, candidates: &[Candidate<'a>]) -> Option<Owner> {
         let cluster = self.service.followed()?;
         let masters = self.view.masters(&cluster)?;
-        // A line goes with masters that move. But it waits for a site that flaps under masters that stay.
+        // When the masters move, the line follows at once. If they stay and their site flaps, the line waits until the
+        // site is stable.
         let have_moved = self.standing().is_none_or(|it| it.since_ms < masters.since_ms);
-        // The operator's own intent counts here: an evacuated site keeps the line until the masters leave.
+        // Use the site's configured intent, ignoring an evacuation: an evacuated site keeps the line until the masters
+        // leave.
         let is_fit = |site: &Site| match self.fitness_with(site.intent, site) {
             Some(Fitness::Returning) => have_moved,
             fitness => fitness == Some(Fitness::Healthy),
@@ -35,10 +38,12 @@ impl<'a, S: HealthView> Choice<'a, S> {
         self.by_evacuation(&there).or_else(|| Some(self.directed(self.best(&there), why)))
     }
 
-    /// The owner with the site that takes over from the evacuated one. None if that cannot serve the line.
+    /// Gives the line to the site that was named to take over from the evacuated site. `None` if that site cannot serve
+    /// the line.
     pub(super) fn by_evacuation(&self, candidates: &[Candidate<'a>]) -> Option<Owner> {
         let to = self.successor()?;
-        // Naming a site overrules its wait for a fail-back, but not the wait after a later failure.
+        // At the first handover, the named site need not wait for a fail-back or until it is stable. If it fails later,
+        // it waits like any other site.
         let (worst, shared) = match self.former() {
             Some(former) => (Fitness::Healthy, &former.sites),
             None => (Fitness::Returning, &self.standing()?.sites),
@@ -71,13 +76,13 @@ impl<'a, S: HealthView> Choice<'a, S> {
         Owner { sites, since_ms, why, ..Owner::default() }
     }
 
-    /// What the line remembers of the present evacuation.
+    /// The line's owner from before the current evacuation, if the evacuation has moved the line.
     fn former(&self) -> Option<&'a FormerOwner> {
         let former = self.standing()?.before_evacuation.as_deref();
         former.filter(|it| self.view.is_evacuated(&it.site))
     }
 
-    /// What the line must remember for the return, once it has this owner.
+    /// The former owner to store with the new `owner`, so that it can be restored when the evacuation ends.
     pub(super) fn remembered(&self, owner: &Owner) -> Option<FormerOwner> {
         let (site, standing) = (&self.view.evacuated()?.site, self.standing()?);
         let leaves = self.owns(site) && !owner.sites.contains(site);
@@ -92,8 +97,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         })
     }
 
-    /// The owner from before the evacuation, if its site has returned and works. As an owner, the site waits neither
-    /// for a fail-back nor until it is stable.
+    /// The owner from before an evacuation, if the evacuation has ended and its site is up. The restored site waits
+    /// neither for a fail-back nor until it is stable.
     pub(super) fn restore(&self) -> Option<Owner> {
         let standing = self.standing()?;
         let former = standing.before_evacuation.as_ref()?;
@@ -108,7 +113,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
             return None;
         }
         let sites = former.sites.iter().filter(|it| self.owns(it) || is_fit(it));
-        // The policy's last advice was given without the site, so a hold time begins.
+        // Start a hold time, because the policy's last advice was given while the site was evacuated and would move the
+        // line away again.
         let steered = self.service.policy.as_ref().map(|_| Steered {
             moved_ms: Some(self.now_ms),
             ..former.steered.clone().unwrap_or_default()

@@ -1,7 +1,8 @@
-//! The part of a line's choice that concerns the service's policy: what it is offered, and what comes of its advice.
+//! The role of a service's policy plugin in choosing a line's owner: which sites it is offered, and how its advice is
+//! applied.
 //!
-//! Advice is never trusted to be current. Only sites that are healthy now get a line from it, so a failover needs no
-//! word from the policy.
+//! A policy's advice may be stale, so it can give a line only to sites that are healthy now. A failover therefore never
+//! waits for the policy.
 
 use std::collections::BTreeMap;
 
@@ -94,7 +95,8 @@ impl<S: HealthView> Choice<'_, S> {
         })
     }
 
-    /// Those of the wished sites that can serve the line now, the best first, and their weights. None if there is none.
+    /// The proposed sites that can serve the line now, the best first, with their weights. `None` if no such site
+    /// exists.
     fn usable(
         &self,
         wish: &Proposed,
@@ -110,7 +112,7 @@ impl<S: HealthView> Choice<'_, S> {
         (!sites.is_empty()).then_some((sites, weights))
     }
 
-    /// Whether the line has an owner that could keep it.
+    /// Whether the line has an owner whose sites are all healthy, so that nothing forces a move.
     fn is_intact(&self, candidates: &[Candidate<'_>]) -> bool {
         let is_healthy = |code| healthy(candidates).any(|it| it.rank.code == code);
         self.standing().is_some_and(|it| {
@@ -118,7 +120,7 @@ impl<S: HealthView> Choice<'_, S> {
         })
     }
 
-    /// Whether the policy has moved the line within the hold time. A former leader's clock may have been ahead.
+    /// Whether the policy has moved the line within the hold time. Allows for a former leader whose clock was ahead.
     fn is_recent(&self) -> bool {
         let moved_ms = self.standing().and_then(|it| it.steered.as_ref()?.moved_ms);
         let both = moved_ms.zip(self.service.policy.as_ref());

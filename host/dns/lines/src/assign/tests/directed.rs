@@ -7,7 +7,8 @@ use crate::{EvacuatedSite, MasterSites};
 
 const RETURNING: Health = Health::Returning { at_ms: u64::MAX };
 
-/// The line CT of a service: sh lists it, and hk and then bj take it over. Only bj is fast.
+/// A test fixture for the line CT of a service: site sh lists it, and hk and then bj are its fallbacks. Only bj has a
+/// low latency.
 struct Line {
     service: Service,
     sites: Vec<Site>,
@@ -116,7 +117,7 @@ fn the_named_site_takes_over_where_it_can_and_a_return_restores_the_line() {
 }
 
 #[test]
-fn a_line_that_was_held_away_stays_away() {
+fn evacuation_does_not_cancel_a_pending_manual_fail_back() {
     let mut line = Line::of(json!({"fail_back": "manual"}));
     line.set("sh", Health::Down);
     assert_eq!(line.set("sh", Health::Up), "hk");
@@ -145,7 +146,7 @@ fn advice_from_the_time_of_an_evacuation_does_not_undo_the_return() {
 }
 
 #[test]
-fn survivor_mode_has_the_named_site_as_the_home_of_the_lines_that_have_left() {
+fn survivor_mode_puts_the_named_site_first_for_evacuated_lines() {
     let mut line = Line::of(json!({}));
     line.evacuate("sh", Some("bj"));
     for (code, expected) in [("CT", ["bj", "hk"]), ("default", ["hk", "bj"])] {
@@ -157,7 +158,7 @@ fn survivor_mode_has_the_named_site_as_the_home_of_the_lines_that_have_left() {
 }
 
 #[test]
-fn a_follower_goes_with_masters_that_move_and_waits_for_a_site_that_flaps() {
+fn line_follows_moved_masters_at_once_but_waits_for_a_flapping_site() {
     let mut line = Line::of(json!({"follow": {"namespace": "shop", "cluster": "cart"}}));
     assert_eq!(
         [line.masters_at(&["bj", "hk"]), line.evacuate("hk", None), line.end()],
@@ -170,7 +171,7 @@ fn a_follower_goes_with_masters_that_move_and_waits_for_a_site_that_flaps() {
 }
 
 #[test]
-fn follow_needs_a_cluster_and_goes_with_nothing_else_that_moves_lines() {
+fn follow_needs_a_valid_cluster_and_excludes_other_steering_options() {
     let cart = json!({"namespace": "shop", "cluster": "cart"});
     for (field, value) in [
         ("fail_back", json!("manual")),

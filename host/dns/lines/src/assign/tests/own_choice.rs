@@ -1,4 +1,4 @@
-//! What a service chooses for itself, health per line, and nested lines.
+//! Tests of a service's own steering settings, of health per line, and of nested lines.
 
 use portolan_types::Message;
 
@@ -8,11 +8,11 @@ use crate::unserved::why_unserved;
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// A service at the sites of [`sites`], and what is known about them.
+/// A test fixture: a service at the sites of [`sites`], with their health, latencies and current line owners.
 struct Story {
     service: Service,
     sites: Vec<Site>,
-    /// `sh` is down for all, `sh CT` for one line, `sh ipv6` in one family.
+    /// The sites that are down: `sh` for all clients, `sh CT` for one line, `sh ipv6` in one family.
     down: Vec<&'static str>,
     unknown: Vec<&'static str>,
     latencies_ms: BTreeMap<&'static str, u32>,
@@ -100,7 +100,7 @@ fn a_primary_serves_all_lines_and_only_its_spares_take_over() {
 }
 
 #[test]
-fn overrides_replace_the_fields_that_they_have() {
+fn overrides_replace_only_the_site_fields_that_they_set() {
     let overrides = json!({
         "bj": {"lines": [{"line": "CT", "priority": 0}], "weight": 7},
         "hk": {"fallback": null},
@@ -117,7 +117,7 @@ fn overrides_replace_the_fields_that_they_have() {
 }
 
 #[test]
-fn a_manual_fail_back_waits_for_the_operator_and_releases_only_what_has_recovered() {
+fn manual_fail_back_waits_for_the_operator_and_releases_only_recovered_sites() {
     let mut story = Story::of(json!({"fail_back": "manual"}));
     assert_eq!(story.ct(&[]), "sh");
     assert_eq!(story.ct(&["sh", "hk"]), "bj");
@@ -136,7 +136,7 @@ fn a_manual_fail_back_waits_for_the_operator_and_releases_only_what_has_recovere
 }
 
 #[test]
-fn a_fail_back_holds_neither_a_failover_nor_an_edit() {
+fn manual_fail_back_delays_neither_a_failover_nor_an_edit() {
     let roles =
         |primary, spare| json!({"fail_back": "manual", "primary": primary, "spares": [spare]});
     let mut story = Story::of(roles("sh", "bj"));
@@ -200,7 +200,7 @@ fn the_last_resort_gets_no_family_while_another_one_works() {
 }
 
 #[test]
-fn a_line_alone_leaves_a_site_that_it_cannot_reach() {
+fn only_the_line_that_cannot_reach_a_site_fails_over() {
     let mut story = Story::of(json!({"primary": "sh", "spares": ["bj"]}));
     assert_eq!(story.ct(&[]), "sh");
     assert_eq!(story.ct(&["sh CT"]), "bj");

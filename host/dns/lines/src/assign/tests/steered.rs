@@ -1,8 +1,9 @@
-//! What comes of a policy's advice.
+//! Tests of how a policy plugin's advice is applied.
 
 use super::*;
 
-/// A service with a policy, on the line CT: sh lists it, and hk and then bj take it over.
+/// A test fixture: a service with a policy, on the line CT. Site sh lists the line, and hk and then bj are its
+/// fallbacks.
 struct Shop {
     service: Service,
     sites: Vec<Site>,
@@ -54,7 +55,8 @@ impl Shop {
         self.decide()
     }
 
-    /// The sites with their weights, and why. A second decision must change nothing.
+    /// Assigns the line, and returns its sites, their weights and the reason as text. Asserts that a second decision
+    /// changes nothing.
     fn decide(&mut self) -> String {
         let (health, advice) = (&self.health, &self.advice);
         let decide =
@@ -105,7 +107,7 @@ fn a_failover_waits_neither_for_the_policy_nor_for_its_hold_time() {
 }
 
 #[test]
-fn a_new_leader_keeps_the_lines_and_a_failure_returns_them_to_the_rule() {
+fn pending_advice_keeps_lines_and_a_failed_policy_restores_the_built_in_rule() {
     let mut shop = Shop::new(json!({}));
     shop.advise(json!({"bj": 1}));
     shop.advice = Advice::Failed;

@@ -25,7 +25,7 @@ async fn why_down_by(script: &str) -> Option<String> {
 }
 
 #[tokio::test]
-async fn status_0_is_up_and_any_other_is_down_with_what_was_said() {
+async fn exit_status_0_is_up_and_any_other_is_down_with_stderr() {
     assert_eq!(why_down_by("exit 0").await, None);
     assert_eq!(why_down_by("exit 3").await.as_deref(), Some("the command it ended with status 3"));
     assert_eq!(
@@ -35,37 +35,39 @@ async fn status_0_is_up_and_any_other_is_down_with_what_was_said() {
 }
 
 #[tokio::test]
-async fn it_gets_the_address_and_nothing_of_the_daemons_secrets() {
+async fn command_gets_the_address_but_not_the_daemons_environment() {
     let script = r#"[ "$PORTOLAN_ADDRESS" = 127.0.0.1 ] && [ -n "$PATH" ] && [ "$0" = check ]"#;
     assert_eq!(why_down_by(script).await, None);
-    // The test runner has set this variable, as an operator may set a key for the daemon.
+    // The test runner has set this variable. It stands for a secret that an operator has put in the daemon's
+    // environment.
     let ours = "CARGO_MANIFEST_DIR";
     assert!(std::env::var_os(ours).is_some());
     assert_eq!(why_down_by(&format!("[ -z \"${ours}\" ]")).await, None);
 }
 
 #[tokio::test]
-async fn it_may_talk_without_end() {
+async fn command_with_much_output_does_not_block() {
     let script = "i=0; while [ $i -lt 20000 ]; do echo line $i >&2; i=$((i+1)); done; exit 1";
     let why = why_down_by(script).await.unwrap();
     assert_eq!(why, "the command it ended with status 1: line 0");
 }
 
 #[tokio::test]
-async fn what_it_leaves_running_is_not_waited_for() {
+async fn background_processes_of_a_command_are_not_waited_for() {
     assert_eq!(why_down_by("sleep 60 & exit 0").await, None);
 }
 
 #[tokio::test]
-async fn at_the_deadline_it_is_down() {
+async fn command_that_exceeds_the_timeout_is_down() {
     let check = json!({"type": "command", "command": "it"});
     let why = why_down_within(&enabling("sleep 60", "check"), check, IMPATIENCE).await;
     assert_eq!(why.as_deref(), Some("no answer within 200 ms"));
 }
 
-/// The same happens at the deadline. Here the test chooses the moment.
+/// A timeout also kills the command and its children. This test cancels the probe instead, so that it controls the
+/// moment.
 #[tokio::test]
-async fn a_probe_that_is_given_up_is_killed_with_all_that_it_started() {
+async fn cancelled_probe_kills_the_command_and_its_children() {
     let dir = tempfile::tempdir().unwrap();
     let pipe = dir.path().join("pipe");
     let made = std::process::Command::new("mkfifo").arg(&pipe).status();
@@ -97,7 +99,7 @@ fn follow(pipe: &Path) -> mpsc::UnboundedReceiver<String> {
 }
 
 #[tokio::test]
-async fn a_member_that_cannot_run_it_says_nothing_about_the_target() {
+async fn command_that_cannot_run_gives_no_result_for_the_target() {
     let check = json!({"type": "command", "command": "it"});
     let why = why_unable(&prober(), HERE, check.clone()).await;
     assert_eq!(why, "this member does not enable the command it");

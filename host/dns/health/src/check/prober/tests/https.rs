@@ -67,7 +67,7 @@ async fn a_certificate_may_bear_the_address() {
 }
 
 #[tokio::test]
-async fn whom_nobody_vouches_for_is_down_unless_anybody_will_do() {
+async fn untrusted_certificate_is_down_unless_any_certificate_is_accepted() {
     let (prober, _, _dir) = trusting();
     let stranger = Authority::new("a stranger").server("whoever.test");
     let server = Server::start_tls(Manner::say(OK), stranger).await;
@@ -81,7 +81,7 @@ async fn whom_nobody_vouches_for_is_down_unless_anybody_will_do() {
 }
 
 #[tokio::test]
-async fn a_certificate_must_last_as_long_as_asked() {
+async fn certificate_must_be_valid_for_min_days() {
     let (prober, authority, _dir) = trusting();
     let week = json!({"server_name": NAME, "min_days": 7});
     let lax_week = json!({"danger_accept_any_certificate": true, "min_days": 7});

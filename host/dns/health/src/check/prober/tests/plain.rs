@@ -1,4 +1,4 @@
-//! HTTP, TCP and ICMP.
+//! Tests of HTTP, TCP and ICMP probes.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -21,7 +21,7 @@ fn http(port: u16, more: Value) -> Value {
     check
 }
 
-/// Why a server with this behaviour is down.
+/// Probes a server with this behaviour. Returns why it is down, or `None` if it is up.
 async fn verdict_on(manner: Manner, more: Value) -> Option<String> {
     let server = Server::start(manner).await;
     why_down(&prober(), http(server.port, more)).await
@@ -57,7 +57,7 @@ async fn without_a_host_the_address_is_the_host() {
 }
 
 #[tokio::test]
-async fn ipv6_is_asked_where_this_host_has_it() {
+async fn ipv6_is_probed_if_this_host_has_it() {
     let here = IpAddr::V6(Ipv6Addr::LOCALHOST);
     match Server::start_at(here, Manner::say(OK), None).await {
         Ok(server) => {
@@ -125,7 +125,7 @@ async fn a_body_that_never_ends_is_read_until_the_text_is_found() {
 }
 
 #[tokio::test]
-async fn a_server_that_breaks_off_or_talks_otherwise_is_down() {
+async fn server_that_closes_early_or_does_not_speak_http_is_down() {
     let cut_off = "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nall";
     let endless = format!("HTTP/1.1 200 OK\r\nx: {}\r\n\r\n", "x".repeat(1 << 20));
     let closed = "connection closed before a whole answer";
@@ -215,7 +215,7 @@ async fn an_address_that_this_host_cannot_send_to_is_not_down() {
 }
 
 #[test]
-fn only_what_comes_from_the_target_or_the_way_to_it_counts_against_it() {
+fn only_errors_from_the_target_or_the_network_count_as_failures() {
     use io::ErrorKind::*;
     for kind in [TimedOut, HostUnreachable] {
         let failure = dial::unreachable(HERE, &kind.into());
@@ -245,7 +245,7 @@ async fn a_private_address_is_checked_only_if_the_member_allows_its_network() {
         prober.probe(HERE, &check, PATIENCE).await
     };
     let failure = probe(&["10.0.0.0/8"]).await.unwrap_err();
-    // That says nothing about the target.
+    // A forbidden address says nothing about the target's health, so the result is "unable", not "down".
     assert!(matches!(failure, ProbeFailure::Unable(_)), "{failure}");
     assert!(failure.to_string().contains("checks.private_networks"));
     assert!(probe(&["127.0.0.0/8"]).await.is_ok());
@@ -264,7 +264,7 @@ async fn this_host_answers_an_echo_request_where_the_process_may_send_one() {
         let result = prober().probe(here, &check(json!({"type": "icmp"})), PATIENCE).await;
         match (permitted, result) {
             (true, Ok(_)) => {}
-            // This host's loopback has no such address.
+            // This host's loopback interface has no IPv6 address.
             (true, Err(ProbeFailure::Unable(why))) if here.is_ipv6() => {
                 assert!(why.starts_with("this member"), "{why}");
             }

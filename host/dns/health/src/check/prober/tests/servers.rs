@@ -21,9 +21,9 @@ use super::HERE;
 /// What a server does after it has received a request.
 #[derive(Clone)]
 pub(super) enum Manner {
-    /// Writes this and closes.
+    /// Writes these bytes and closes the connection.
     Say(Vec<u8>),
-    /// Writes the parts, each in its own packet. Then it neither writes nor closes.
+    /// Writes the parts, each in its own packet, and then keeps the connection open without writing.
     SayAndHang(Vec<Vec<u8>>),
     /// Resets the connection.
     Reset,
@@ -42,7 +42,7 @@ impl Manner {
 /// A server that runs until it is dropped.
 pub(super) struct Server {
     pub(super) port: u16,
-    /// The heads of all requests.
+    /// The request line and headers of each request received.
     heads: Arc<Mutex<Vec<String>>>,
     heard: Arc<Notify>,
     task: JoinHandle<()>,
@@ -79,7 +79,7 @@ impl Server {
         self.heard.notified().await;
     }
 
-    /// Returns when the port has no listener any more.
+    /// Stops the server, and returns once its port is closed.
     pub(super) async fn stop(mut self) {
         self.task.abort();
         let _ = (&mut self.task).await;
@@ -99,7 +99,7 @@ async fn serve(
     heads: Arc<Mutex<Vec<String>>>,
     heard: Arc<Notify>,
 ) {
-    // Connections end with the server.
+    // The set aborts all connection tasks when the server stops.
     let mut connections = tokio::task::JoinSet::new();
     while let Ok((stream, _)) = listener.accept().await {
         let (manner, tls) = (manner.clone(), tls.clone());
@@ -125,7 +125,7 @@ async fn serve(
     }
 }
 
-/// With a linger time of 0, closing sends a reset.
+/// Reads a request, and sets a linger time of 0 so that closing the stream sends a TCP reset.
 async fn reset(mut stream: TcpStream, listened: impl Fn(String)) -> TcpStream {
     listened(head(&mut stream).await);
     stream.set_zero_linger().unwrap();
@@ -140,7 +140,7 @@ async fn answer(
     listened(head(&mut stream).await);
     match manner {
         Manner::Say(bytes) => {
-            // The prober may have read enough and closed.
+            // Ignore write errors: the prober may have read enough and closed the connection.
             let _ = stream.write_all(&bytes).await;
             let _ = stream.shutdown().await;
         }
@@ -156,7 +156,7 @@ async fn answer(
     }
 }
 
-/// A request up to its empty line, or as much of it as came.
+/// Reads a request up to the empty line after its headers, or until the connection ends.
 async fn head(stream: &mut (impl AsyncRead + Unpin)) -> String {
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
@@ -172,7 +172,7 @@ async fn head(stream: &mut (impl AsyncRead + Unpin)) -> String {
 pub(super) struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
-    /// Two authorities with one name can be told apart only by their signatures.
+    /// Creates an authority. Give each a different `name`, or only their signatures tell them apart.
     pub(super) fn new(name: &str) -> Self {
         let mut params = CertificateParams::new([]).unwrap();
         params.distinguished_name.push(DnType::CommonName, name);
