@@ -15,7 +15,7 @@ import (
 	"portolan/records"
 )
 
-// client has the settings of the binding, as manifest.json describes them.
+// client calls West.cn's API with the account's settings, which manifest.json describes.
 type client struct {
 	Username string `json:"username"`
 	Endpoint string `json:"endpoint"`
@@ -36,7 +36,7 @@ func (n *number) UnmarshalJSON(text []byte) error {
 
 func (n number) String() string { return strconv.FormatUint(uint64(n), 10) }
 
-// call carries out an action, and decodes the data of its reply into answer, unless that is nil.
+// call sends one API action, and decodes the reply's data into answer, unless answer is nil.
 func (c *client) call(action string, form url.Values, answer any) error {
 	now := strconv.FormatInt(time.Now().UnixMilli(), 10)
 	// The user name is hashed in UTF-8, but sent in GBK.
@@ -79,7 +79,8 @@ func (c *client) call(action string, form url.Values, answer any) error {
 	return nil
 }
 
-// The known failures all have the same codes, so only their words tell them apart. The first match counts.
+// failures maps words in West.cn's error messages to HTTP statuses, because all known errors have the same codes. The
+// first match counts.
 var failures = []struct {
 	status uint16
 	words  []string
@@ -104,7 +105,7 @@ func refusal(words, message string) error {
 
 const pageSize = 100
 
-// page is a part of a list.
+// page is one page of a list response.
 type page[T any] struct {
 	Items      []T
 	Total      *number
@@ -112,7 +113,8 @@ type page[T any] struct {
 	hasNext    bool
 }
 
-// list reads the page with this index, from 1. Each action has its own name for that parameter.
+// list reads one page of a list. index counts from 1, and is sent in the form field that parameter names, because that
+// field differs between actions.
 func list[T any](c *client, action string, form url.Values, parameter string, index int) (found page[T], err error) {
 	form.Set(parameter, strconv.Itoa(index))
 	form.Set("limit", strconv.Itoa(pageSize))

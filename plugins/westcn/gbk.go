@@ -8,8 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// The characters of GBK, which Go's standard library does not have: a line for each first byte from 0x81, with a
-// character for each second byte from 0x40, and U+FFFD where there is none. This Python prints it:
+// gbkText is the character table of GBK, which Go's standard library lacks. It has a line for each first byte from
+// 0x81, with a character for each second byte from 0x40, and U+FFFD for unassigned pairs. This Python code prints it:
 //
 //	for a in range(0x81, 0xFF):
 //	    print("".join(bytes([a, b]).decode("gbk", "replace")[0] for b in range(0x40, 0xFF)))
@@ -19,13 +19,14 @@ var gbkText string
 
 const (
 	firstLead, firstTrail, lastByte = 0x81, 0x40, 0xFE
-	lineLength                      = lastByte - firstTrail + 2 // With its line feed.
+	lineLength                      = lastByte - firstTrail + 2 // The length of a table line, with its line feed.
 )
 
-// Most calls meet only ASCII, and never need the table.
+// gbkTable builds the GBK table on first use, because most calls handle only ASCII and never need it.
 var gbkTable = sync.OnceValue(func() []rune { return []rune(strings.ReplaceAll(gbkText, "\r", "")) })
 
-// fromGBK returns a text in UTF-8. It must precede the parser of JSON, since a second byte can be that of a backslash.
+// fromGBK converts GBK to UTF-8. Call it before parsing JSON, because the second byte of a GBK character can equal a
+// backslash.
 func fromGBK(text []byte) []byte {
 	decoded := make([]byte, 0, len(text))
 	for i := 0; i < len(text); i++ {
@@ -46,7 +47,7 @@ func isPair(lead, trail byte) bool {
 	return firstLead <= lead && lead <= lastByte && firstTrail <= trail && trail <= lastByte
 }
 
-// toGBK returns false for a text with a character that GBK does not have.
+// toGBK converts UTF-8 to GBK. It returns false if the text has a character that GBK lacks.
 func toGBK(text string) (string, bool) {
 	var encoded []byte
 	for _, char := range text {

@@ -5,7 +5,8 @@ import (
 	"unicode/utf8"
 )
 
-// Any bytes decode to UTF-8, and what has no unknown character encodes to the same text again.
+// FuzzGBK checks that any bytes decode to valid UTF-8, and that text without unknown characters encodes back to the
+// same bytes.
 func FuzzGBK(f *testing.F) {
 	for _, seed := range []string{"", "a\\", "\xb5\xe7\xd0\xc5", "\x81\\", "\xfe\xfe", "\x81", "\xff\x80"} {
 		f.Add([]byte(seed))

@@ -1,6 +1,7 @@
 // Portolan plugin for the DNS of West.cn (API version 2).
 //
-// client.go makes the requests and interprets their errors, in the encoding of gbk.go. record.go translates records.
+// client.go sends the requests and interprets their errors. gbk.go converts to and from GBK, the API's encoding.
+// record.go translates records.
 package main
 
 import (
@@ -57,7 +58,8 @@ func (p *provider) ListRecords(zone records.Zone, name, cursor string) (records.
 		return records.Page{}, records.Invalid(cursor + " is not a cursor of this list")
 	}
 	form := url.Values{"domain": {zone.Name}}
-	// It is not known how the filter treats the apex, an asterisk and international names.
+	// Do not filter by host for the apex, wildcards and international names: how the API's filter treats them is
+	// unknown.
 	label := relative(name, zone.Name)
 	if name != "" && !strings.ContainsAny(label, "@*") && !strings.Contains(label, "xn--") {
 		form.Set("host", label)
@@ -129,7 +131,8 @@ func (p *provider) pause(zone records.Zone, id string, paused bool) error {
 	return p.call("pause", url.Values{"domain": {zone.Name}, "id": {id}, "val": {value}}, nil)
 }
 
-// halfMade drops the kind of an error after a write, so that it does not read as "nothing was changed".
+// halfMade turns the error of a pause or resume that follows a successful write into a plain error, so that the host
+// does not conclude that nothing was changed.
 func halfMade(err error) error {
 	if err == nil {
 		return nil

@@ -10,7 +10,7 @@ import (
 	"portolan/records"
 )
 
-// The service's lines by our codes.
+// lines maps Portolan's line codes to West.cn's.
 var lines = map[string]string{
 	"default": "", "CT": "LTEL", "CU": "LCNC", "CMCC": "LMOB", "CNEdu": "LEDU", "OverSea": "LFOR", "LSEO": "LSEO",
 }
@@ -40,8 +40,8 @@ func (it item) record(zone string) records.Record {
 	return record
 }
 
-// listed is what goes into the ID of a record. Value and pause are changed by two actions, and an update sends only
-// those that change something.
+// listed is a record's state when it was listed, which is encoded in the record's ID. The API changes the value and the
+// pause state with separate actions, and this state lets an update skip the action that changes nothing.
 type listed struct {
 	id, fingerprint string
 	paused          bool
@@ -55,7 +55,7 @@ func listedAs(record records.Record) listed {
 	return listed{id, fingerprint, paused == "true"}
 }
 
-// fingerprint stands for the TTL and the content.
+// fingerprint returns a hash of the record's TTL and content.
 func fingerprint(record records.Record) string {
 	content := record.Content
 	if record.Type != "TXT" {
@@ -66,7 +66,7 @@ func fingerprint(record records.Record) string {
 	return strconv.FormatUint(hash.Sum64(), 36)
 }
 
-// relative returns a name as the service writes it.
+// relative returns a name relative to its zone, with "@" for the apex, as West.cn writes it.
 func relative(name, zone string) string {
 	if name == zone {
 		return "@"
@@ -74,7 +74,7 @@ func relative(name, zone string) string {
 	return strings.TrimSuffix(name, "."+zone)
 }
 
-// parameters returns what adding and changing a record have in common, or why the service cannot hold it.
+// parameters returns the form fields for adding or updating a record, or an error if West.cn cannot store the record.
 func parameters(record records.Record) (url.Values, error) {
 	value, level := record.Content, "10"
 	switch record.Type {

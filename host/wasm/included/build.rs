@@ -13,22 +13,22 @@ use sha2::{Digest as _, Sha256};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-/// As in the `Makefile`, so that both use the same build.
+/// The target and profile match the `Makefile`, so that both share one build of the plugins.
 const TARGET: &str = "wasm32-wasip2";
 const PROFILE: &str = "plugin";
 
-/// What the plugins are made of, beside their own folders.
+/// The sources outside the plugins' own folders that the plugin build depends on.
 const SOURCES: [&str; 5] =
     ["Cargo.toml", "Cargo.lock", "plugins/sdk/src", "host/wire/rdata", "wit"];
 
-/// The magic number and the version of a component.
+/// The length of a WebAssembly binary's preamble: the magic number and the version.
 const PREAMBLE_BYTES: usize = 8;
-/// The ids of sections.
+/// Section ids in the WebAssembly component binary format.
 const CUSTOM: u8 = 0;
 const CORE_MODULE: u8 = 1;
 const IMPORTS: u8 = 10;
 const EXPORTS: u8 = 11;
-/// The name of the custom section with the manifest, after its length.
+/// The name of the custom section that holds the manifest, prefixed with the name's length.
 const MANIFEST: &[u8] = b"\x11portolan:manifest";
 
 fn main() {
@@ -48,8 +48,9 @@ fn embed() -> Result<()> {
     }
 
     check_target()?;
-    // A checkout names its `target`. With `cargo install --git`, it is what lies above `release/build/CRATE/out`. Each
-    // profile has a lock of its own, so this build can run within the other.
+    // A checkout sets `PORTOLAN_TARGET_DIR`. With `cargo install --git`, use the directory above
+    // `release/build/CRATE/out`. Cargo locks each profile separately, so this nested build does not block on the outer
+    // one.
     let named = env::var_os("PORTOLAN_TARGET_DIR").map(PathBuf::from);
     let target_dir = named.as_deref().or(out.ancestors().nth(4)).unwrap_or(&out);
     build(&root, target_dir, &names)?;
@@ -87,7 +88,7 @@ fn plugins(root: &Path) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// Without this, each crate would fail with an error about `core`.
+/// Checks that the WebAssembly target is installed. Otherwise each crate would fail with an obscure error about `core`.
 fn check_target() -> Result<()> {
     let rustc = env::var_os("RUSTC").ok_or("cargo has set no RUSTC")?;
     let arguments = ["--print", "target-libdir", "--target", TARGET];
@@ -109,14 +110,14 @@ fn build(root: &Path, target_dir: &Path, names: &[String]) -> Result<()> {
     cargo.args(["--profile", PROFILE, "--target-dir"]);
     cargo.arg(target_dir);
     cargo.args(names.iter().map(|it| format!("--package=portolan-{it}")));
-    // These describe the build of the program, for another target.
+    // Remove the variables that describe the outer build, which has another target.
     for (name, _) in env::vars_os() {
         if name.to_string_lossy().starts_with("CARGO_CFG_") {
             cargo.env_remove(name);
         }
     }
     cargo.env_remove("CARGO_ENCODED_RUSTFLAGS");
-    // As in the `Makefile`. A wrapper's path would change the digests of the components.
+    // Use no rustc wrapper, as in the `Makefile`: its path would change the digests of the components.
     cargo.env("CARGO_BUILD_BUILD_DIR", target_dir);
     cargo.env("RUSTC_WORKSPACE_WRAPPER", "");
     let built = cargo.output()?;
@@ -153,7 +154,7 @@ fn outline(component: &[u8]) -> Option<Vec<u8>> {
     Some(outline)
 }
 
-/// An id, a length in LEB128, and that much content.
+/// A section of a WebAssembly binary: an id, a length in LEB128, and the content.
 struct Section<'a> {
     id: u8,
     content: &'a [u8],

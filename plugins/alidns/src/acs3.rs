@@ -9,7 +9,7 @@ use portolan_plugin::{
     signing::{self, hex, in_order, sha256_hex, sha256_hex_with},
 };
 
-/// The signature's name.
+/// The name of the signature algorithm.
 pub const ALGORITHM: &str = "ACS3-HMAC-SHA256";
 
 /// A request to sign: its method, the parameters of its query, and the headers to sign, with names in
@@ -18,7 +18,7 @@ pub const ALGORITHM: &str = "ACS3-HMAC-SHA256";
 pub struct Unsigned<'a> {
     /// `POST` or `GET`.
     pub method: &'a str,
-    /// Names and values, not encoded.
+    /// The names and values of the query parameters, not URL-encoded.
     pub query: Vec<(&'a str, String)>,
     /// All headers that begin with `x-acs-`, `host`, and any others to sign.
     pub headers: Vec<(&'a str, String)>,
@@ -60,7 +60,7 @@ impl<'a> Unsigned<'a> {
         )
     }
 
-    /// What is signed with the AccessKey secret.
+    /// The string that is signed with the AccessKey secret.
     ///
     /// # Errors
     /// If a header is `{{session-token}}`, and the daemon does not hash that.
@@ -92,7 +92,7 @@ mod tests {
 
     /// The example of the vendor's documentation, "Request syntax and signature method V3".
     #[test]
-    fn the_published_example_comes_out() {
+    fn signature_matches_the_published_example() {
         let request = Unsigned::new(
             "POST",
             vec![

@@ -1,4 +1,4 @@
-//! The provider.
+//! The DNS provider for Alibaba Cloud DNS.
 
 use std::sync::LazyLock;
 
@@ -31,7 +31,7 @@ pub(crate) const HOST: &str = "alidns.aliyuncs.com";
 const ZONE_PAGE: usize = 500;
 /// The most records per page of DescribeSubDomainRecords that every version of the documentation allows.
 const NAME_PAGE: usize = 100;
-/// The parameter of DescribeSubDomainRecords that has the name.
+/// The parameter of DescribeSubDomainRecords that carries the domain name.
 const SUBDOMAIN: &str = "SubDomain";
 
 /// The most domains per page of DescribeDomains.
@@ -46,7 +46,7 @@ pub struct AliDns {
     client: Client,
 }
 
-/// Made once, and not for each record set.
+/// The provider's capabilities, built once rather than for each record set.
 static CAPS: LazyLock<Caps> = LazyLock::new(AliDns::describe);
 
 impl Provider for AliDns {
@@ -107,7 +107,8 @@ impl Provider for AliDns {
         records::read(self, host, zone, name)
     }
 
-    /// The TTL stays as it is: only the service knows its limits.
+    /// Normalises a record set but leaves its TTL unchanged, because the TTL limits have to be fetched from the
+    /// service.
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
         let set = sets::normalize(zone, wanted, &CAPS)?;
         weights::normal(sets::respell(set, read_back)?)
@@ -148,18 +149,20 @@ impl Records for AliDns {
         set: &RecordSet,
         value: &RecordValue,
     ) -> Result<(), Failure> {
-        // The content comes first, so that the old one is never answered. An update that changes nothing fails.
+        // Write the content before the weight, so that the old content is never served. Skip the update if nothing
+        // changes, because the service would reject it.
         if standing.is_none_or(|it| it.value.content != value.content || it.ttl != set.ttl) {
             self.put(host, zone, standing, set, value)?;
         } else if let Some((record, remark)) = standing.zip(new_remark(standing, set, value)) {
             self.set_remark(host, &record.id, remark)?;
         }
-        // Other weights can wait until all records are there.
+        // Only a weight of 0 is corrected here. `finish` sets the other weights once all records exist.
         let Some(record) = standing.filter(|it| it.value.weight == Some(0) && value.enabled) else {
             return Ok(());
         };
         let answered = match self.set_weight(host, record, PLAIN_WEIGHT) {
-            // The account may not set weights, or this record cannot have one now. A new one has the weight 1.
+            // The account may not set weights, or this record cannot have one now. Recreate the record instead, which
+            // gives it the weight 1.
             Err(Failure::Other(Error::Auth(_) | Error::Invalid(_))) => self
                 .delete(host, zone, record)
                 .and_then(|()| self.put(host, zone, None, set, value)),
@@ -168,7 +171,8 @@ impl Records for AliDns {
         answered.map_err(|failure| failure.after("while replacing the weight 0"))
     }
 
-    /// A new record has the plain weight, and one that was alone may still have another.
+    /// Sets the weights of a record set after its records are written. New records have the default weight, and a
+    /// record that used to be alone may still have a stale one.
     fn finish(&self, host: &dyn Host, zone: &str, set: &RecordSet) -> Result<(), Failure> {
         let RecordKey { name, rtype, line, .. } = &set.key;
         if !takes_weight(rtype) || set.values.iter().filter(|it| it.enabled).count() < 2 {
@@ -220,7 +224,7 @@ impl Records for AliDns {
     }
 }
 
-/// The remark that a value is to get, unless its record has it.
+/// The remark to write for a value. `None` if no remark is desired or the record already has it.
 fn new_remark(standing: Option<&Record>, set: &RecordSet, value: &RecordValue) -> Option<String> {
     let has = standing.and_then(|it| it.attribute(REMARK)).map(AttributeValue::into_text);
     let wanted = set.attribute(&value.content, REMARK)?.into_text();
@@ -228,8 +232,8 @@ fn new_remark(standing: Option<&Record>, set: &RecordSet, value: &RecordValue) -
 }
 
 impl AliDns {
-    /// The records with all weights that are switched on. Unless it `needs_switch`, plain ones may be there although they
-    /// are off.
+    /// Lists records, with their weights if weighting is enabled. Unless `needs_switch` is set, default weights may be
+    /// returned even when weighting is disabled.
     fn listed(
         &self,
         host: &dyn Host,
@@ -246,7 +250,8 @@ impl AliDns {
         {
             return Ok(exact);
         }
-        // Only the zone's list has the switch. How its search treats `@` and `*` is not documented.
+        // Only the zone listing says whether weighting is enabled. How its search treats `@` and `*` is undocumented,
+        // so list the whole zone if the counts differ.
         let found = self.pages(host, zone, name, Some(("RRKeyWord", rr)))?;
         if found.len() == exact.len() { Ok(found) } else { self.pages(host, zone, name, None) }
     }
@@ -316,7 +321,7 @@ impl AliDns {
                 .map_err(|failure| failure.after("after it was added"))?;
         }
         match new_remark(standing, set, value).map(|it| self.set_remark(host, &id, it)) {
-            // A key that may not write remarks must still fail over.
+            // Only log a refused remark, so that a key without permission to write remarks can still fail over.
             Some(Err(Failure::Other(Error::Auth(reason) | Error::Invalid(reason)))) => {
                 host.log(
                     Level::Warn,
@@ -351,7 +356,7 @@ impl AliDns {
         let parameters =
             vec![("DomainName", zone.to_owned()), ("NeedDetailAttributes", "true".to_owned())];
         let info = self.client.call(host, "DescribeDomainInfo", Effect::Read, &what, parameters)?;
-        // Not every reply has it.
+        // Not every reply has `MinTtl`, so fall back to the edition's known minimum.
         let of_edition = match info.version_code.as_str() {
             "mianfei" | "version_personal" => 600,
             _ => 1,

@@ -1,4 +1,4 @@
-//! The API: signed calls, their replies, and the meaning of its errors.
+//! The client for the Alibaba Cloud DNS API: signs calls, parses replies and interprets errors.
 
 use std::time::Duration;
 
@@ -18,16 +18,17 @@ use crate::{
 
 const VERSION: &str = "2015-01-09";
 
-/// A zone is busy for a while after a write, for how long is not documented. The pauses between attempts. Milliseconds.
+/// The error code for a zone that is still busy after a write, and the pauses between retries in milliseconds. How long
+/// a zone stays busy is undocumented.
 const BUSY: (&str, [u64; 4]) = ("LastOperationNotFinished", [100, 200, 400, 800]);
 
-/// The API at one endpoint.
+/// A client for the API at one endpoint.
 pub(crate) struct Client {
     pub(crate) endpoint: Endpoint,
 }
 
-/// The reply to any call. Each action fills in its own part. It is one type, because the code to parse a
-/// type adds some KB to the component.
+/// The reply to any API call; each action fills in only its own fields. One type serves all actions, because each
+/// type's parser adds some KB to the component.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(crate) struct Reply {
@@ -107,8 +108,8 @@ impl Client {
         parameters: Vec<(&str, String)>,
     ) -> Result<Request, Error> {
         let now = host.now();
-        // The service refuses a nonce that it has already seen. No two requests of an account leave in
-        // the same nanosecond.
+        // The service refuses a repeated nonce. Derive it from the time, because no two requests of an account are sent
+        // in the same nanosecond.
         let unique = format!("{} {} {action}", now.seconds, now.nanoseconds);
         let mut nonce = sha256_hex(unique.as_bytes());
         nonce.truncate(32);
@@ -135,8 +136,7 @@ impl Client {
     }
 }
 
-/// The meaning of an error reply. The service puts the meaning into its codes and nearly always answers
-/// 400.
+/// Converts an error reply to a `Failure` by its error code, because the service nearly always answers with status 400.
 fn failure(response: &Response, effect: Effect, what: &str) -> Failure {
     let refusal: Reply = response.json(what).unwrap_or_default();
     if refusal.code.is_empty() {
@@ -151,7 +151,7 @@ fn failure(response: &Response, effect: Effect, what: &str) -> Failure {
             Error::Conflict(text)
         }
         "IncorrectDomainUser" => Error::NotFound(text),
-        // The clocks differ by more than 15 minutes.
+        // The daemon's clock differs from the service's by more than 15 minutes.
         "InvalidTimeStamp.Expired" => Error::Auth(format!("{text}; check the daemon's clock")),
         "SignatureNonceUsed" | "LastOperationNotFinished" => Error::Transient(text),
         "UnKnownError" => effect.lost(text),

@@ -1,4 +1,4 @@
-//! Line codes.
+//! Translates DNS line codes between Portolan and Alibaba Cloud DNS.
 
 use portolan_plugin::lines::Codes;
 

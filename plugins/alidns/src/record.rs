@@ -1,4 +1,4 @@
-//! The service's records.
+//! Converts the records of Alibaba Cloud DNS to the SDK's form, and checks which contents the service can store.
 
 use portolan_plugin::{
     content::{from_plain, through_plain, txt_to_plain},
@@ -10,10 +10,10 @@ use serde::Deserialize;
 
 use crate::line::LINES;
 
-/// The types that have record sets. The service has others that are not DNS (`REDIRECT_URL`).
+/// The supported record types. The service also has types that are not DNS, such as `REDIRECT_URL`.
 pub(crate) const RECORD_TYPES: &[&str] = &["A", "AAAA", "CAA", "CNAME", "MX", "NS", "SRV", "TXT"];
 
-/// The only attribute of a record.
+/// The name of the attribute for a record's remark, the only attribute that this provider has.
 pub(crate) const REMARK: &str = "remark";
 
 /// The longest TXT value, in bytes.
@@ -40,7 +40,8 @@ pub(crate) struct ServiceRecord {
     pub(crate) priority: Option<u16>,
     #[serde(default)]
     pub(crate) weight: Option<u32>,
-    /// Whether weights are switched on for its name, type and line. Only DescribeDomainRecords says so.
+    /// Whether weighting is enabled for the record's name, type and line. Only DescribeDomainRecords returns this
+    /// field.
     #[serde(default)]
     pub(crate) lba_status: Option<bool>,
     #[serde(default)]
@@ -73,7 +74,8 @@ impl ServiceRecord {
     }
 }
 
-/// How a canonical content reads back, or why the service would not keep it as it is.
+/// The content that the service returns after a canonical content is written, or why the service would refuse or alter
+/// it.
 pub(crate) fn read_back(rtype: &str, content: &str) -> Result<String, String> {
     if rtype == "TXT"
         && let Some(flaw) = txt_flaw(&txt_to_plain(content)?)
@@ -92,7 +94,7 @@ pub(crate) fn read_back(rtype: &str, content: &str) -> Result<String, String> {
     }
 }
 
-/// What the service does wrong with a text, as DNSControl found it in December 2025.
+/// How the service would reject or alter a TXT value, according to DNSControl's findings of December 2025.
 fn txt_flaw(text: &str) -> Option<&'static str> {
     let mut backslashes = text.as_bytes().split(|byte| *byte != b'\\');
     if text.len() > MAX_TXT {
@@ -160,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn contents_survive_the_way_there_and_back() {
+    fn record_contents_round_trip() {
         for (rtype, content) in [
             ("A", "192.0.2.1"),
             ("MX", "10 mail.example.com"),

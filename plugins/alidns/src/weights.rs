@@ -1,7 +1,8 @@
-//! Weights, which the service has from 1 to 100 behind a switch. Pure.
+//! Converts weights for Alibaba Cloud DNS, where they range from 1 to 100 and must be enabled for each record set.
+//! Pure: no I/O.
 //!
-//! Every address has a weight there. They count only where they decide something: among several served values that do
-//! not all have the plain one, or if one is 0 and keeps its record from being answered.
+//! The service gives every address a weight. Weights are reported only where they affect answers: when several served
+//! values do not all have the default weight, or when a weight of 0 keeps a record from being served.
 
 use portolan_plugin::{
     dns::{Error, RecordSet, RecordValue},
@@ -11,14 +12,15 @@ use portolan_plugin::{
 
 const HEAVIEST: u64 = 100;
 
-/// Whether the weights of these values decide something.
+/// Whether the weights of these values affect the DNS answers.
 pub(crate) fn matter<'a>(values: impl Iterator<Item = &'a RecordValue> + Clone) -> bool {
     let mut weights = values.filter_map(|value| value.weight);
     let are_several = weights.clone().count() > 1;
     weights.any(|weight| weight == 0 || are_several && weight != PLAIN_WEIGHT)
 }
 
-/// A desired set with the weights that give each value its share. A value without a share is paused.
+/// Scales a desired set's weights to the service's range, keeping their proportions. A value with the weight 0 is
+/// paused, unless all weights are 0.
 pub(crate) fn normal(set: RecordSet) -> Result<RecordSet, Error> {
     let mut set = weighted(set, 0..=u32::MAX)?;
     let served = set.values.iter().filter(|value| value.enabled);

@@ -1,4 +1,4 @@
-//! The provider against a stand-in for the service that checks signatures itself.
+//! Tests the provider against a stub of the service, which verifies signatures itself.
 
 use portolan_alidns::AliDns;
 use portolan_plugin::{
@@ -24,7 +24,7 @@ async fn bench_with(zones: &[&str]) -> Bench<AliStub, AliDns> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_record_set_comes_changes_and_goes_on_its_own_line() {
+async fn record_set_is_created_updated_and_deleted_on_its_own_line() {
     let bench = bench().await;
     let everyone = www(&["192.0.2.1"]);
     let telecom = set("www.example.com", "A", "CT", &["192.0.2.2"]);
@@ -105,7 +105,7 @@ async fn remarks_survive_an_update() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn values_are_switched_without_being_deleted() {
+async fn values_are_paused_and_resumed_without_being_deleted() {
     let bench = bench().await;
     bench.apply(vec![create(www(&["192.0.2.1", "-192.0.2.2"]))]);
     let before = bench.only("www.example.com");
@@ -139,7 +139,7 @@ async fn a_locked_record_is_refused_before_anything_is_written() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_bad_change_does_not_keep_the_others_out() {
+async fn one_bad_change_does_not_block_the_others() {
     let bench = bench().await;
     bench.vendor.insert(AliRecord::new("alias", "CNAME", "www.example.com"));
     let results = bench.apply(vec![
@@ -159,7 +159,7 @@ async fn one_bad_change_does_not_keep_the_others_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cname_gives_way_to_an_address() {
+async fn cname_is_replaced_by_an_address_in_one_apply() {
     let bench = bench().await;
     bench.vendor.insert(AliRecord::new("www", "CNAME", "www.example.net"));
     let alias = bench.only("www.example.com");
@@ -170,7 +170,7 @@ async fn a_cname_gives_way_to_an_address() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn someone_else_who_wrote_the_same_is_no_error() {
+async fn concurrent_identical_write_is_not_an_error() {
     let bench = bench().await;
     // The record is written, but the answer says that it already existed, as after a race.
     bench.vendor.fail_after_next("AddDomainRecord", 400, "DomainRecordDuplicate");
@@ -185,7 +185,7 @@ async fn someone_else_who_wrote_the_same_is_no_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_record_that_went_meanwhile_makes_the_change_stale() {
+async fn record_deleted_meanwhile_makes_the_change_stale() {
     let bench = bench().await;
     bench.vendor.insert(AliRecord::new("www", "A", "192.0.2.1"));
     let before = bench.only("www.example.com");
@@ -193,7 +193,7 @@ async fn a_record_that_went_meanwhile_makes_the_change_stale() {
     let after = www(&["192.0.2.2"]);
     assert_eq!(bench.apply(vec![update(before.clone(), after.clone())]), [Ok(Outcome::Stale)]);
 
-    // Equal contents under another id are a different state, too.
+    // A record with the same content but another id also makes the change stale.
     let id = bench.vendor.records()[0].id.clone();
     bench.vendor.remove(&id);
     bench.vendor.insert(AliRecord::new("www", "A", "192.0.2.1"));
@@ -213,7 +213,7 @@ async fn throttling_stops_the_calls_and_keeps_what_was_done() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_error_in_the_middle_says_so_and_the_next_try_finishes() {
+async fn partial_failure_is_reported_and_a_retry_completes_the_change() {
     let bench = bench().await;
     let wanted = www(&["192.0.2.1", "-192.0.2.2"]);
     bench.vendor.fail_next("SetDomainRecordStatus", 503, "ServiceUnavailable");
@@ -269,7 +269,7 @@ async fn a_large_zone_is_read_over_all_its_pages() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_zone_that_changes_between_pages_is_not_taken_for_smaller() {
+async fn zone_that_changes_between_pages_fails_the_read() {
     let bench = bench().await;
     let record = |n: u32| AliRecord::new(&format!("n{n}"), "A", "192.0.2.1");
     let ids: Vec<String> = (0..600).map(|n| bench.vendor.insert(record(n))).collect();
@@ -333,7 +333,7 @@ async fn zones_and_lines_are_listed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_concerns_the_whole_call_is_its_error() {
+async fn errors_of_the_account_or_zone_fail_the_whole_call() {
     let bench = bench().await;
     let changes = || vec![create(www(&["192.0.2.1"]))];
     let apply = |host: &TestHost, zone: &str| bench.provider.apply(host, zone, changes());

@@ -1,4 +1,4 @@
-//! An application in a subscription: its settings, and how it gets a token.
+//! An Azure application in a subscription: its settings, and how it gets an access token.
 
 use portolan_plugin::{
     Endpoint, Host,
@@ -32,7 +32,7 @@ pub(crate) struct Account {
 
 impl Account {
     pub(crate) fn new(settings: Settings) -> Result<Self, Error> {
-        // As `azure-mgmt-core` and `azure-identity` have them.
+        // These endpoints are taken from the libraries `azure-mgmt-core` and `azure-identity`.
         let (manager, audience, login) = match settings.cloud.as_deref().unwrap_or("public") {
             "public" => ("management.azure.com", None, "https://login.microsoftonline.com"),
             "china" => ("management.chinacloudapi.cn", None, "https://login.chinacloudapi.cn"),
@@ -71,7 +71,7 @@ impl Account {
     }
 }
 
-/// RFC 6749, 4.4.
+/// Logs in with the OAuth 2.0 client credentials grant (RFC 6749, 4.4).
 impl Grant for Account {
     fn url(&self) -> String {
         self.login_url.clone()

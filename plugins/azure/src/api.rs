@@ -1,4 +1,4 @@
-//! The requests of the API, and what their errors mean.
+//! The requests to the Azure DNS API, and the interpretation of its errors.
 
 use portolan_plugin::{
     Host,
@@ -12,13 +12,14 @@ use serde_json::{Value, json};
 use crate::account::Account;
 
 const VERSION: &str = "api-version=2018-05-01";
-/// The query for the first page of a whole zone. Without `$top` a page has 100 sets, and each counts against a quota.
+/// The query for the first page of a whole zone. It sets `$top`, because pages otherwise have only 100 sets and each
+/// request counts against a quota.
 pub(crate) const LARGE_PAGES: &str = "api-version=2018-05-01&$top=1000";
 
 /// The items of one page, and the query of the next.
 pub(crate) type Page = (Vec<Value>, Option<String>);
 
-/// The zones that the settings cover.
+/// Lists the zones of the configured resource group, or of the whole subscription.
 pub(crate) fn zones(account: &Account, host: &dyn Host) -> Result<Vec<Value>, Error> {
     let url = account.zones_url(account.resource_group.as_deref());
     let page = |query: Option<&str>| list(account, host, &url, query, "listing the zones");
@@ -31,7 +32,7 @@ pub(crate) fn zones(account: &Account, host: &dyn Host) -> Result<Vec<Value>, Er
     Ok(all)
 }
 
-/// One zone, for one call.
+/// The API requests for one zone, during one plugin call.
 pub(crate) struct ZoneApi<'a> {
     account: &'a Account,
     host: &'a dyn Host,
@@ -64,14 +65,15 @@ impl<'a> ZoneApi<'a> {
             present(set["etag"].as_str(), Effect::Read, &what)?;
             return Ok(Some(set));
         }
-        // A missing zone or resource group has the same status, and another code.
+        // Check the error code too: a missing zone or resource group also gives 404, with another code.
         match response.status() == 404 && details(&response)["code"] == "NotFound" {
             true => Ok(None),
             false => Err(refusal(&response, &what)),
         }
     }
 
-    /// Replaces a set, or deletes it if there are no `properties`, unless it differs from the `existing` one.
+    /// Replaces a set, or deletes it if there are no `properties`. The write is conditional on the ETag of `existing`,
+    /// and is stale if the set has changed.
     pub(crate) fn write(
         &self,
         name: &str,
@@ -128,7 +130,7 @@ fn list(
     let mut reply: Value = response.json(what)?;
     let items = reply.get_mut("value").and_then(Value::as_array_mut);
     let items = present(items.map(std::mem::take), Effect::Read, what)?;
-    // Only the query of the link is used, so that the next request goes to the endpoint of the settings, too.
+    // Use only the query of `nextLink`, so that the next request also goes to the configured endpoint.
     let next = match reply["nextLink"].as_str().filter(|it| !it.is_empty()) {
         Some(link) => Some(present(link.split_once('?'), Effect::Read, what)?.1.to_owned()),
         None => None,
@@ -136,7 +138,8 @@ fn list(
     Ok((items, next))
 }
 
-/// The Resource Manager wraps its errors in `error`. The DNS service behind it does not.
+/// Extracts the error object from a response. The Resource Manager wraps it in `error`, but the DNS service behind it
+/// does not.
 fn details(response: &Response) -> Value {
     let reply: Value = response.json("").unwrap_or_default();
     reply.get("error").cloned().unwrap_or(reply)

@@ -1,4 +1,4 @@
-//! The provider.
+//! The DNS provider for Azure DNS.
 
 use std::sync::LazyLock;
 
@@ -29,7 +29,7 @@ impl Azure {
         Ok(ZoneApi::new(&self.0, host, &self.zone_handle(host, zone)?, zone))
     }
 
-    /// Reads the set again, and writes it on the condition of the ETag that it has then.
+    /// Applies one change: rereads the set, then writes it conditionally on the ETag just read.
     fn change(&self, api: &ZoneApi, zone: &str, change: Change) -> Result<Outcome, Error> {
         let change = change.normalized(|set| self.normal(zone, set))?;
         let RecordKey { name, rtype, .. } = &change.key;
@@ -56,7 +56,7 @@ impl Azure {
     }
 }
 
-/// Made once, and not for each record set.
+/// The provider's capabilities, built once rather than for each record set.
 static CAPS: LazyLock<Caps> = LazyLock::new(Azure::describe);
 
 impl Provider for Azure {
@@ -66,7 +66,7 @@ impl Provider for Azure {
         Caps {
             features: Features::ATOMIC_RRSET,
             max_values: MAX_TEXTS,
-            // Each takes two requests, one after the other.
+            // Keep batches small, because each change takes two sequential requests.
             changes_per_call: 10,
             ..Caps::of(TYPES.map(|(rtype, ..)| rtype))
         }
@@ -76,7 +76,7 @@ impl Provider for Azure {
         Account::new(settings).map(Self)
     }
 
-    /// One page, in which zones of the same name count once.
+    /// Returns all zones as a single page. Zones with the same name are listed once.
     fn zones(&self, host: &dyn Host, _: Option<&str>) -> Result<ZonePage, Error> {
         let mut zones = Vec::new();
         for (name, _) in api::zones(&self.0, host)?.iter().filter_map(public) {
@@ -88,7 +88,7 @@ impl Provider for Azure {
         Ok(ZonePage { zones, next: None })
     }
 
-    /// The zone's resource group.
+    /// Returns the zone's resource group as its handle.
     fn find_zone(&self, host: &dyn Host, zone: &str) -> Result<String, Error> {
         if let Some(group) = &self.0.resource_group {
             return Ok(group.clone());
@@ -118,7 +118,7 @@ impl Provider for Azure {
         let api = self.api(host, zone)?;
         let (found, next) = match name {
             None => api.sets(cursor.or(Some(api::LARGE_PAGES)))?,
-            // The list has no filter for one name, and can lack a new set for a minute.
+            // Fetch each type separately: the listing cannot filter by name, and can lack a new set for a minute.
             Some(name) => {
                 let each = TYPES.iter().filter_map(|(rtype, ..)| api.get(name, rtype).transpose());
                 (each.collect::<Result<_, _>>()?, None)
@@ -138,7 +138,7 @@ impl Provider for Azure {
     fn apply(&self, host: &dyn Host, zone: &str, changes: Vec<Change>) -> Each<Outcome> {
         let api = self.api(host, zone)?;
         let mut results = vec![Ok(Outcome::Already); changes.len()];
-        // After an error that the next request would get as well, none is sent.
+        // After throttling, a denial or an authentication error, send no more requests, because they would fail too.
         let mut ended = None;
         for turn in RANKS {
             for (change, result) in changes.iter().zip(&mut results) {
@@ -162,7 +162,7 @@ fn properties(set: &RecordSet) -> Result<Value, Error> {
 
 /// The name and the resource group of a zone, unless it is private.
 fn public(zone: &Value) -> Option<(String, &str)> {
-    // `/subscriptions/ID/resourceGroups/GROUP/providers/…`
+    // The zone's id has the form `/subscriptions/ID/resourceGroups/GROUP/providers/…`.
     let group = zone["id"].as_str()?.split('/').nth(4)?;
     let name = without_dot(zone["name"].as_str()?);
     (zone["properties"]["zoneType"] != "Private").then_some((name, group))

@@ -1,4 +1,5 @@
-//! Record sets as the API has them: each type has a property of its own, and each part of a record a field.
+//! Converts record sets to and from Azure's JSON, where each type has its own property and each part of a record its
+//! own field.
 
 use portolan_plugin::attributes::{AttributeValue, Restriction};
 use portolan_plugin::{
@@ -10,8 +11,8 @@ use portolan_plugin::{
 };
 use serde_json::{Value, json};
 
-/// A type, its property, and the fields of a record in the order of a zone file. All but the last are numbers, except
-/// the tag of CAA.
+/// A record type, its JSON property, and a record's fields in zone file order. All fields but the last are numbers,
+/// except the tag of CAA.
 type Layout = (&'static str, &'static str, &'static [&'static str]);
 
 pub(crate) const TYPES: [Layout; 9] = [
@@ -28,7 +29,7 @@ pub(crate) const TYPES: [Layout; 9] = [
 
 /// The most records in a set of TXT.
 pub(crate) const MAX_TEXTS: u32 = 400;
-/// The most records in a set of another type.
+/// The most records in a set of any type other than TXT.
 const MAX_RECORDS: usize = 20;
 
 /// Whether the set follows an Azure resource, such as a public address or a Traffic Manager.
@@ -36,7 +37,8 @@ pub(crate) fn is_alias(set: &Value) -> bool {
     set["properties"]["targetResource"]["id"].is_string()
 }
 
-/// The set in our form. None if it has another type, or answers nothing.
+/// Converts an Azure record set to the SDK's form. `None` if its type is unsupported, or if it is empty and not an
+/// alias.
 pub(crate) fn read(zone: &str, set: &Value) -> Option<RecordSet> {
     let (_, rtype) = set["type"].as_str()?.rsplit_once('/')?;
     let (rtype, property, fields) = TYPES.iter().find(|it| it.0 == rtype)?;
@@ -70,7 +72,7 @@ pub(crate) fn read(zone: &str, set: &Value) -> Option<RecordSet> {
     })
 }
 
-/// A field as in a zone file.
+/// Formats one field of a record as in a zone file.
 fn word(rtype: &str, field: &str, value: &Value) -> Option<String> {
     let quoted = |text: &str| quote(text.as_bytes());
     Some(match value {
@@ -128,7 +130,8 @@ fn record(rtype: &str, fields: &[&str], content: &str) -> Result<Value, String> 
     Ok(record)
 }
 
-/// The API takes text, and does not say which octets it serves for other characters.
+/// Splits quoted TXT content into strings. Only printable ASCII is accepted, because the API does not specify which
+/// bytes it serves for other characters.
 fn texts(quoted: &str) -> Result<Vec<String>, String> {
     let text = |octets: Vec<u8>| match octets.iter().all(|it| (b' '..=b'~').contains(it)) {
         true => Ok(octets.into_iter().map(char::from).collect()),
@@ -144,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_service_cannot_hold_is_refused_before_it_is_sent() {
+    fn unsupported_values_are_refused_before_sending() {
         let numbers: Vec<String> = (1..=21).map(|it| format!("192.0.2.{it}")).collect();
         let addresses: Vec<&str> = numbers.iter().map(String::as_str).collect();
         let written = |rtype, contents: &[&str]| properties(&set("example.com", rtype, contents));

@@ -1,4 +1,4 @@
-//! The provider.
+//! The DNS provider for Baidu AI Cloud.
 
 use std::sync::LazyLock;
 
@@ -27,13 +27,13 @@ use crate::{
 /// The host of the public API.
 const HOST: &str = "dns.baidubce.com";
 const TYPES: [&str; 7] = ["A", "AAAA", "CNAME", "MX", "NS", "SRV", "TXT"];
-/// In seconds; a guess.
+/// The highest TTL, in seconds. This value is a guess.
 const MAX_TTL: u32 = 86_400;
 
 /// An account of Baidu AI Cloud.
 pub struct Baidu(Client);
 
-/// Made once, and not for each record set.
+/// The provider's capabilities, built once rather than for each record set.
 static CAPS: LazyLock<Caps> = LazyLock::new(Baidu::describe);
 
 impl Provider for Baidu {
@@ -102,7 +102,7 @@ impl Records for Baidu {
         let path = self.path(host, zone, None)?;
         let listed = self.0.list(host, &what, &path, filter, |it| it.records)?;
         let found = listed.into_iter().map(|record| record.into_record(zone));
-        // The filter may match parts of names, too.
+        // Filter again, because the service's filter may also match parts of names.
         let is_asked = |record: &Record| name.is_none_or(|name| record.key.name == name);
         Ok(found.filter(is_asked).collect())
     }
@@ -124,7 +124,7 @@ impl Records for Baidu {
             .with("value", &text)
             .with("ttl", &set.ttl)
             .with("priority", &preference)
-            // It is not documented whether an update keeps a description that it leaves out.
+            // Always send the description: it is undocumented whether an update without one keeps the old one.
             .with("description", &remark.map(AttributeValue::into_text));
         let (method, verb, body) = match standing {
             Some(_) => (Method::Put, "writing", body),

@@ -1,4 +1,4 @@
-//! The API: requests with the signature bce-auth-v1, paged lists, and the meaning of its errors.
+//! The client for Baidu's DNS API: signs requests with bce-auth-v1, reads paged lists and interprets errors.
 
 use portolan_plugin::{
     Endpoint, HmacChain, Host,
@@ -10,18 +10,19 @@ use portolan_plugin::{
 
 use crate::reply::Reply;
 
-/// The beginning of a signature.
+/// The prefix of the `Authorization` value, which names the signature scheme.
 const SCHEME: &str = "bce-auth-v1/";
 /// How long a signature is valid, in seconds.
 const VALIDITY: u32 = 1_800;
 /// The most items per page.
 const PAGE: usize = 1_000;
 
-/// The API at one endpoint. A `path` is what follows `/v1/dns`, and `what` describes a request in messages.
+/// A client for the API at one endpoint. In its methods, `path` is the part after `/v1/dns`, and `what` describes the
+/// request in error messages.
 pub(crate) struct Client(pub(crate) Endpoint);
 
 impl Client {
-    /// The items that `pick` finds on all pages of a list.
+    /// Reads all pages of a list. `pick` extracts the items from each reply.
     pub(crate) fn list<T>(
         &self,
         host: &dyn Host,
@@ -44,13 +45,13 @@ impl Client {
             if !goes_on {
                 return Ok(items);
             }
-            // The rest of a list that cannot be continued would look deleted.
+            // Fail if there is no usable marker for the next page. Otherwise the missing items would look deleted.
             let next = next.filter(|next| !next.is_empty() && !markers.contains(next));
             markers.push(present(next, Effect::Read, what)?);
         }
     }
 
-    /// Makes a change. `action` is a parameter without a value, such as `enable`.
+    /// Sends a write request. `action` is a query parameter without a value, such as `enable`.
     pub(crate) fn write(
         &self,
         host: &dyn Host,
@@ -120,7 +121,7 @@ fn refused(response: &Response, what: &str, reply: Reply) -> Error {
     let reason = format!("{code}: {message} (request {request})");
     let text = format!("{what}: {reason}");
     match code.as_str() {
-        // These have the status 400.
+        // These authentication errors come with status 400, so they are recognised by their code.
         "SignatureDoesNotMatch" | "InvalidHTTPAuthHeader" => Error::Auth(text),
         "RequestExpired" => Error::Auth(format!("{text}; check the daemon's clock")),
         _ if message.contains("BceServiceRole_console_dns") => Error::Auth(format!(
@@ -147,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_without_an_end_is_not_taken_for_complete() {
+    fn list_with_broken_paging_is_an_error() {
         assert_eq!(zones(200, &json!({ "isTruncated": false })), Ok(0));
         for endless in [
             json!({}),

@@ -1,7 +1,7 @@
 //! Portolan plugin for the public DNS of Baidu AI Cloud (API version 1).
 //!
-//! The service manages single records, of which the SDK makes record sets. `client` signs the API's requests and
-//! interprets its errors; `reply` has what it returns, and `line` its lines.
+//! The service manages single records, which the SDK groups into record sets. `client` signs the API's requests and
+//! interprets its errors, `reply` has the response types, and `line` the DNS lines.
 
 mod baidu;
 mod client;

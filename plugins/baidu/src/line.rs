@@ -1,8 +1,10 @@
-//! Lines. The API lists only the account's line groups, which records name like any other line.
+//! The DNS lines of Baidu AI Cloud. The API lists only the account's line groups, which records use like any other
+//! line.
 
 use portolan_plugin::{dns::DnsLine, lines::Codes};
 
-/// The code of the overseas line is not known, so `OverSea` is the line group of that name.
+/// Baidu's codes for the shared lines. The code of its overseas line is unknown, so `OverSea` maps to a line group of
+/// that name.
 const LINES: Codes = Codes(["default", "ct", "cnc", "cmnet", "edu", "OverSea"]);
 
 /// The lines of every edition. The first three are divided by province in the enterprise edition.
@@ -18,7 +20,7 @@ const PROVINCES: &str = "anhui beijing chongqing fujian gansu guangdong guangxi 
     henan hubei hunan jiangsu jiangxi jilin liaoning neimenggu ningxia qinghai shaanxi shandong shanghai shanxi \
     sichuan tianjin xinjiang xizang yunnan zhejiang";
 
-/// How a space in the name of a line group is written in a code, which cannot have one.
+/// The escape for a space in a line group's name, because a line code cannot contain spaces.
 const SPACE: &str = "%20";
 
 pub(crate) fn to_service(code: &str) -> String {
@@ -29,7 +31,7 @@ pub(crate) fn from_service(line: &str) -> String {
     LINES.ours(line).replace(' ', SPACE)
 }
 
-/// The lines of a zone, with the names of the account's line groups.
+/// All lines that a zone can use: the built-in ones and the account's line `groups`.
 pub(crate) fn all(has_provinces: bool, groups: Vec<String>) -> Vec<DnsLine> {
     let mut lines = Vec::from(BASIC.map(|(code, label)| (code.to_owned(), label.to_owned())));
     for (isp, label) in BASIC[..3].iter().filter(|_| has_provinces) {

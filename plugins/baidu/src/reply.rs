@@ -1,4 +1,4 @@
-//! What the API returns. An empty list may be null.
+//! The response types of Baidu's DNS API. An empty list may be null.
 
 use portolan_plugin::{
     content::from_plain,
@@ -13,8 +13,8 @@ use crate::line;
 /// The edition that has lines for provinces.
 pub(crate) const ENTERPRISE: u32 = 2;
 
-/// The reply to any request. Each fills in its own part; an error fills in `code`, `message` and `request_id`. It is
-/// one type, because the code to parse a type adds some KB to the component.
+/// The reply to any request. Each request fills in only its own fields, and an error fills in `code`, `message` and
+/// `request_id`. One type serves all, because each type's parser adds some KB to the component.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Reply {
@@ -37,12 +37,13 @@ pub(crate) struct Named {
 }
 
 impl Named {
-    /// Requests address a zone by its name as the service spells it, which may be in Unicode.
+    /// Converts a listed zone. Its id is its name as the service spells it, possibly in Unicode, because requests
+    /// address zones that way.
     pub(crate) fn hosted(self) -> HostedZone {
         let (edition, min_ttl) = match self.product_version.as_deref() {
             Some("flagship") => (ENTERPRISE, 1),
             Some("discount") => (1, 120),
-            // Every edition allows what the free one does.
+            // For other editions, assume the free edition's limits, which are valid in all editions.
             _ => (0, 300),
         };
         HostedZone { id: without_dot(&self.name), name: self.name, edition, min_ttl }
@@ -64,9 +65,9 @@ pub(crate) struct ServiceRecord {
 }
 
 impl ServiceRecord {
-    /// The record, with its description as the remark.
+    /// Converts the record to the SDK's form, with its description as the attribute `remark`.
     pub(crate) fn into_record(self, zone: &str) -> Record {
-        // A preference of 0 may be left out.
+        // The service may omit an MX preference of 0.
         let preference = Some(self.priority.unwrap_or(0));
         let line = line::from_service(&self.line);
         Record {
@@ -84,5 +85,5 @@ impl ServiceRecord {
     }
 }
 
-/// The only attribute of a record.
+/// The name of the attribute for a record's description, the only attribute that this provider has.
 pub(crate) const REMARK: &str = "remark";

@@ -1,4 +1,4 @@
-//! Makes changes in as few transactions as the service takes, and in more if it refuses one.
+//! Applies changes in as few batch transactions as possible, and splits a batch that the service refuses.
 
 use portolan_plugin::{
     Host, Level,
@@ -13,7 +13,7 @@ use crate::{
     plan::{Planned, Unit, batch, fitting, size},
 };
 
-/// Reads the set that exists now under a change's key.
+/// A callback that reads the current record set for a change's key.
 pub(crate) type Look<'a> = dyn Fn(&Planned) -> Result<Option<RecordSet>, Error> + 'a;
 
 /// The changes of one call, and their results so far.
@@ -22,16 +22,16 @@ pub(crate) struct Apply<'a> {
     pub(crate) host: &'a dyn Host,
     pub(crate) zone: &'a str,
     pub(crate) service_zone: &'a ZoneHandle,
-    /// Checks what exists after a duplicate was reported.
+    /// Rereads a record set after the service has reported a duplicate.
     pub(crate) look: &'a Look<'a>,
-    /// One result per change, in order; `applied` to begin with.
+    /// One result per change, in order. Each starts as `Applied`.
     pub(crate) results: Vec<Result<Outcome, Error>>,
-    /// Why no more requests are sent: an error that concerns any request, such as throttling.
+    /// The error after which no more requests are sent, because it would affect every request, such as throttling.
     pub(crate) stopped: Option<Error>,
 }
 
 impl Apply<'_> {
-    /// Makes all changes that can be made.
+    /// Applies the units in batches, as far as the service accepts them.
     pub(crate) fn all(&mut self, units: &[Unit]) {
         let mut rest = units;
         while !rest.is_empty() {
@@ -42,8 +42,7 @@ impl Apply<'_> {
         }
     }
 
-    /// Makes these units in one transaction. If the service refuses it, makes each half in its own, and
-    /// so on.
+    /// Applies these units in one transaction. If the service refuses it, retries each half separately, recursively.
     fn together(&mut self, units: &[Unit]) {
         let changes: Vec<&Planned> = units.iter().flatten().collect();
         let (size, most) = (size(units), self.service_zone.batch_size());
@@ -75,8 +74,8 @@ impl Apply<'_> {
         }
     }
 
-    /// Sends one transaction. The error is a refusal: this transaction is not made, but others may be.
-    /// Any other failure is recorded here.
+    /// Sends one transaction. Returns an error only if the service refused this transaction, so that others may still
+    /// succeed. Any other failure is recorded in the results.
     fn send(&mut self, changes: &[&Planned]) -> Result<(), Failure> {
         if let Some(error) = &self.stopped {
             let error = Err(error.clone());
@@ -105,7 +104,7 @@ impl Apply<'_> {
         }
     }
 
-    /// Handles a unit that the service refused on its own.
+    /// Handles a unit of changes that the service refused even when it was sent alone.
     fn refused(&mut self, unit: &Unit, failure: Failure) {
         let (going, coming): (Vec<&Planned>, Vec<&Planned>) =
             unit.iter().partition(|change| change.goes());
@@ -115,7 +114,7 @@ impl Apply<'_> {
                 self.refuse(&[one], failure);
             }
             [] | [_] => self.refuse(&unit.iter().collect::<Vec<_>>(), failure),
-            // The CNAME is deleted together with the first successor that the service accepts.
+            // Several sets replace a CNAME. Delete the CNAME together with the first of them that the service accepts.
             [first, ..] => {
                 let mut left = going;
                 for change in &coming {
@@ -144,7 +143,8 @@ impl Apply<'_> {
         }
     }
 
-    /// Whether someone else has just written what this change wants.
+    /// Resolves a duplicate error: `Already` if another writer has just written the desired set, and otherwise the
+    /// error.
     fn duplicate(&self, change: &Planned, error: &Error) -> Result<Outcome, Error> {
         let current = (self.look)(change)?;
         match standing(change.change, current.as_ref()) {
@@ -153,7 +153,8 @@ impl Apply<'_> {
         }
     }
 
-    /// Keeps sets whose successor could not be written: the old answer is better than none.
+    /// Reports the deletions as conflicts, because the set that replaces them could not be written. The old answer is
+    /// better than none.
     fn keep(&mut self, going: &[&Planned], successor: &Planned) {
         let successor = successor.change.show();
         for change in going {

@@ -1,4 +1,4 @@
-//! The API: zones, their records, and batches of changes.
+//! The client for Cloudflare's API: zones, their records, and batches of changes.
 
 use portolan_plugin::{
     Endpoint, Host,
@@ -16,14 +16,14 @@ use crate::{
 
 /// The most zones per page.
 const ZONE_PAGE: usize = 50;
-/// Records per page. The documentation allows five million, more than fits into an instance. This many
-/// take about three megabytes.
+/// The number of records per page, which takes about three megabytes. The API allows five million, but that would not
+/// fit into the plugin's memory.
 const RECORD_PAGE: usize = 5_000;
 /// The most records that one batch can touch on the free plan, and on all others.
 pub(crate) const FREE_BATCH: usize = 200;
 const PAID_BATCH: usize = 3_500;
 
-/// The API at one endpoint.
+/// A client for the API at one endpoint.
 pub(crate) struct Client {
     pub(crate) endpoint: Endpoint,
 }
@@ -37,7 +37,7 @@ impl ServiceZone {
         to_a_labels(&without_dot(&self.0.name))
     }
 
-    /// Whether its records can be changed. The records of a secondary zone come from elsewhere.
+    /// Whether the zone's records can be changed. The records of a secondary zone come from its primary server.
     pub(crate) fn is_writable(&self) -> bool {
         self.0.kind != "secondary"
     }
@@ -52,7 +52,7 @@ impl ServiceZone {
     }
 }
 
-/// What requests need to know of a zone: its id and its plan, with a space between them.
+/// A zone's id and its plan, separated by a space. Requests need both.
 pub(crate) struct ZoneHandle(pub(crate) String);
 
 impl ZoneHandle {
@@ -61,7 +61,7 @@ impl ZoneHandle {
         self.0.split_once(' ').unwrap_or_default().0
     }
 
-    /// The smallest TTL apart from 1, in seconds.
+    /// The smallest TTL that the zone's plan allows, in seconds, apart from 1, which means "automatic".
     pub(crate) fn min_ttl(&self) -> u32 {
         if self.plan() == "enterprise" { 30 } else { 60 }
     }
@@ -95,8 +95,8 @@ impl Page {
     }
 }
 
-/// Changes that are made completely or not at all. The service makes them in this order, so deletions
-/// make room for what is added.
+/// An atomic batch of writes. The service applies deletes, then patches, then posts, so deletions make room for
+/// additions.
 #[derive(Default, Serialize)]
 pub(crate) struct Batch<'a> {
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -125,7 +125,8 @@ impl Client {
     pub(crate) fn zone(&self, host: &dyn Host, name: &str) -> Result<ServiceZone, Error> {
         let mut found = Vec::new();
         if name.contains("xn--") {
-            // The service lists such a zone under its Unicode name, so it cannot be queried by this one.
+            // The service lists an internationalised zone under its Unicode name, so the A-label filter does not find
+            // it. List all zones.
             for page in 1.. {
                 let (zones, more) = self.zones(host, page)?;
                 found.extend(zones);
@@ -140,7 +141,7 @@ impl Client {
             found.extend(zones.result.into_iter().map(ServiceZone));
         }
         found.retain(|zone| zone.name() == name);
-        // Another account may have started to add the same name. Only one of them is served.
+        // Another account may have a pending zone with the same name. Only the active zone is served.
         if found.len() > 1 {
             found.retain(ServiceZone::is_active);
         }
@@ -186,8 +187,7 @@ impl Client {
         Ok(records)
     }
 
-    /// Makes all of these changes or none. `what` describes them in messages: "changing www.example.com
-    /// A".
+    /// Applies a batch atomically. `what` describes it in error messages: "changing www.example.com A".
     pub(crate) fn batch(
         &self,
         host: &dyn Host,

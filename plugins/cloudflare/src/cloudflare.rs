@@ -1,4 +1,4 @@
-//! The provider.
+//! The DNS provider for Cloudflare.
 
 use std::sync::LazyLock;
 
@@ -22,7 +22,7 @@ use crate::{
 pub(crate) const HOST: &str = "api.cloudflare.com";
 /// The highest TTL, in seconds.
 const MAX_TTL: u32 = 86_400;
-/// The most characters in all contents of a set together.
+/// The maximum total length of all contents in a record set, in characters.
 const MAX_CONTENT: usize = 8_192;
 
 /// The zones that a Cloudflare token can access.
@@ -30,7 +30,7 @@ pub struct Cloudflare {
     client: Client,
 }
 
-/// Made once, and not for each record set.
+/// The provider's capabilities, built once rather than for each record set.
 static CAPS: LazyLock<Caps> = LazyLock::new(Cloudflare::describe);
 
 impl Provider for Cloudflare {
@@ -38,10 +38,10 @@ impl Provider for Cloudflare {
 
     fn describe() -> Caps {
         Caps {
-            // No `comment`: the service has one for each record, so comments stay as they are. No
-            // `atomic-zone`: if a batch is refused, the good changes are made without the bad ones.
+            // The feature `comment` is omitted, because the service has a comment per record, not per set.
+            // `atomic-zone` is omitted, because the valid changes of a refused batch are still applied.
             features: Features::ATOMIC_RRSET,
-            // One batch changes a set on every plan.
+            // Limit a set to the free plan's batch size, so that one batch can change it on every plan.
             max_values: u32::try_from(FREE_BATCH).unwrap_or(u32::MAX),
             changes_per_call: 1_000,
             ..Caps::of(RECORD_TYPES)
@@ -156,7 +156,7 @@ impl Provider for Cloudflare {
     }
 }
 
-/// How a wanted set will read back.
+/// Returns a desired record set as the service will return it after it is written.
 fn normalize(
     zone: &str,
     wanted: RecordSet,

@@ -1,4 +1,4 @@
-//! Contents that the service reads and writes in parts.
+//! Splits and joins the record contents that Cloudflare represents as structured `data`.
 
 use portolan_plugin::{
     content::txt_octets,
@@ -7,8 +7,8 @@ use portolan_plugin::{
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
-/// The names of the parts by type, in the order of their words. The last part takes the rest of the
-/// content. The priority of URI records is a separate field.
+/// The field names in `data` for each record type, in zone file order. The last field takes the rest of the content.
+/// The priority of URI records is outside `data`.
 const PIECES: &[(&str, &[&str])] = &[
     ("CAA", &["flags", "tag", "value"]),
     ("CERT", &["type", "key_tag", "algorithm", "certificate"]),
@@ -40,7 +40,7 @@ const PIECES: &[(&str, &[&str])] = &[
     ("TLSA", &["usage", "selector", "matching_type", "certificate"]),
     ("URI", &["weight", "target"]),
 ];
-/// The parts that are strings even if they contain only digits.
+/// The fields of `data` that are strings even if they contain only digits.
 const TEXTS: &[&str] = &[
     "certificate",
     "digest",
@@ -52,7 +52,7 @@ const TEXTS: &[&str] = &[
     "value",
 ];
 
-/// The parts of a content, with their names.
+/// The named fields of a record's structured `data`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Pieces(Vec<(&'static str, Piece)>);
 
@@ -89,7 +89,7 @@ pub(crate) fn split(rtype: &str, content: &str) -> Result<Option<Pieces>, String
         let word = words.word()?.unwrap_or_default();
         let is_last = place + 1 == names.len();
         let word = if is_last { rest } else { word };
-        // There may be no parameters.
+        // Only `value` may be empty, because an SVCB or HTTPS record may have no parameters.
         if word.is_empty() && *name != "value" {
             return Err(wrong());
         }
@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn contents_come_apart_and_together_again() {
+    fn contents_round_trip_through_structured_data() {
         for (rtype, content, expected) in [
             (
                 "HTTPS",

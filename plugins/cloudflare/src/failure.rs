@@ -1,4 +1,4 @@
-//! The meaning of the API's errors.
+//! Interprets the errors of Cloudflare's API.
 
 use portolan_plugin::{dns::Error, http::Response, records::Failure};
 use serde::Deserialize;
@@ -23,7 +23,7 @@ struct Fault {
     error_chain: Vec<Fault>,
 }
 
-/// The meaning of an error reply. `what` describes the request in messages: "reading the records of
+/// Converts an error reply to a `Failure`. `what` describes the request in messages: "reading the records of
 /// example.com".
 pub(crate) fn failure(response: &Response, what: &str) -> Failure {
     let verdict: Verdict = response.json(what).unwrap_or_default();
@@ -37,11 +37,12 @@ pub(crate) fn failure(response: &Response, what: &str) -> Failure {
     Failure::Other(match code {
         81057 | 81058 => return Failure::Duplicate(Error::Conflict(text)),
         81044 => return Failure::Gone(Error::NotFound(text)),
-        // A CNAME beside addresses, or the other way around, or a delegated name.
+        // These codes mean that a CNAME conflicts with address records, or that the name is delegated.
         81053..=81056 => Error::Conflict(text),
         81045 => Error::Quota(text),
         971 | 10100 => response.throttled(text),
-        // The header is missing or malformed, or the token is wrong or lacks the permission.
+        // These codes mean that the authorization header is missing or malformed, or that the token is wrong or lacks
+        // the permission.
         6003 | 9106 | 9107 | 9109 | 10000 | 10001 => Error::Auth(text),
         7000 | 7003 => Error::NotFound(text),
         // The service does not allow changes by API under some top-level domains.
@@ -50,7 +51,7 @@ pub(crate) fn failure(response: &Response, what: &str) -> Failure {
     })
 }
 
-/// The codes and messages of all errors: `1004 DNS Validation Error (9021 Invalid TTL)`.
+/// Appends the codes and messages of all errors to `text`: `1004 DNS Validation Error (9021 Invalid TTL)`.
 fn tell(faults: &[Fault], text: &mut String) {
     for (index, fault) in faults.iter().enumerate() {
         if index > 0 {
@@ -65,8 +66,8 @@ fn tell(faults: &[Fault], text: &mut String) {
     }
 }
 
-/// Whether the failure concerns what was requested, so that another request may succeed. In that case
-/// nothing was changed.
+/// Whether the service refused the content of this particular request. If so, nothing was changed and other requests
+/// may succeed.
 pub(crate) fn is_refusal(failure: &Failure) -> bool {
     match failure {
         Failure::Duplicate(_) | Failure::Gone(_) => true,
@@ -125,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn the_chain_behind_an_error_is_told() {
+    fn error_text_includes_the_error_chain() {
         let body = r#"{"success":false,"errors":[{"code":1004,"message":"DNS Validation Error",
             "error_chain":[{"code":9021,"message":"Invalid TTL"},{"message":"odd"}]}]}"#;
         let Error::Invalid(text) = answered(Method::Post, 400, body).into() else {

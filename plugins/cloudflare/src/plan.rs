@@ -1,4 +1,4 @@
-//! What to write for a change, and which changes must be made together. Pure.
+//! Plans the writes for each change, and groups the changes that must be applied together. Pure: no I/O.
 
 use portolan_plugin::{
     dns::Change,
@@ -10,7 +10,8 @@ use crate::{
     record::{ALIAS, Writing, is_proxied},
 };
 
-/// The types that cannot exist beside a CNAME. Others can: the service flattens the CNAME if it has to.
+/// The record types that cannot share a name with a CNAME. Other types can, because the service flattens the CNAME if
+/// necessary.
 const NOT_BESIDE_CNAME: &[&str] = &["A", "AAAA", "NS"];
 
 /// The writes of one change.
@@ -24,8 +25,8 @@ pub(crate) struct Planned<'a> {
 }
 
 impl<'a> Planned<'a> {
-    /// Finds the writes that turn `standing` into what the change wants, or says why the service cannot
-    /// hold it.
+    /// Plans the writes that turn the existing records (`standing`) into the change's desired set. The error says why
+    /// the service cannot store that set.
     pub(crate) fn new(
         index: usize,
         change: &'a Change,
@@ -43,14 +44,14 @@ impl<'a> Planned<'a> {
                 }
                 (Step::Add { value }, Some(after)) => {
                     let mut post = Writing::new(after, &value.content)?;
-                    // The proxy serves all records of a name or none, so this applies to the whole set.
+                    // The proxy serves all records of a name or none, so a new record in a proxied set is proxied too.
                     post.proxied = post.proxied.or(proxied.then_some(true));
                     planned.posts.push(post);
                 }
                 (Step::Delete { record }, _) => {
                     planned.deletes.push(Writing::deletion(&record.id));
                 }
-                // Values are never disabled here, and only a desired set has values to write.
+                // These steps cannot occur: this provider never disables values, and a deletion has no values to write.
                 (Step::Switch { .. }, _) | (Step::Update { .. } | Step::Add { .. }, None) => {}
             }
         }
@@ -67,7 +68,8 @@ impl<'a> Planned<'a> {
         self.deletes.len() + self.patches.len() + self.posts.len()
     }
 
-    /// Whether one of the two sets can exist only without the other.
+    /// Whether one of the two changes deletes a set that conflicts with the set the other writes, as a CNAME conflicts
+    /// with addresses.
     fn excludes(&self, other: &Self) -> bool {
         let (key, others) = (&self.change.key, &other.change.key);
         let clash = |one: &str, other: &str| {
@@ -83,14 +85,14 @@ impl<'a> Planned<'a> {
 /// it replaces or that replace it.
 pub(crate) type Unit<'a> = Vec<Planned<'a>>;
 
-/// Groups all changes into units. Units that only delete come last, so that the zone never holds too
-/// little if several batches are needed.
+/// Groups all changes into units. Units that only delete come last, so that records are added before others are removed
+/// if several batches are needed.
 pub(crate) fn units(planned: Vec<Planned>) -> Vec<Unit> {
     let mut units: Vec<Unit> = Vec::new();
     let (going, coming): (Vec<Planned>, Vec<Planned>) =
         planned.into_iter().partition(Planned::goes);
     for change in coming.into_iter().chain(going) {
-        // This change and all that exclude it form one unit.
+        // Merge this change with every unit that has a conflicting change.
         let mut unit = Vec::new();
         let mut place = units.len();
         while let Some(at) =
@@ -110,7 +112,7 @@ pub(crate) fn size(units: &[Unit]) -> usize {
     units.iter().flatten().map(Planned::size).sum()
 }
 
-/// How many of the first units fit into one batch: at least one.
+/// How many units from the start of the list fit into one batch. Always at least one.
 pub(crate) fn fitting(units: &[Unit], most: usize) -> usize {
     let fits = |count: &usize| size(&units[..*count]) <= most;
     let count = (1..=units.len()).take_while(fits).count();
@@ -165,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cname_and_what_takes_its_place_are_one_unit() {
+    fn cname_and_its_replacement_form_one_unit() {
         let changes = [
             delete(set("www.example.com", "CNAME", &["a.example.net"])),
             create(set("www.example.com", "A", &["192.0.2.1"])),
@@ -192,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_says_no_more_than_what_changes() {
+    fn batch_contains_only_the_necessary_writes_and_fields() {
         let standing = [
             record("1", "www.example.com", "A", "192.0.2.1", "proxied"),
             record("2", "mail.example.com", "MX", "10 a.example.com", ""),

@@ -1,4 +1,4 @@
-//! The service's records.
+//! Converts records between Cloudflare's JSON and the SDK's form.
 
 use portolan_plugin::attributes::AttributeValue;
 use portolan_plugin::{
@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::data::{self, Pieces};
 
-/// The types that have record sets: all that the service has.
+/// The supported record types, which are all that Cloudflare offers.
 pub(crate) const RECORD_TYPES: &[&str] = &[
     "A",
     "AAAA",
@@ -39,7 +39,7 @@ pub(crate) const RECORD_TYPES: &[&str] = &[
     "URI",
 ];
 
-/// A CNAME at the zone's own name, for which the service returns the addresses of its target.
+/// The type for a CNAME at the zone apex, which the service answers with the addresses of its target.
 pub(crate) const ALIAS: &str = "ALIAS";
 
 /// The types whose records can be behind the service's proxy.
@@ -48,29 +48,29 @@ pub(crate) const PROXIABLE: &[&str] = &["A", "AAAA", ALIAS, "CNAME"];
 /// The TTL that means "automatic". Records behind the proxy have no other.
 pub(crate) const AUTOMATIC_TTL: u32 = 1;
 
-/// What resolvers get for it, in seconds.
+/// The TTL that resolvers get for a record with the automatic TTL, in seconds.
 const AUTOMATIC_SECONDS: u32 = 300;
 
-/// The attribute of a record behind the service's proxy.
+/// The name of the attribute that marks a record as behind Cloudflare's proxy.
 pub(crate) const PROXIED: &str = "proxied";
 
-/// A record or a zone as the service returns it. It is one type, because the code to parse a type adds
-/// some KB to the component.
+/// A record or a zone as the service returns it. One type serves both, because each type's parser adds some KB to the
+/// component.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Entry {
     pub(crate) id: String,
     pub(crate) name: String,
-    /// `A` for a record, `full` for a zone.
+    /// A record's type, such as `A`, or a zone's type, such as `full`.
     #[serde(rename = "type", default)]
     pub(crate) kind: String,
-    /// Only for zones.
+    /// A zone's status, such as `active`. Absent for records.
     pub(crate) status: Option<String>,
-    /// Only for zones.
+    /// A zone's subscription plan. Absent for records.
     pub(crate) plan: Option<Details>,
-    /// From here on only for records.
+    /// A record's TTL. This and the following fields are absent for zones.
     ttl: Option<u32>,
     content: Option<String>,
-    /// For an MX record, and for an SRV record in an older form.
+    /// The priority of an MX or URI record, or of an SRV record in the API's older format.
     priority: Option<u16>,
     /// The content, for types that the service keeps in parts.
     data: Option<Value>,
@@ -80,14 +80,15 @@ pub(crate) struct Entry {
     settings: Option<Details>,
 }
 
-/// Nested objects of a reply. They are one type for the same reason.
+/// The fields of a reply's nested objects: a zone's plan, a list's paging, and a record's settings. One type serves
+/// all, to keep the component small.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Details {
-    /// For a zone's plan.
+    /// The id of a zone's plan, such as `enterprise`.
     pub(crate) legacy_id: Option<String>,
-    /// For a list.
+    /// The number of entries on all pages of a list.
     pub(crate) total_count: Option<usize>,
-    /// From here on a record's settings.
+    /// This and the following fields are a record's settings.
     flatten_cname: Option<bool>,
     ipv4_only: Option<bool>,
     ipv6_only: Option<bool>,
@@ -120,9 +121,9 @@ impl Entry {
         let written = match (rtype, self.priority, joined) {
             (_, _, Some(joined)) => joined,
             ("MX", Some(priority), _) => format!("{priority} {plain}"),
-            // Entered without quotation marks.
+            // The TXT content was entered without quotation marks.
             ("TXT", ..) if !plain.starts_with('"') => return txt_content(plain.as_bytes()),
-            // The service has also stored the priority of SRV records separately, as for MX records.
+            // In an older format, the service stores the priority of SRV records separately, as for MX records.
             ("SRV", Some(priority), _) if plain.split_ascii_whitespace().count() == 3 => {
                 format!("{priority} {plain}")
             }
@@ -150,13 +151,13 @@ pub(crate) fn is_proxied(record: &Record) -> bool {
     record.attribute(PROXIED).is_some()
 }
 
-/// A set with the facts of how the service serves it.
+/// Adds the facts about how the service serves a set: whether it is proxied, and the real TTL if the TTL is automatic.
 pub(crate) fn served(set: RecordSet, is_proxied: bool) -> RecordSet {
     let set = if is_proxied { set.behind_proxy() } else { set };
     if set.ttl == AUTOMATIC_TTL { set.with_resolver_ttl(AUTOMATIC_SECONDS) } else { set }
 }
 
-/// The settings that a write changes.
+/// A record's settings in a write request. Omitted settings stay unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 struct Settings {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -181,7 +182,7 @@ pub(crate) struct Writing<'a> {
     ttl: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     content: Option<String>,
-    /// For MX and URI.
+    /// The priority of an MX or URI record.
     #[serde(skip_serializing_if = "Option::is_none")]
     priority: Option<u16>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -202,7 +203,8 @@ impl<'a> Writing<'a> {
         Self { id: Some(id), ..Self::default() }
     }
 
-    /// A record of this set with a canonical content, or the reason why the service cannot hold it.
+    /// Builds the write for one value of a set from its canonical content. The error says why the service cannot store
+    /// it.
     pub(crate) fn new(set: &'a RecordSet, content: &str) -> Result<Self, String> {
         let rtype = match set.key.rtype.as_str() {
             ALIAS => "CNAME",
@@ -299,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn every_form_of_a_content_reads_alike() {
+    fn all_content_formats_read_as_the_canonical_form() {
         for (rtype, priority, content, expected) in [
             ("TXT", None, "v=spf1 -all", "\"v=spf1 -all\""),
             ("TXT", None, "\"é\"", r#""\195\169""#),
@@ -309,13 +311,13 @@ mod tests {
             (
                 "CAA",
                 None,
-                // The service has also separated the parts with tabs.
+                // The service sometimes separates the fields with tabs.
                 "0\tissue\t\"ca.example\"",
                 "0 issue \"ca.example\"",
             ),
             ("AAAA", None, "2001:DB8::0:1", "2001:db8::1"),
         ] {
-            // Other types ignore `data`.
+            // Types without structured contents ignore `data`.
             let json = json!({
                 "type": rtype, "content": content, "priority": priority, "data": { "flags": "S" },
             });
@@ -324,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn the_zones_own_cname_is_an_alias() {
+    fn cname_at_the_zone_apex_reads_as_alias() {
         let own = record(json!({ "name": "example.com", "type": "CNAME", "content": "a.example" }));
         assert_eq!((own.key.rtype.as_str(), own.value.content.as_str()), (ALIAS, "a.example"));
         let set = set("example.com", ALIAS, &["a.example"]);

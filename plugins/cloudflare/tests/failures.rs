@@ -18,7 +18,7 @@ fn address(name: &str, content: &str) -> Change {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_bad_change_does_not_keep_the_others_out() {
+async fn one_bad_change_does_not_block_the_others() {
     let bench = bench().await;
     bench.vendor.insert(CloudflareRecord::new("alias.example.com", "CNAME", "www.example.com"));
     let mut changes = vec![
@@ -46,7 +46,7 @@ async fn one_bad_change_does_not_keep_the_others_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cname_stays_where_nothing_can_take_its_place() {
+async fn cname_is_kept_if_its_replacements_are_refused() {
     let bench = bench().await;
     for name in ["kept.example.com", "www.example.com"] {
         bench.vendor.insert(CloudflareRecord::new(name, "CNAME", "www.example.net"));
@@ -63,7 +63,7 @@ async fn a_cname_stays_where_nothing_can_take_its_place() {
     assert_eq!(results[..4], vec![Ok(Outcome::Applied); 4]);
     assert!(matches!(&results[4], Err(Error::Invalid(_))));
 
-    // Both successors are refused, so the CNAME stays.
+    // Both replacement sets are refused, so the CNAME stays.
     let id =
         bench.vendor.insert(CloudflareRecord::new("a.example.com", "CNAME", "www.example.net"));
     let alias = bench.only("a.example.com");
@@ -83,7 +83,7 @@ async fn a_cname_stays_where_nothing_can_take_its_place() {
     assert!(matches!(&results[2], Err(Error::Invalid(_))));
     assert!(bench.vendor.records().iter().any(|record| record.id == id));
 
-    // The first one is refused, so the CNAME is deleted together with the second.
+    // The first replacement set is refused, so the CNAME is deleted together with the second.
     for _ in 0..2 {
         bench.vendor.refuse_next(400, 1004);
     }
@@ -95,7 +95,7 @@ async fn a_cname_stays_where_nothing_can_take_its_place() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn someone_else_who_wrote_the_same_is_no_error() {
+async fn concurrent_identical_write_is_not_an_error() {
     let bench = bench().await;
     // The record is written, but the answer says that it already existed, as after a race.
     bench.vendor.disguise_next(400, 81058);
@@ -109,7 +109,7 @@ async fn someone_else_who_wrote_the_same_is_no_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_record_that_went_meanwhile_makes_the_change_stale() {
+async fn record_deleted_meanwhile_makes_the_change_stale() {
     let bench = bench().await;
     let id = bench.vendor.insert(CloudflareRecord::new("www.example.com", "A", "192.0.2.1"));
     let before = bench.only("www.example.com");
@@ -117,7 +117,7 @@ async fn a_record_that_went_meanwhile_makes_the_change_stale() {
     bench.vendor.refuse_next(404, 81044);
     assert_eq!(bench.apply(vec![update(before.clone(), after.clone())]), [Ok(Outcome::Stale)]);
 
-    // Equal contents under another id are a different state, too.
+    // A record with the same content but another id also makes the change stale.
     bench.vendor.remove(&id);
     bench.vendor.insert(CloudflareRecord::new("www.example.com", "A", "192.0.2.1"));
     assert_eq!(bench.apply(vec![update(before, after)]), [Ok(Outcome::Stale)]);
@@ -151,7 +151,7 @@ async fn throttling_stops_the_batches() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_answer_that_does_not_arrive_leaves_a_write_unknown() {
+async fn lost_response_leaves_the_outcome_of_a_write_unknown() {
     for trouble in [Trouble::Silence, Trouble::Cut, Trouble::Nonsense] {
         let bench = bench().await;
         let wanted: Vec<Change> =
@@ -176,7 +176,7 @@ async fn an_answer_that_does_not_arrive_leaves_a_write_unknown() {
                 _ => Fault::Refuse(Answer::new(502, "text/html", "<html>")),
             };
             if reads_before == 1 {
-                // The zone's id can be read, its records cannot.
+                // Let one read of the zones succeed before the next read fails.
                 let zones = bench.provider.zones(&bench.host, None);
                 assert!(zones.is_ok());
             }
@@ -215,7 +215,7 @@ async fn a_transaction_is_made_wholly_or_not_at_all() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_concerns_the_whole_call_is_its_error() {
+async fn errors_of_the_account_or_zone_fail_the_whole_call() {
     let bench = bench().await;
     let changes = || vec![address("www.example.com", "192.0.2.1")];
     let apply = |host: &TestHost, zone: &str| bench.provider.apply(host, zone, changes());

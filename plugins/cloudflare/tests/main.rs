@@ -1,4 +1,4 @@
-//! The provider, compiled for the host, against its service.
+//! Tests of the provider, compiled natively, against a stub of its service.
 
 mod bench;
 mod failures;

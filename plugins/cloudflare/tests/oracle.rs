@@ -1,4 +1,4 @@
-//! The vendor's own client works with the stand-in, and the provider reads what the client wrote.
+//! Checks that the vendor's own client works with the stub, and that the provider reads what that client wrote.
 
 use portolan_plugin::{
     dns::Outcome,
@@ -10,7 +10,7 @@ use portolan_vendors::{CloudflareRecord, Vendor, bench::address, oracle};
 use crate::bench::{ZONE, bench};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_official_client_understands_the_stand_in_and_the_provider_reads_what_it_wrote() {
+async fn official_client_works_with_the_stub_and_its_records_are_read() {
     let bench = bench().await;
     bench.vendor.insert(CloudflareRecord {
         proxied: true,

@@ -1,4 +1,4 @@
-//! The provider against a stand-in for the service.
+//! Tests the provider against a stub of the service.
 
 use portolan_cloudflare::Cloudflare;
 use portolan_plugin::{
@@ -17,7 +17,7 @@ use serde_json::json;
 use crate::bench::{self, ZONE, batches, bench, bench_with};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_record_set_comes_changes_and_goes() {
+async fn record_set_is_created_updated_and_deleted() {
     let bench = bench().await;
     let wanted = www(&["192.0.2.1", "192.0.2.2"]);
     let neighbour = set("www.example.com", "TXT", &["\"x\""]);
@@ -93,7 +93,7 @@ async fn every_type_reads_back_as_normalize_says() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_the_service_cannot_hold_is_refused_with_the_reason() {
+async fn unsupported_sets_are_refused_with_the_reason() {
     let bench = bench().await;
     let many: Vec<String> = (0..201).map(|n| format!("192.0.{}.{}", n / 250, n % 250)).collect();
     let many: Vec<&str> = many.iter().map(String::as_str).collect();
@@ -165,7 +165,7 @@ async fn a_proxied_set_has_the_automatic_ttl_and_no_perpetual_difference() {
     assert_eq!(normal.iter().map(|set| set.ttl).collect::<Vec<_>>(), [1, 600, 600]);
     assert!(same(&before, &normal[0]));
     assert_eq!(bench.normal(normal.clone()), normal);
-    // The same holds for a caller that did not ask how the set reads back.
+    // `apply` also finds no difference for a set that the caller has not normalised.
     assert_eq!(bench.apply(vec![create(wanted)]), [Ok(Outcome::Already)]);
 
     let more = www(&["192.0.2.2", "192.0.2.3"]);
@@ -178,7 +178,7 @@ async fn a_proxied_set_has_the_automatic_ttl_and_no_perpetual_difference() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_managed_survives_an_update() {
+async fn unmanaged_attributes_survive_an_update() {
     let bench = bench().await;
     bench.vendor.insert(CloudflareRecord {
         proxied: true,
@@ -202,7 +202,7 @@ async fn what_is_not_managed_survives_an_update() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cname_and_an_address_change_places_in_one_transaction() {
+async fn cname_and_address_replace_each_other_in_one_transaction() {
     let bench = bench().await;
     bench.vendor.insert(CloudflareRecord::new("www.example.com", "CNAME", "www.example.net"));
     let alias = bench.only("www.example.com");
@@ -221,7 +221,7 @@ async fn a_cname_and_an_address_change_places_in_one_transaction() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn more_than_a_batch_takes_several() {
+async fn changes_beyond_the_batch_size_use_several_batches() {
     let bench = bench().await;
     let change =
         |n: u32| create(set(&format!("n{n}.example.com"), "A", &["192.0.2.1", "192.0.2.2"]));
@@ -268,7 +268,7 @@ async fn a_large_zone_is_read_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_zone_that_changes_between_pages_is_not_taken_for_smaller() {
+async fn zone_that_changes_between_pages_fails_the_read() {
     let bench = bench().await;
     let ids: Vec<String> = (0..5_100)
         .map(|n| {
@@ -330,7 +330,7 @@ async fn zones_are_listed_in_a_labels_and_found_by_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_two_zones_of_one_name_the_active_one_is_meant() {
+async fn active_zone_is_chosen_among_zones_with_the_same_name() {
     let bench = bench_with(&[ZONE, ZONE]).await;
     let read = bench.provider.read(&bench.host, ZONE, None, None);
     assert!(matches!(&read, Err(Error::Conflict(text)) if text.contains("more than one")));

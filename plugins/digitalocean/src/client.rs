@@ -1,4 +1,4 @@
-//! The API: requests, replies, and the meaning of its errors.
+//! The client for DigitalOcean's API: requests, replies and error handling.
 
 use portolan_plugin::{
     Endpoint, Host,
@@ -9,15 +9,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::record::Record;
 
-/// The most items per page. A service that returns fewer works, too.
+/// The number of items requested per page. Paging also works if the service returns fewer.
 pub(crate) const PAGE: usize = 200;
 
-/// The API at one endpoint.
+/// A client for the API at one endpoint.
 pub(crate) struct Client(pub(crate) Endpoint);
 
-/// The reply to any request. Each request fills in its own part; an error fills in `id`, `message` and
-/// sometimes `request_id`. It is one type, because the code to parse a type adds some KB to the
-/// component.
+/// The reply to any request. Each request fills in only its own fields, and an error fills in `id`, `message` and
+/// sometimes `request_id`. One type serves all, because each type's parser adds some KB to the component.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Reply {
@@ -82,7 +81,8 @@ impl Client {
         read(host, &request, |reply| reply.domain_record.map(drop))
     }
 
-    /// Deletes a record. Any other success comes from something between the daemon and the service.
+    /// Deletes a record. Only status 204 counts as success: any other 2xx must come from an intermediary, not from the
+    /// service.
     pub(crate) fn delete(&self, host: &dyn Host, path: &str) -> Result<(), Failure> {
         match self.request(Method::Delete, path).fetch(host)? {
             response if response.status() == 204 => Ok(()),
@@ -109,14 +109,15 @@ fn read<T>(
 fn refused(host: &dyn Host, response: &Response) -> Failure {
     let reply: Reply = response.json("").unwrap_or_default();
     let mut refusal = response.refusal(match reply.message.as_str() {
-        // Possibly a proxy's own error.
+        // Without the API's message, use the whole body, which may be a proxy's error page.
         "" => response.text(),
         message => format!("{}: {message}", reply.id),
     });
     if let Some(request) = &reply.request_id {
         refusal.message += &format!(" (request {request})");
     }
-    // The service has one code for everything that it refuses: `unprocessable_entity`.
+    // Recognise a CNAME conflict by its message, because the service uses the code `unprocessable_entity` for every
+    // refusal.
     if reply.message.contains("share a name with") {
         refusal.status = 409;
     }
@@ -124,8 +125,8 @@ fn refused(host: &dyn Host, response: &Response) -> Failure {
     Failure::Refused(refusal)
 }
 
-/// The seconds until the oldest request of the hour stops counting. The service returns that moment in
-/// seconds since 1970. Only after bursts does it return how long to wait.
+/// The seconds until the hourly rate limit frees a request, computed from the Unix time in `ratelimit-reset`. The
+/// service sends `retry-after` only after bursts.
 fn until_reset(host: &dyn Host, response: &Response) -> Option<String> {
     let reset: u64 = response.header("ratelimit-reset")?.trim().parse().ok()?;
     Some(reset.checked_sub(host.now().seconds)?.to_string())

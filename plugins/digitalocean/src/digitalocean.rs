@@ -1,4 +1,4 @@
-//! The provider.
+//! The DNS provider for DigitalOcean.
 
 use portolan_plugin::{
     Endpoint, EndpointSettings, Host, RecordsProvider,
@@ -31,7 +31,7 @@ impl RecordsProvider for DigitalOcean {
         Service {
             record_types: TYPES.map(String::from).into(),
             min_ttl: 30,
-            // The service documents no maximum.
+            // The service documents no maximum TTL.
             max_ttl: MAX_TTL,
             lines: Vec::new(),
             needs_default_line: false,
@@ -60,7 +60,7 @@ impl RecordsProvider for DigitalOcean {
         cursor: Option<&str>,
     ) -> Result<Page, Failure> {
         let filter = match name {
-            // The documentation does not say how the filter treats an asterisk.
+            // Do not filter by a wildcard name: the documentation does not say how the filter treats an asterisk.
             Some(name) if !name.starts_with('*') => format!("&name={}", encode(name)),
             _ => String::new(),
         };

@@ -1,6 +1,6 @@
 //! Portolan plugin for DigitalOcean DNS (the domains API, version 2).
 //!
-//! The service manages single records, of which the daemon makes record sets. `record` translates their values.
+//! The service manages single records, which the daemon groups into record sets. `record` translates their values.
 //! `client` makes the API's requests and interprets its errors.
 
 mod client;

@@ -1,4 +1,4 @@
-//! The service's records, and the form of their contents.
+//! Converts records between DigitalOcean's JSON and the canonical content.
 
 use portolan_plugin::{
     content::{txt_content, txt_octets},
@@ -8,21 +8,21 @@ use portolan_plugin::{
 };
 use serde::{Deserialize, Serialize};
 
-/// The types that have record sets. The service also returns the zone's SOA.
+/// The supported record types. The service also returns the zone's SOA, which is not among them.
 pub(crate) const TYPES: [&str; 8] = ["A", "AAAA", "CAA", "CNAME", "MX", "NS", "SRV", "TXT"];
 
 /// The CAA tags that the service accepts.
 const TAGS: [&str; 3] = ["issue", "issuewild", "iodef"];
 
-/// The longest TXT value in presentation format, in octets. The service refuses more than 512 and counts
-/// quotation marks, escapes and the spaces between strings, in an undocumented way. Others found that
-/// 509 pass (DNSControl, issue 370).
+/// The longest TXT value in presentation format, in octets. The service refuses more than 512, and counts quotation
+/// marks, escapes and the spaces between strings in an undocumented way. DNSControl found that 509 octets pass (its
+/// issue 370).
 const MAX_TXT: usize = 509;
 
 /// The TTL of records that have none of their own, in seconds.
 const DEFAULT_TTL: u32 = 1_800;
 
-/// How the service writes the zone's own name as a value.
+/// The text that the service uses for the zone apex in a record's value.
 const APEX: &str = "@";
 
 /// A record as the service returns it.
@@ -84,7 +84,7 @@ impl Record {
 pub(crate) struct Written<'a> {
     #[serde(rename = "type")]
     rtype: &'a str,
-    /// Relative to the zone; `@` for its own name.
+    /// The record's name relative to the zone, or `@` for the apex.
     name: &'a str,
     data: String,
     priority: Option<u16>,
@@ -115,8 +115,8 @@ pub(crate) fn write<'a>(
             written.priority = number(priority);
             written.weight = number(weight);
             written.port = number(port);
-            // A single dot means that the service is not available at this domain (RFC 2782). The API
-            // accepts it here.
+            // An SRV target may be a single dot, which means "not available at this domain" (RFC 2782). The API accepts
+            // it for this type.
             written.data = with_dot(host);
         }
         ("CAA", [flags, tag, ..]) => {
@@ -164,7 +164,7 @@ fn authority(tag: &str, content: &str) -> Result<String, String> {
     Ok(value)
 }
 
-/// Refuses a text that the service does not keep.
+/// Returns a TXT value unchanged, or an error if the service cannot store it faithfully.
 fn txt_to_service(text: &str) -> Result<String, String> {
     let octets = text.as_bytes();
     let refuse = |reason: &str| Err(format!("the TXT value `{text}` {reason}"));
@@ -191,7 +191,7 @@ mod tests {
 
     use super::*;
 
-    /// The record that the service makes of a written one.
+    /// Simulates how the service stores a written record and returns it.
     fn stored(content: &str, written: &Written<'_>) -> Record {
         let mut json = serde_json::to_value(written).unwrap();
         json["id"] = 1.into();
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn contents_survive_the_way_there_and_back() {
+    fn record_contents_round_trip() {
         let longest = "x".repeat(504);
         for (rtype, content, data) in [
             ("A", "192.0.2.1", "192.0.2.1"),
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_service_cannot_hold_is_refused() {
+    fn unsupported_contents_are_refused() {
         let too_long = "x".repeat(505);
         for (rtype, content, reason) in [
             ("TXT", r"a\b", "backslash"),

@@ -1,4 +1,4 @@
-//! Signed calls of the API, and their replies.
+//! The client for DNSPod's API: signs calls and parses their replies.
 
 use portolan_plugin::{
     Endpoint, Host,
@@ -12,15 +12,15 @@ use crate::{entry::Entry, refusal, tc3::Unsigned};
 
 const VERSION: &str = "2021-03-23";
 const SERVICE: &str = "dnspod";
-/// As the SDK sends it with every JSON body.
+/// The content type that is signed. It must equal the header that the SDK sends with a JSON body.
 const CONTENT_TYPE: &str = "application/json";
 
-/// The API at one endpoint.
+/// A client for the API at one endpoint.
 pub(crate) struct Client {
     pub(crate) endpoint: Endpoint,
 }
 
-/// The parameters of any call. Each call sends its own.
+/// The parameters of any API call. Each call sets only the fields that it needs.
 #[derive(Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Parameters<'a> {
@@ -32,7 +32,7 @@ pub(crate) struct Parameters<'a> {
     pub(crate) record_id: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) sub_domain: Option<&'a str>,
-    /// The same parameter in the spelling of calls that read.
+    /// The subdomain filter of read calls, which spell the parameter `Subdomain` rather than `SubDomain`.
     #[serde(rename = "Subdomain", skip_serializing_if = "Option::is_none")]
     pub(crate) only_sub_domain: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -65,7 +65,7 @@ struct Envelope {
     response: Reply,
 }
 
-/// The reply to any call. Each action fills in its own part.
+/// The reply to any API call. Each action fills in only its own fields.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(crate) struct Reply {
@@ -76,11 +76,11 @@ pub(crate) struct Reply {
     pub(crate) domain_info: Option<Entry>,
     pub(crate) line_list: Option<Vec<Entry>>,
     pub(crate) line_group_list: Option<Vec<Entry>>,
-    /// The packages.
+    /// The list of DNSPod's packages (subscription plans).
     pub(crate) info: Option<Vec<Entry>>,
     /// The limits of one zone.
     pub(crate) purview_list: Option<Vec<Entry>>,
-    /// For a record that was added or changed.
+    /// The id of the record that was added or changed.
     pub(crate) record_id: Option<u64>,
     error: Option<Entry>,
     request_id: String,
@@ -139,7 +139,7 @@ impl Client {
         let url = format!("{}/", self.endpoint.origin);
         let mut request = Request::new(Method::Post, url);
         if host.holds("session-token") {
-            // The signature does not cover it.
+            // The session token is not part of the signature.
             request = request.header("x-tc-token", "{{session-token}}");
         }
         Ok(request
@@ -147,7 +147,7 @@ impl Client {
             .header("x-tc-action", action)
             .header("x-tc-timestamp", unsigned.seconds.to_string())
             .header("x-tc-version", VERSION)
-            // The same octets again, with the content type that was signed.
+            // This serialises the parameters to the same bytes, with the same content type, as were signed.
             .json(parameters))
     }
 }

@@ -1,4 +1,4 @@
-//! The provider.
+//! The DNS provider for DNSPod.
 
 use std::sync::LazyLock;
 
@@ -29,7 +29,8 @@ use crate::{
 pub(crate) const HOST: &str = "dnspod.tencentcloudapi.com";
 /// The most records per page of DescribeRecordList, and domains per page of DescribeDomainList.
 const PAGE: u64 = 3_000;
-/// More than any package allows for one name, type and line. The service enforces the zone's own limit.
+/// The maximum number of values in a set. It exceeds what any DNSPod package allows, so the service enforces the zone's
+/// real limit.
 const MAX_VALUES: u32 = 100;
 /// The highest weight.
 const MAX_WEIGHT: u32 = 100;
@@ -41,7 +42,7 @@ pub struct Dnspod {
     client: Client,
 }
 
-/// Made once, and not for each record set.
+/// The provider's capabilities, built once rather than for each record set.
 static CAPS: LazyLock<Caps> = LazyLock::new(Dnspod::describe);
 
 impl Provider for Dnspod {
@@ -111,14 +112,16 @@ impl Provider for Dnspod {
         name: Option<&str>,
         _: Option<&str>,
     ) -> Result<RecordPage, Error> {
-        // Reads of one name go on, so that the records are right when the zone answers again.
+        // Check for a paused zone only on a full read. Reads of one name keep working, so that the records are up to
+        // date when the zone is served again.
         if name.is_none() {
             self.check_status(host, zone)?;
         }
         records::read(self, host, zone, name)
     }
 
-    /// The TTL stays as it is: only the service knows its limits.
+    /// Normalises a record set but leaves its TTL unchanged, because the TTL limits have to be fetched from the
+    /// service.
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
         let set = sets::normalize(zone, wanted, &CAPS)?;
         for weight in set.values.iter().filter_map(|value| value.weight) {
@@ -167,7 +170,8 @@ impl Records for Dnspod {
             let arrived = present(reply.record_list, Effect::Read, what)?;
             let total = reply.record_count_info.and_then(|info| info.total_count);
             let total = match sub_domain {
-                // The documentation does not say whether the total counts the name or the zone.
+                // With a name filter, treat a short page as the last one: it is undocumented whether the total counts
+                // the name's records or the zone's.
                 Some(_) if count(&arrived) < PAGE => offset + count(&arrived),
                 _ => present(total, Effect::Read, what)?,
             };
@@ -180,7 +184,7 @@ impl Records for Dnspod {
         Ok(records)
     }
 
-    /// Sends everything that a record has: the service replaces a missing line, TTL or state with the
+    /// Adds or updates a record. It sends all fields, because the service resets an omitted line, TTL or state to the
     /// default.
     fn write(
         &self,
@@ -214,7 +218,8 @@ impl Records for Dnspod {
         match standing.filter(loses_weight) {
             None => {}
             Some(record) if weight::is_alone(set, value) => {
-                // An update that changes nothing may be refused, and would hold up the deletion of the other values.
+                // Skip an update that changes nothing: the service may refuse it, which would block the deletion of the
+                // other values.
                 let is_same = record.value.content == value.content && record.ttl == set.ttl;
                 if is_same && record.value.weight == Some(weight::ALONE) {
                     return Ok(());
@@ -267,7 +272,7 @@ impl Dnspod {
             self.client.call(host, action, Effect::Write, &what, parameters)
         };
         let reply = match send(&parameters) {
-            // The international site may not know the parameter `Remark`.
+            // Retry without the remark, because DNSPod's international API may not know the parameter `Remark`.
             Err(Failure::Other(Error::Invalid(_))) if parameters.remark.is_some() => {
                 parameters.remark = None;
                 send(&parameters)?
@@ -295,7 +300,7 @@ impl Dnspod {
         present(reply.domain_info, Effect::Read, &what)
     }
 
-    /// Fails for a zone that answers nobody, whatever its records are.
+    /// Fails if the zone is paused or blocked, because then none of its records are served.
     fn check_status(&self, host: &dyn Host, zone: &str) -> Result<(), Error> {
         let mut status = self.domain(host, zone)?.status.unwrap_or_default();
         status.make_ascii_uppercase();
@@ -320,7 +325,8 @@ impl Dnspod {
         Ok(min_ttl_among(&limits.unwrap_or_default()).unwrap_or(COMMON_MIN_TTL))
     }
 
-    /// Asks for limits. The reply is empty if the site lacks the action, or the account may not use it.
+    /// Calls an action that returns limits. The reply is empty if the endpoint lacks the action or the account may not
+    /// use it.
     fn limits(
         &self,
         host: &dyn Host,
@@ -333,7 +339,7 @@ impl Dnspod {
         }
     }
 
-    /// The packages, with their limits.
+    /// Lists DNSPod's packages (subscription plans) with their limits.
     fn packages(&self, host: &dyn Host) -> Result<Vec<Entry>, Error> {
         let reply = self.limits(host, "DescribePackageDetail", &Parameters::default())?;
         Ok(reply.info.unwrap_or_default())

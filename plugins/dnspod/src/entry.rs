@@ -1,4 +1,4 @@
-//! The contents of replies, and the service's records.
+//! The objects in DNSPod's replies, and the conversion of its records.
 
 use portolan_plugin::attributes::AttributeValue;
 use portolan_plugin::{
@@ -11,14 +11,14 @@ use serde::Deserialize;
 
 use crate::line;
 
-/// The types that have record sets. The service has others that are not DNS (`显性URL`).
+/// The supported record types. The service also has types that are not DNS, such as `显性URL`.
 pub(crate) const RECORD_TYPES: &[&str] = &["A", "AAAA", "CAA", "CNAME", "MX", "NS", "SRV", "TXT"];
 
-/// The only attribute of a record.
+/// The name of the attribute for a record's remark, the only attribute that this provider has.
 pub(crate) const REMARK: &str = "remark";
 
-/// A record, a zone, a line, a package, a count or an error. Each fills in its own part. It is one type
-/// with one type of number, because the code to parse a type adds some KB to the component.
+/// An object in a reply: a record, zone, line, package, count or error. Each fills in only its own fields. One type
+/// with one number type serves all, because each type's parser adds some KB to the component.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(crate) struct Entry {
@@ -38,17 +38,17 @@ pub(crate) struct Entry {
     remark: Option<String>,
     #[serde(rename = "DefaultNS")]
     default_ns: Option<bool>,
-    /// For a zone: its A-label form.
+    /// A zone's name in A-label form.
     pub(crate) punycode: Option<String>,
-    /// For a zone: its package.
+    /// The code of a zone's package (subscription plan).
     pub(crate) grade: Option<String>,
-    /// For a package: its code.
+    /// The code of a package (subscription plan).
     pub(crate) domain_grade: Option<String>,
-    /// For a package: the smallest TTL.
+    /// The smallest TTL that a package allows.
     pub(crate) min_ttl: Option<u64>,
-    /// For records.
+    /// The total number of records in a list.
     pub(crate) total_count: Option<u64>,
-    /// For zones.
+    /// The total number of zones in a list.
     pub(crate) domain_total: Option<u64>,
     pub(crate) code: String,
     pub(crate) message: String,
@@ -82,7 +82,7 @@ impl Entry {
         )
     }
 
-    /// The count of an empty list, for which the service may return none.
+    /// The counts for an empty list, which the service may omit.
     pub(crate) fn count_of_nothing() -> Self {
         Self { total_count: Some(0), domain_total: Some(0), ..Self::default() }
     }
@@ -94,8 +94,8 @@ impl Entry {
     }
 }
 
-/// The weight 0 may mean that a record is not answered, so it must differ from every desired value. On types
-/// that have no weights it means nothing.
+/// Converts a record's weight. For address and CNAME records, 0 is kept: it may mean that the record is not served, so
+/// it must differ from every desired value. For other types, 0 is dropped.
 fn weight(rtype: &str, written: u64) -> Option<u32> {
     let counts = written != 0 || matches!(rtype, "A" | "AAAA" | "CNAME");
     u32::try_from(written).ok().filter(|_| counts)
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_is_told_with_all_that_the_daemon_knows() {
+    fn record_is_converted_with_all_its_fields() {
         let plain = record(serde_json::json!({}));
         assert_eq!((plain.id.as_str(), plain.ttl), ("1", 600));
         assert_eq!(plain.key.name, "www.example.com");
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_of_which_a_part_is_missing_is_none() {
+    fn record_with_a_missing_field_is_not_converted() {
         for missing in ["RecordId", "Name", "Type", "Value", "LineId", "Line", "TTL", "Status"] {
             let mut whole = serde_json::json!({
                 "RecordId": 1, "Name": "www", "Type": "A", "Value": "192.0.2.1", "Line": "默认",
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn contents_survive_the_way_there_and_back() {
+    fn record_contents_round_trip() {
         for (rtype, content) in [
             ("A", "192.0.2.1"),
             ("CNAME", "www.example.net"),

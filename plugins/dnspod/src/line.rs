@@ -1,9 +1,9 @@
-//! Line codes.
+//! Translates DNS line codes between Portolan and DNSPod.
 
 /// A line that means the same at every provider: our code, the service's id, and the service's name.
 type Shared = (&'static str, &'static str, &'static str);
 
-/// The longest code that the daemon takes, in bytes.
+/// The longest line code that the daemon accepts, in bytes.
 const MAX_CODE: usize = 64;
 
 const SHARED: [Shared; 6] = [
@@ -34,7 +34,8 @@ pub(crate) fn from_service<'a>(id: &'a str, name: &'a str) -> &'a str {
     }
 }
 
-/// Whether the daemon takes the name as a code, and it looks neither like another line's nor like an id.
+/// Whether a line's name can serve as its code: the daemon must accept it, and it must not look like a shared line's
+/// code or like an id.
 fn can_be_code(name: &str) -> bool {
     let is_odd = |c: char| c.is_whitespace() || c.is_control() || c == '=';
     (1..=MAX_CODE).contains(&name.len())

@@ -1,4 +1,4 @@
-//! The TTL limits of a zone's package.
+//! The TTL limits of a zone's DNSPod package (subscription plan).
 
 use crate::entry::Entry;
 
@@ -12,7 +12,7 @@ pub(crate) const COMMON_MIN_TTL: u32 = 600;
 pub(crate) fn min_ttl(packages: &[Entry], domain: &Entry) -> Option<u32> {
     let grade = domain.grade.as_deref()?;
     let of_domain = |package: &&Entry| {
-        // The case differs: `DP_FREE` in one reply is `DP_Free` in the other.
+        // Ignore case: one reply has `DP_FREE` where another has `DP_Free`.
         let known = package.domain_grade.as_deref();
         known.is_some_and(|known| known.eq_ignore_ascii_case(grade))
     };
@@ -21,7 +21,7 @@ pub(crate) fn min_ttl(packages: &[Entry], domain: &Entry) -> Option<u32> {
     Some(min_ttl.clamp(1, MAX_TTL))
 }
 
-/// The smallest TTL among the limits of one zone. The names of that limit are those that dnsmgr looks for.
+/// Finds the minimum TTL in a zone's list of limits. The names of that limit are taken from the project dnsmgr.
 pub(crate) fn min_ttl_among(limits: &[Entry]) -> Option<u32> {
     let is_it =
         |limit: &&Entry| matches!(limit.name.as_deref(), Some("Min TTL value" | "记录 TTL 最低"));

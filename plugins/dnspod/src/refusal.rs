@@ -1,4 +1,4 @@
-//! The meaning of the service's error codes. Nearly all of them come with status 200.
+//! Interprets DNSPod's error codes. Nearly all errors come with HTTP status 200.
 
 use portolan_plugin::{
     dns::{Error, Throttle},
@@ -25,7 +25,7 @@ pub(crate) fn failure(
             retry_after_ms: response.retry_after_ms().or(Some(TOO_FREQUENT_MS)),
         }),
         "FailedOperation.FrequencyLimit" => response.throttled(text),
-        // The clocks differ by more than five minutes.
+        // The daemon's clock differs from the service's by more than five minutes.
         "AuthFailure.SignatureExpire" => Error::Auth(format!("{text}; check the daemon's clock")),
         "FailedOperation.NotDomainOwner"
         | "InvalidParameter.DomainIdInvalid"
@@ -37,12 +37,12 @@ pub(crate) fn failure(
         | "FailedOperation.LoginFailed"
         | "FailedOperation.LoginTimeout"
         | "FailedOperation.NotResourceOwner" => Error::Auth(text),
-        // These concern the value, not the number of values.
+        // Despite their prefixes, these codes mean an invalid value, not an exhausted quota.
         "LimitExceeded.AtNsRecordLimit"
         | "LimitExceeded.RecordTtlLimit"
         | "OperationDenied.IPInBlacklistNotAllowed" => Error::Invalid(text),
-        // There is no documented code for records that cannot exist beside each other. The message
-        // contains `conflict`.
+        // There is no documented code for conflicting records, so look for "conflict" in the message, in Chinese or
+        // English.
         _ if message.contains("冲突") || message.contains("onflict") => Error::Conflict(text),
         "FailedOperation"
         | "FailedOperation.TemporaryError"

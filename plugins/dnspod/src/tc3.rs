@@ -11,7 +11,7 @@ use portolan_plugin::{
 };
 
 const ALGORITHM: &str = "TC3-HMAC-SHA256";
-/// The signed headers: those that the service requires.
+/// The headers that are signed: only those that the service requires.
 const SIGNED_HEADERS: &str = "content-type;host";
 
 /// A request to sign.
@@ -25,7 +25,7 @@ pub struct Unsigned<'a> {
     pub service: &'a str,
     /// The value of `x-tc-timestamp`.
     pub seconds: u64,
-    /// The body.
+    /// The request's body.
     pub body: &'a [u8],
 }
 
@@ -39,7 +39,7 @@ impl Unsigned<'_> {
         )
     }
 
-    /// The string to sign, at the end of the chain.
+    /// The string to sign, which is the last input of the HMAC chain.
     pub fn string_to_sign(&self) -> String {
         format!(
             "{ALGORITHM}\n{}\n{}\n{}",
@@ -86,7 +86,7 @@ mod tests {
 
     /// The example of the vendor's documentation, "Signature v3".
     #[test]
-    fn the_published_example_comes_out() {
+    fn signature_matches_the_published_example() {
         let body = br#"{"Limit": 1, "Filters": [{"Values": ["\u672a\u547d\u540d"], "Name": "instance-name"}]}"#;
         let request = Unsigned {
             content_type: "application/json; charset=utf-8",

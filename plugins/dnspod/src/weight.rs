@@ -1,15 +1,15 @@
-//! Weights, which a record cannot lose. Pure.
+//! Works around DNSPod having no reliable way to remove a record's weight. Pure: no I/O.
 //!
-//! The vendor calls the weight 0 "off", which may mean the weight or the record, and an update without a weight
-//! may keep the old one. So a record that is to lose its weight is replaced while the other values of its set
-//! answer. If it is the only one that answers, it gets [`ALONE`] instead.
+//! The vendor calls the weight 0 "off", which may disable either the weight or the record, and an update without a
+//! weight may keep the old one. So a record that must lose its weight is deleted and added again while the other values
+//! of its set are served. If it is the only served value, it gets the weight [`ALONE`] instead.
 
 use portolan_plugin::{
     dns::{RecordSet, RecordValue},
     records::Record,
 };
 
-/// The weight that stands for none on the only value of a set that is served.
+/// The weight that stands for "no weight" on the only served value of a set.
 pub(crate) const ALONE: u32 = 1;
 
 /// Whether no other value of the set is served.
@@ -18,13 +18,13 @@ pub(crate) fn is_alone(set: &RecordSet, value: &RecordValue) -> bool {
     served.all(|other| other.content == value.content)
 }
 
-/// A desired set as it reads back.
+/// Returns a desired set as it will read back: without the placeholder weight on its only served value.
 pub(crate) fn normal(mut set: RecordSet) -> RecordSet {
     hide_alone(&mut set.values.iter_mut());
     set
 }
 
-/// The same for the records of a zone, whose order it changes.
+/// Removes the placeholder weight from each record that is the only served value of its set. Also sorts the records.
 pub(crate) fn read(records: &mut [Record]) {
     fn key(record: &Record) -> [&str; 3] {
         [&record.key.name, &record.key.rtype, &record.key.line]

@@ -1,4 +1,4 @@
-//! The provider against a stand-in for the service: what it reads.
+//! Tests the provider's reads against a stub of the service.
 
 use portolan_plugin::{
     Provider,
@@ -36,7 +36,7 @@ async fn a_large_zone_is_read_over_all_its_pages() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_zone_that_changes_between_pages_is_not_taken_for_smaller() {
+async fn zone_that_changes_between_pages_fails_the_read() {
     let bench = bench().await;
     let record = |n: u32| DnspodRecord::new(&format!("n{n}"), "A", "192.0.2.1");
     let ids: Vec<u64> = (0..3_100).map(|n| bench.vendor.insert(record(n))).collect();

@@ -1,4 +1,4 @@
-//! The provider against a stand-in for the service that checks signatures itself: what it writes.
+//! Tests the provider's writes against a stub of the service, which verifies signatures itself.
 
 use portolan_plugin::{
     Provider,
@@ -14,11 +14,11 @@ use portolan_vendors::{
 use crate::bench::{ZONE, bench};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_record_set_comes_changes_and_goes_on_its_own_line() {
+async fn record_set_is_created_updated_and_deleted_on_its_own_line() {
     let bench = bench().await;
     let everyone = www(&["192.0.2.1"]);
     let telecom = set("www.example.com", "A", "CT", &["192.0.2.2"]);
-    // The other line comes first here, but the service wants the default line before it.
+    // The change for the line CT is listed first, but the service requires the default line to be created first.
     let results = bench.apply(vec![create(telecom.clone()), create(everyone.clone())]);
     assert_eq!(results, [Ok(Outcome::Applied), Ok(Outcome::Applied)]);
     let lines: Vec<String> =
@@ -180,7 +180,7 @@ async fn weights_are_set_changed_and_taken_away() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn values_are_switched_without_being_deleted() {
+async fn values_are_paused_and_resumed_without_being_deleted() {
     let bench = bench().await;
     let with = |contents| set("www.example.com", "A", "default", contents);
     let since = bench.now();
@@ -194,7 +194,7 @@ async fn values_are_switched_without_being_deleted() {
     assert_eq!(bench.writes(since), ["ModifyRecordStatus", "ModifyRecordStatus"]);
     assert!(same(&bench.only("www.example.com"), &after));
 
-    // The disabled record is reused: the new content is never served too early.
+    // Change an enabled value to a disabled one with new content, which must never be served in between.
     let before = bench.only("www.example.com");
     let after = with(&["-192.0.2.1", "-192.0.2.3"]);
     assert_eq!(bench.apply(vec![update(before, after.clone())]), [Ok(Outcome::Applied)]);
@@ -221,7 +221,7 @@ async fn the_zones_own_name_servers_are_refused_before_anything_is_written() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_bad_change_does_not_keep_the_others_out() {
+async fn one_bad_change_does_not_block_the_others() {
     let bench = bench().await;
     bench.vendor.insert(DnspodRecord::new("alias", "CNAME", "www.example.com"));
     let one = |name: &str, line: &str, content: &str| {
@@ -251,7 +251,7 @@ async fn one_bad_change_does_not_keep_the_others_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn more_values_than_the_package_allows_are_a_quota() {
+async fn too_many_values_for_the_package_give_a_quota_error() {
     let bench = bench().await;
     let wanted = set("www.example.net", "A", "default", &["192.0.2.1", "192.0.2.2", "192.0.2.3"]);
     let results = bench.provider.apply(&bench.host, "example.net", vec![create(wanted)]).unwrap();
@@ -262,7 +262,7 @@ async fn more_values_than_the_package_allows_are_a_quota() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cname_gives_way_to_an_address() {
+async fn cname_is_replaced_by_an_address_in_one_apply() {
     let bench = bench().await;
     bench.vendor.insert(DnspodRecord::new("www", "CNAME", "www.example.net"));
     let alias = bench.only("www.example.com");

@@ -1,4 +1,4 @@
-//! The provider against a stand-in for the service that fails, refuses, or says nothing.
+//! Tests the provider against a stub of the service that fails, refuses or does not answer.
 
 use portolan_dnspod::Dnspod;
 use portolan_plugin::{
@@ -21,7 +21,7 @@ fn wanted(n: u32) -> Change {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn someone_else_who_wrote_the_same_is_no_error() {
+async fn concurrent_identical_write_is_not_an_error() {
     let bench = bench().await;
     let exists = || DnspodStub::refusal("InvalidParameter.DomainRecordExist", "记录已经存在");
     // The record is written, but the answer says that it already existed, as after a race.
@@ -35,7 +35,7 @@ async fn someone_else_who_wrote_the_same_is_no_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_record_that_went_meanwhile_makes_the_change_stale() {
+async fn record_deleted_meanwhile_makes_the_change_stale() {
     let bench = bench().await;
     let id = bench.vendor.insert(DnspodRecord::new("www", "A", "192.0.2.1"));
     let before = bench.only("www.example.com");
@@ -45,7 +45,7 @@ async fn a_record_that_went_meanwhile_makes_the_change_stale() {
     let change = update(before, after);
     assert_eq!(bench.apply(vec![change.clone()]), [Ok(Outcome::Stale)]);
 
-    // Equal contents under another id are a different state, too.
+    // A record with the same content but another id also makes the change stale.
     bench.vendor.remove(id);
     bench.vendor.insert(DnspodRecord::new("www", "A", "192.0.2.1"));
     assert_eq!(bench.apply(vec![change]), [Ok(Outcome::Stale)]);
@@ -71,7 +71,7 @@ async fn throttling_stops_the_calls_and_keeps_the_wait_that_was_asked_for() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_error_in_the_middle_says_so_and_the_next_try_finishes() {
+async fn partial_failure_is_reported_and_a_retry_completes_the_change() {
     let bench = bench().await;
     bench.vendor.insert(DnspodRecord::new("www", "A", "192.0.2.1"));
     let before = bench.only("www.example.com");
@@ -90,7 +90,7 @@ async fn an_error_in_the_middle_says_so_and_the_next_try_finishes() {
     assert!(same(&bench.only("www.example.com"), &after));
 }
 
-/// The answer to an added record.
+/// The service's response to a successfully added record.
 fn ok() -> Answer {
     let body = serde_json::json!({ "Response": { "RecordId": 1, "RequestId": "R" } });
     Answer::json(200, &body)
@@ -119,7 +119,7 @@ async fn a_lost_answer_leaves_a_write_unknown_and_a_read_to_be_repeated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_concerns_the_whole_call_is_its_error() {
+async fn errors_of_the_account_or_zone_fail_the_whole_call() {
     let bench = bench().await;
     let apply = |host: &TestHost| bench.provider.apply(host, ZONE, vec![wanted(1)]);
 
@@ -139,7 +139,7 @@ async fn what_concerns_the_whole_call_is_its_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_clock_that_is_wrong_is_named() {
+async fn signature_error_from_clock_skew_mentions_the_clock() {
     let bench = bench().await;
     bench.vendor.set_time(1_700_000_000 + 290);
     assert_eq!(bench.read(None), []);

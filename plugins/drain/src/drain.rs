@@ -1,4 +1,4 @@
-//! The policy.
+//! The migration policy that empties draining shards.
 
 use portolan_plugin::{
     Policy,
@@ -9,9 +9,9 @@ use portolan_plugin::{
 };
 use serde::Deserialize;
 
-/// The priority of the shard that is emptied first. Each next one has one less.
+/// The priority of the moves from the first shard to be emptied. Each further shard's priority is one lower.
 const FIRST_PRIORITY: u32 = 1000;
-/// The most ranges of slots that must not move to show per shard.
+/// The maximum number of immovable slot ranges that a plan reports for each shard and reason.
 const MOST_SHOWN: usize = 5;
 
 /// The policy's settings.
@@ -120,7 +120,8 @@ impl Drain {
     }
 }
 
-/// Shards that are leaving give all they can. The others give nothing.
+/// The shares for apportioning slots: the shards being emptied give up every movable slot, and the other shards keep
+/// all of theirs.
 fn shares(map: &SlotMap, leaving: &[usize]) -> Vec<Share> {
     let shards = map.shards().iter().enumerate();
     shards

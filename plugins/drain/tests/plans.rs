@@ -1,4 +1,4 @@
-//! Plans for all kinds of clusters, and the rules that hold for every plan.
+//! Tests the drain policy's plans for various clusters, and the properties that every plan must have.
 
 #![allow(clippy::unwrap_used, reason = "a test that fails says so")]
 
@@ -21,7 +21,7 @@ fn counts(snapshot: &Snapshot) -> Vec<usize> {
     snapshot.shards.iter().map(count).collect()
 }
 
-/// Four even shards.
+/// A cluster of four shards with equal numbers of slots.
 fn even() -> Snapshot {
     cluster(&[
         &[range(0, 4_095)],
@@ -73,7 +73,7 @@ fn settings_name_shards_to_empty_and_the_smallest_goes_first() {
 }
 
 #[test]
-fn what_stays_is_said() {
+fn plan_explains_why_slots_stay() {
     let mut snapshot = even();
     snapshot.shards[0].draining = true;
     snapshot.excluded = vec![range(0, 9)];
@@ -114,7 +114,7 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
-    fn every_plan_is_sound_and_the_same_again(snapshot in snapshots(), budget in budgets()) {
+    fn every_plan_is_sound_and_deterministic(snapshot in snapshots(), budget in budgets()) {
         let first = plan("{}", &snapshot, &budget).unwrap();
         prop_assert_eq!(sound(&snapshot, &budget, &first), Ok(()));
         prop_assert_eq!(&first, &plan("{}", &snapshot, &budget).unwrap());

@@ -1,4 +1,4 @@
-//! The policy.
+//! The migration policy that balances slots by shard weight.
 
 use std::collections::BTreeMap;
 
@@ -11,18 +11,18 @@ use portolan_plugin::{
 };
 use serde::Deserialize;
 
-/// Rounding leaves a shard one slot off its share, which is never worth a move.
+/// A shard may be off its share by this many slots without causing a move, to allow for rounding.
 const SLACK: usize = 1;
-/// The most ranges of slots that must not move to show per shard.
+/// The maximum number of immovable slot ranges that a plan reports for each shard and reason.
 const MOST_SHOWN: usize = 5;
 
 /// The policy's settings.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Settings {
-    /// How far a shard may be from its share, in percent of it, before anything moves.
+    /// How far a shard's slot count may deviate from its share before any slots move, in percent of the share.
     pub threshold_percent: f64,
-    /// Weights by shard id, instead of the shards' own.
+    /// Weights by shard id. They override the weights that the shards have in the cluster.
     pub weights: BTreeMap<u64, f64>,
 }
 
@@ -100,7 +100,7 @@ impl Policy for EvenSlots {
                 let (lacks, share) = (goals[to] - map.owned(to), goals[to]);
                 let surplus = percent(has.saturating_sub(due), all);
                 Why {
-                    // Emptying comes first, then the shard with the most slots to give.
+                    // Shards that must be emptied have the highest priority, then the shards with the largest surplus.
                     priority: if shares[from].weight > 0.0 { 0 } else { 1000 }
                         + surplus.round() as u32,
                     code: if shares[from].weight > 0.0 { "above-share" } else { "shall-be-empty" },
@@ -154,7 +154,7 @@ impl EvenSlots {
         off > SLACK && percent(off, due) > self.settings.threshold_percent
     }
 
-    /// Reports which slots would move if they could.
+    /// Adds to the plan the moves that would be needed but are blocked, with the reasons.
     fn tell_what_is_stuck(&self, map: &SlotMap, draft: &mut Draft, shares: &[Share]) {
         let weights: f64 = shares.iter().map(|share| share.weight).sum();
         if weights <= 0.0 {

@@ -1,4 +1,4 @@
-//! Plans for all kinds of clusters, and the rules that hold for every plan.
+//! Tests the even-slots policy's plans for various clusters, and the properties that every plan must have.
 
 #![allow(clippy::unwrap_used, reason = "a test that fails says so")]
 
@@ -66,7 +66,7 @@ fn weights_come_from_the_shards_unless_the_settings_say_otherwise() {
 }
 
 #[test]
-fn the_cheaper_end_goes() {
+fn end_of_the_range_with_less_data_is_moved() {
     let snapshot = Snapshot {
         statistics: vec![
             SlotStatistics { bytes: Some(1 << 30), ..unknown(range(0, 4_000)) },
@@ -81,7 +81,7 @@ fn the_cheaper_end_goes() {
 }
 
 #[test]
-fn what_cannot_be_reached_is_said() {
+fn plan_reports_an_unreachable_shard() {
     let mut snapshot = scaled_out();
     snapshot.nodes[3].reachable = false;
     let plan = plan("{}", &snapshot, &AMPLE);
@@ -92,7 +92,7 @@ fn what_cannot_be_reached_is_said() {
 }
 
 #[test]
-fn the_host_may_want_small_moves_and_few_of_them() {
+fn plan_respects_the_move_size_limit_and_the_budget() {
     let mut snapshot = scaled_out();
     snapshot.limits.max_slots_per_move = Some(500);
     let budget = Budget { max_moves: 4, max_slots: 1_600, max_bytes: None };
@@ -123,7 +123,7 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
-    fn every_plan_is_sound_and_the_same_again(
+    fn every_plan_is_sound_and_deterministic(
         snapshot in snapshots(),
         budget in budgets(),
         settings in settings(),
@@ -145,7 +145,7 @@ proptest! {
     }
 
     #[test]
-    fn a_part_of_the_way_leads_on_to_the_same_end(
+    fn partial_plan_followed_by_the_rest_equals_the_full_plan(
         snapshot in snapshots(),
         budget in budgets(),
         settings in settings(),

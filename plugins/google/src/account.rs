@@ -1,4 +1,4 @@
-//! A service account: its settings, and how it gets a token.
+//! A Google service account: its settings, and how it gets an access token.
 
 use portolan_plugin::{
     Endpoint, Host,
@@ -13,9 +13,9 @@ use serde_json::{Map, Value, json};
 
 const LOGIN: &str = "https://oauth2.googleapis.com";
 const SCOPE: &str = "https://www.googleapis.com/auth/ndev.clouddns.readwrite";
-/// A JWT is dated back by this many seconds, because Google refuses one from the future.
+/// A JWT's issue time is backdated by this many seconds, because Google refuses a JWT issued in the future.
 const CLOCK_SKEW: u64 = 30;
-/// How long a JWT is valid, in seconds. Google allows no more.
+/// How long a JWT is valid, in seconds. This is the maximum that Google allows.
 const LIFETIME: u64 = 3600;
 
 /// The settings of a binding, as `manifest.json` describes them.
@@ -67,14 +67,15 @@ impl Account {
     }
 }
 
-/// The project in `NAME@PROJECT.iam.gserviceaccount.com`. A project of a domain is written differently there.
+/// Extracts the project from `NAME@PROJECT.iam.gserviceaccount.com`. Returns `None` for a domain-scoped project, whose
+/// id is written differently in the address.
 fn project_of(email: &str) -> Option<String> {
     let (_, domain) = email.split_once('@')?;
     let project = domain.strip_suffix(".iam.gserviceaccount.com")?;
     (!project.contains('.')).then(|| project.to_owned())
 }
 
-/// RFC 7523, 2.1.
+/// Logs in with the OAuth 2.0 JWT bearer grant (RFC 7523, 2.1).
 impl Grant for Account {
     fn url(&self) -> String {
         format!("{}/token", self.login.origin)
@@ -82,7 +83,7 @@ impl Grant for Account {
 
     fn form(&self, host: &dyn Host) -> Result<Vec<Part>, Error> {
         let issued = host.now().seconds.saturating_sub(CLOCK_SKEW);
-        // The audience is the same by whichever address the request gets there.
+        // The audience is always Google's token URL, even if `login_endpoint` sends the request elsewhere.
         let claims = json!({
             "iss": self.email,
             "scope": SCOPE,

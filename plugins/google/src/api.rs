@@ -1,4 +1,4 @@
-//! The requests of the API, and what their errors mean.
+//! The requests to the Google Cloud DNS API, and the interpretation of its errors.
 
 use portolan_plugin::{
     Host,
@@ -13,7 +13,7 @@ use crate::account::Account;
 /// The items of one page, and the token of the next.
 pub(crate) type Page = (Vec<Value>, Option<String>);
 
-/// The API, for one call.
+/// The API requests of one account, during one plugin call.
 pub(crate) struct Api<'a> {
     pub(crate) account: &'a Account,
     pub(crate) host: &'a dyn Host,
@@ -40,7 +40,8 @@ impl Api<'_> {
         self.list(url, "rrsets", &format!("reading the managed zone {managed}"))
     }
 
-    /// Makes all of a change or nothing. False if a set to delete is not as given, or a set to add exists.
+    /// Applies deletions and additions atomically. Returns false if a set to delete no longer matches, or a set to add
+    /// already exists.
     pub(crate) fn change(
         &self,
         managed: &str,
@@ -85,7 +86,7 @@ impl Api<'_> {
     }
 }
 
-/// Reads the page with a token, or the first.
+/// A callback that reads the page with the given token, or the first page without one.
 type ReadPage<'a> = dyn Fn(Option<&str>) -> Result<Page, Error> + 'a;
 
 /// The items of all pages.
@@ -99,7 +100,7 @@ pub(crate) fn all(read: &ReadPage) -> Result<Vec<Value>, Error> {
     Ok(items)
 }
 
-/// The query of a list that `filter` limits to a name.
+/// Builds the query string of a list request. `filter` is the parameter that restricts the list to `name`.
 fn query(filter: &str, name: Option<&str>, page: Option<&str>) -> String {
     let mut query = "?prettyPrint=false".to_owned();
     query.extend(name.map(|name| format!("&{filter}={}.", encode(name))));
@@ -115,7 +116,7 @@ fn refusal(response: &Response, what: &str) -> Error {
     let reason = reply["error"]["errors"][0]["reason"].as_str().unwrap_or("error");
     let error = response.error(what, &format!("{reason}: {message}"));
     let text = error.text().to_owned();
-    // The status 403 also stands for quotas.
+    // Decide by the reason, because Google also uses status 403 for rate limits and quotas.
     match reason {
         "rateLimitExceeded" | "userRateLimitExceeded" => response.throttled(text),
         "quotaExceeded" | "dailyLimitExceeded" => Error::Quota(text),

@@ -1,4 +1,4 @@
-//! Makes changes: all in one request, or one by one if the service refuses that.
+//! Applies changes in one request, or one by one if the service refuses that request.
 
 use portolan_plugin::{
     Each,
@@ -12,16 +12,17 @@ use crate::{
     rrset,
 };
 
-/// For changes of more names, the whole zone is read.
+/// If the changes touch more names than this, the whole zone is read instead of each name.
 const NAMES_READ_SINGLY: usize = 8;
 
 /// What one change deletes and adds.
 struct Write<'a> {
-    /// Its position among the changes.
+    /// The index of the change in the call.
     index: usize,
-    /// Its name, if a CNAME and other records replace each other there. That succeeds or fails as a whole.
+    /// The change's domain name, if a CNAME and other records replace each other there. Writes with the same name here
+    /// succeed or fail together.
     exchange: Option<&'a str>,
-    /// Exactly as the service has it, which is the condition of the write.
+    /// The set to delete, exactly as the service returned it. The write succeeds only if it still matches.
     deletion: Option<&'a Value>,
     addition: Option<Value>,
 }
@@ -55,7 +56,8 @@ pub(crate) fn apply(
         }
         results.push(result);
     }
-    // Half an exchange would leave the name without an answer.
+    // If one side of a CNAME replacement cannot be written, drop the other side too. Otherwise the name would be left
+    // without an answer.
     for (exchange, result) in blocked {
         for write in writes.extract_if(.., |it| it.exchange == exchange) {
             results[write.index] = result.clone();
@@ -99,7 +101,7 @@ fn send(api: &Api, managed: &str, writes: &[Write]) -> Result<Outcome, Error> {
     })
 }
 
-/// Whether a request has failed for a reason that is not in its record sets.
+/// Whether a request failed for a reason unrelated to its record sets, so that other requests would fail too.
 fn affects_all(result: &Result<Outcome, Error>) -> bool {
     !matches!(result, Ok(_) | Err(Error::Invalid(_) | Error::Conflict(_) | Error::Quota(_)))
 }

@@ -1,4 +1,4 @@
-//! The provider.
+//! The DNS provider for Google Cloud DNS.
 
 use std::sync::LazyLock;
 
@@ -38,7 +38,7 @@ impl Google {
     }
 }
 
-/// Made once, and not for each record set.
+/// The provider's capabilities, built once rather than for each record set.
 static CAPS: LazyLock<Caps> = LazyLock::new(Google::describe);
 
 impl Provider for Google {
@@ -47,7 +47,8 @@ impl Provider for Google {
     fn describe() -> Caps {
         Caps {
             features: Features::ATOMIC_RRSET,
-            // A change is `pending` at first. The documentation does not say when lists show it.
+            // Allow time for changes to settle: a change is `pending` at first, and the documentation does not say when
+            // lists show it.
             settle_ms: 2000,
             ..Caps::of(rrset::TYPES)
         }
@@ -57,7 +58,7 @@ impl Provider for Google {
         Account::new(settings).map(Self)
     }
 
-    /// One page, in which zones of the same name count once.
+    /// Returns all zones as a single page. Zones with the same name are listed once.
     fn zones(&self, host: &dyn Host, _: Option<&str>) -> Result<ZonePage, Error> {
         let (managed, mut zones) = (self.api(host).zones(None)?, Vec::new());
         for (name, _) in managed.iter().filter_map(|it| self.usable(it)) {

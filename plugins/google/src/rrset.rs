@@ -1,4 +1,4 @@
-//! Record sets as the API has them.
+//! Converts record sets between Google's JSON and the SDK's form.
 
 use portolan_plugin::attributes::Restriction;
 use portolan_plugin::{
@@ -19,7 +19,8 @@ pub(crate) fn name(rrset: &Value) -> String {
     without_dot(rrset["name"].as_str().unwrap_or_default())
 }
 
-/// The set in our form. None if it has another type, or a routing policy in place of values.
+/// Converts a Google record set to the SDK's form. `None` if its type is unsupported, or if it has a routing policy
+/// instead of values.
 pub(crate) fn read(rrset: &Value) -> Option<RecordSet> {
     let rtype = rrset["type"].as_str().filter(|it| TYPES.contains(it))?;
     let mut values = Vec::new();
@@ -35,7 +36,8 @@ pub(crate) fn read(rrset: &Value) -> Option<RecordSet> {
     (!values.is_empty()).then(|| RecordSet::new(key, ttl, values))
 }
 
-/// The set as a read shows it. Clients get one with a routing policy, too.
+/// Converts a record set for the result of `read`. A set with a routing policy is included as a restricted set without
+/// values, because clients do get answers from it.
 pub(crate) fn shown(rrset: &Value) -> Option<RecordSet> {
     if rrset["routingPolicy"].is_null() {
         return read(rrset);
@@ -59,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spellings_of_others_read_as_ours() {
+    fn other_spellings_read_as_canonical_content() {
         let contents = |rtype: &str, values: &[&str]| {
             let set = read(&json!({"name": "A.example.com.", "type": rtype, "rrdatas": values}))?;
             assert_eq!((&*set.key.name, set.ttl), ("a.example.com", 0));

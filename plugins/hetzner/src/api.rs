@@ -1,4 +1,4 @@
-//! The API: requests, replies, and actions, which finish some time later.
+//! The client for Hetzner's API: requests, replies, and actions, which are its asynchronous changes.
 
 use std::collections::BTreeMap;
 
@@ -19,18 +19,18 @@ const RRSET_PAGE: usize = 100;
 /// The most zones per page.
 const ZONE_PAGE: usize = 50;
 
-/// The longest wait for a throttled project, in seconds. `RateLimit-Reset` is the moment at which *all*
-/// requests of an hour are available again. But they return one by one, one per second at the usual
-/// 3,600 an hour, so after a minute there are enough to continue.
+/// The longest wait after throttling, in seconds. `RateLimit-Reset` says when the *whole* hourly quota is available
+/// again. But the quota refills gradually, by one request per second at the usual 3,600 an hour, so a minute is enough
+/// to continue.
 const LONGEST_WAIT: u64 = 60;
 
-/// The API at one endpoint.
+/// A client for the API at one endpoint.
 pub(crate) struct Api {
     pub(crate) endpoint: Endpoint,
 }
 
-/// The reply to any request. Each request fills in its own part. It is one type, because the code to
-/// parse a type adds some KB to the component.
+/// The reply to any request. Each request fills in only its own fields. One type serves all, because each type's parser
+/// adds some KB to the component.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Reply {
@@ -42,7 +42,7 @@ struct Reply {
     error: Option<Problem>,
 }
 
-/// A zone.
+/// A zone as the API returns it.
 #[derive(Deserialize)]
 pub(crate) struct ZoneEntry {
     pub(crate) name: String,
@@ -52,20 +52,20 @@ pub(crate) struct ZoneEntry {
 }
 
 impl ZoneEntry {
-    /// Whether the zone is changed here, and not copied from another server.
+    /// Whether this is a primary zone, rather than a secondary copy of another server's zone.
     pub(crate) fn is_primary(&self) -> bool {
         self.mode == "primary"
     }
 }
 
-/// A record set.
+/// A record set as the API returns it.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub(crate) struct RrSet {
-    /// Relative to the zone; `@` for the apex.
+    /// The set's name relative to the zone, or `@` for the apex.
     pub(crate) name: String,
     #[serde(rename = "type")]
     pub(crate) rtype: String,
-    /// `None` if the zone's TTL applies.
+    /// The set's TTL in seconds. `None` if the zone's TTL applies.
     pub(crate) ttl: Option<u32>,
     #[serde(default)]
     pub(crate) protection: Protection,
@@ -89,7 +89,7 @@ pub(crate) struct Record {
     pub(crate) comment: Option<String>,
 }
 
-/// The body of a request that changes something. Each request has its own part.
+/// The body of a write request. Each request sets only the fields that it needs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Body {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -104,12 +104,12 @@ pub(crate) struct Body {
     pub(crate) labels: Option<BTreeMap<String, String>>,
 }
 
-/// One request that changes something.
+/// One write request of a change.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Step {
     /// The path below the zone's record sets.
     pub(crate) path: String,
-    /// `None` deletes the set.
+    /// The request's body. `None` means a request that deletes the set.
     pub(crate) body: Option<Body>,
 }
 
@@ -124,7 +124,7 @@ struct Pagination {
     total_entries: Option<usize>,
 }
 
-/// A change that the service has accepted.
+/// An asynchronous change that the service has accepted.
 #[derive(Deserialize)]
 pub(crate) struct Action {
     pub(crate) id: u64,
@@ -172,7 +172,7 @@ impl Api {
         Ok(all.unwrap_or_default())
     }
 
-    /// All record sets of the zone, or `None` if they fill more pages than this.
+    /// All record sets of the zone, or `None` if they fill more than `pages` pages.
     pub(crate) fn rrsets_within(
         &self,
         host: &dyn Host,
@@ -203,8 +203,8 @@ impl Api {
             let reply = self.get(host, &path, &what)?;
             let arrived = present(reply.rrsets, Effect::Read, &what)?;
             let pagination = present(reply.meta, Effect::Read, &what)?.pagination;
-            // If a set is added or deleted during the read, the rest shifts: a set appears twice, or is
-            // missed.
+            // Detect a set that appears twice. It means that a concurrent addition or deletion has shifted the pages,
+            // so other sets may be missed.
             let before = &rrsets[rrsets.len().saturating_sub(RRSET_PAGE)..];
             let twice = arrived.iter().any(|new| {
                 let same = |old: &RrSet| old.name == new.name && old.rtype == new.rtype;
@@ -235,7 +235,7 @@ impl Api {
         }
     }
 
-    /// Sends a change, which the service makes later.
+    /// Sends a write request, and returns the action with which the service carries it out.
     pub(crate) fn begin(
         &self,
         host: &dyn Host,
@@ -322,7 +322,7 @@ pub(crate) fn ended(action: &Action, what: &str) -> Option<Result<(), Failure>> 
         ("success", _) => Some(Ok(())),
         (_, Some(Problem { code, message })) => {
             let text = format!("{what}: {code}: {message}");
-            // The action started, and the reply does not say how far it came.
+            // A failed action may have been partly applied: the reply does not say how far it got.
             Some(Err(match meaning(code, text, Effect::Write) {
                 Failure::Other(error) => Failure::Other(half_made(error, "its action failed")),
                 failure => failure,

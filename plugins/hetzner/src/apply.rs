@@ -1,4 +1,4 @@
-//! Compares changes with the zone, and finds the requests that make them.
+//! Compares changes with the zone, and plans the requests that apply them.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ pub(crate) struct Apply<'a> {
     provider: &'a Hetzner,
     host: &'a dyn Host,
     zone: &'a str,
-    /// All sets under the names of the changes, and possibly more.
+    /// The existing record sets at the names of the changes, and possibly others.
     standing: RrSets,
     /// The TTL of sets without a TTL of their own.
     default_ttl: u32,
@@ -67,7 +67,7 @@ impl<'a> Apply<'a> {
     ) -> Result<Self, Error> {
         let api = &provider.api;
         let names = names_of(changes);
-        // Chooses what takes fewer requests: one per name, or one per page of the zone.
+        // Read the whole zone if it has no more pages than there are names. Otherwise read name by name.
         let whole = match names.len() {
             0 | 1 => None,
             pages => api.rrsets_within(host, zone, pages)?,
@@ -88,7 +88,7 @@ impl<'a> Apply<'a> {
         Ok(Self { default_ttl, provider, host, zone, standing })
     }
 
-    /// Begins the changes.
+    /// Starts applying the changes. Returns one result per change, which may be pending.
     pub(crate) fn all(mut self, mut changes: Vec<Change>) -> Vec<Result<Outcome, Error>> {
         // The results that need no request, and `None` for the changes to make.
         let mut results: Vec<Option<Result<Outcome, Error>>> =
@@ -109,7 +109,7 @@ impl<'a> Apply<'a> {
                 follows: change.after.is_none() || !partners.is_empty(),
             };
             let job = match failed {
-                // The old answer is better than none.
+                // Keep a set whose replacement cannot be written: the old answer is better than none.
                 Some(&other) if change.after.is_none() => Err(Error::Conflict(format!(
                     "{} {} was kept, because the related change of the {} under this name \
                      cannot be made",
@@ -179,8 +179,8 @@ impl<'a> Apply<'a> {
         Ok(Job::new(self.host, what, turn, steps))
     }
 
-    /// Finds conflicts with a CNAME before a request, because the service's own answer to one is not
-    /// documented.
+    /// Refuses a change that conflicts with a CNAME. This is checked locally, because the service's response to such a
+    /// conflict is undocumented.
     fn refuse_clash(&self, change: &Change) -> Result<(), Error> {
         let Some(after) = &change.after else {
             return Ok(());
@@ -197,7 +197,7 @@ impl<'a> Apply<'a> {
         }
     }
 
-    /// The requests that make a change.
+    /// The write requests that apply a change, in order.
     fn steps(&self, change: &Change, name: &str) -> Vec<Step> {
         let rtype = &change.key.rtype;
         let one = format!("/{}/{}", encode(name), encode(rtype));
@@ -225,8 +225,8 @@ impl<'a> Apply<'a> {
             let [wanted, has] = [after, &current].map(|it| it.attribute(&value.content, "comment"));
             wanted.is_some_and(|it| !it.is_met_by(has.as_ref()))
         });
-        // Each step replaces its part at once, so something is always served. The contents matter more
-        // than the TTL: if the second step fails, the contents are already right.
+        // Each step is atomic, so the name is always served. Write the contents before the TTL, because they matter
+        // more if the second step fails.
         if !same(&same_ttl, &current) || changes_comment {
             let records = Some(rrset::records(self.zone, after, &rrset.records));
             steps.push(action("set_records", Body { records, ..Body::default() }));
@@ -241,8 +241,8 @@ impl<'a> Apply<'a> {
         steps
     }
 
-    /// Reads the set again after someone else was faster. Returns `None` if that settles nothing, or if
-    /// the read fails.
+    /// Rereads a set after a concurrent writer changed it. Returns the outcome if the change is now `Already` or
+    /// `Stale`, and `None` otherwise or if the read fails.
     fn seen_again(&self, change: &Change) -> Option<Outcome> {
         let api = &self.provider.api;
         let rrsets = api.rrsets(self.host, self.zone, Some(&change.key.name));
@@ -253,7 +253,7 @@ impl<'a> Apply<'a> {
         standing(change, current.as_ref()).settled()
     }
 
-    /// Records the state after a change, so that later changes find conflicts with it.
+    /// Records the state after a change, so that later changes are checked for conflicts against it.
     fn remember(&mut self, change: &Change, name: &str) {
         self.standing.remove(&change.key);
         if let Some(after) = &change.after {

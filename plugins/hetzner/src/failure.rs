@@ -1,16 +1,16 @@
-//! The meaning of the API's errors.
+//! Interprets the errors of Hetzner's API.
 
 use portolan_plugin::{
     dns::{Error, Throttle},
     http::Effect,
 };
 
-/// Why a change was not made, or may not have been.
+/// Why a change failed or has an unknown outcome.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Failure {
-    /// Someone else was faster: the record set already exists, or no longer does. Nothing was changed.
+    /// A concurrent writer has created or deleted the record set first. This request changed nothing.
     Overtaken(Error),
-    /// Anything else.
+    /// Any other error.
     Other(Error),
 }
 
@@ -20,7 +20,7 @@ impl From<Error> for Failure {
     }
 }
 
-/// The meaning of an error code. Several of them mean "try again".
+/// Converts one of Hetzner's error codes to a `Failure`.
 pub(crate) fn meaning(code: &str, text: String, effect: Effect) -> Failure {
     Failure::Other(match code {
         "uniqueness_error" => return Failure::Overtaken(Error::Conflict(text)),
@@ -30,7 +30,7 @@ pub(crate) fn meaning(code: &str, text: String, effect: Effect) -> Failure {
             Error::Auth(format!("{text}; make a token with the permission Read & Write"))
         }
         "protected" => Error::Conflict(format!("{text}; {UNPROTECT}")),
-        // Another action is running in the zone, or ran in between.
+        // These codes mean that another action is running in the zone, or ran during this request.
         "locked" | "conflict" => Error::Transient(text),
         "maintenance" | "unavailable" | "resource_unavailable" => Error::Transient(text),
         "resource_limit_exceeded" => Error::Quota(text),
@@ -42,7 +42,7 @@ pub(crate) fn meaning(code: &str, text: String, effect: Effect) -> Failure {
             Error::Unsupported(text)
         }
         "invalid_input" | "json_error" => Error::Invalid(text),
-        // `server_error`, `service_error`, `timeout`, `bad_gateway`, `unknown_error`, and unknown codes.
+        // This covers `server_error`, `service_error`, `timeout`, `bad_gateway`, `unknown_error`, and unknown codes.
         _ => effect.lost(text),
     })
 }
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_within_the_service_is_unknown_after_a_write_only() {
+    fn server_error_is_unknown_after_a_write_only() {
         for code in ["server_error", "service_error", "timeout", "never_heard_of"] {
             assert!(matches!(error(code, Effect::Write), Error::UnknownOutcome(_)));
             assert!(matches!(error(code, Effect::Read), Error::Transient(_)));

@@ -1,4 +1,4 @@
-//! The provider.
+//! The DNS provider for Hetzner.
 
 use std::sync::LazyLock;
 
@@ -31,15 +31,15 @@ pub struct Hetzner {
     pub(crate) api: Api,
 }
 
-/// Made once, and not for each record set.
+/// The provider's capabilities, built once rather than for each record set.
 static CAPS: LazyLock<Caps> = LazyLock::new(Hetzner::describe);
 
 impl Provider for Hetzner {
     type Settings = EndpointSettings;
 
     fn describe() -> Caps {
-        // No `comment`: the service has comments on records, not on sets, so they stay as they are. No
-        // `atomic-rrset`: contents and TTL are changed by two actions.
+        // The feature `comment` is omitted, because the service has a comment per record, not per set. `atomic-rrset`
+        // is omitted, because contents and TTL are changed by two separate actions.
         Caps {
             max_values: MAX_VALUES,
             changes_per_call: CHANGES_PER_CALL,
@@ -76,7 +76,7 @@ impl Provider for Hetzner {
             .iter()
             .filter_map(|rrset| rrset::read(zone, rrset, default_ttl))
             .filter(|set| name.is_none_or(|name| set.key.name == name));
-        // One page, so that changes between the service's pages are detected over the whole list.
+        // Return everything as one page, so that concurrent changes between the service's pages can be detected.
         Ok(RecordPage::whole(sets.collect()))
     }
 
@@ -102,7 +102,7 @@ impl Provider for Hetzner {
     }
 }
 
-/// The zone's own TTL, which is requested only if one of the sets uses it.
+/// The zone's default TTL. It is fetched only if one of the sets has no TTL of its own.
 pub(crate) fn default_ttl(
     api: &Api,
     host: &dyn Host,

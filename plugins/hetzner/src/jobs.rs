@@ -1,8 +1,8 @@
-//! Changes in progress. Each request starts an action that takes seconds, so no call waits for one: a change that
-//! has not ended is pending, and `poll` goes on with it.
+//! Tracks changes in progress. Each write starts an action that takes seconds, so a call does not wait for it: an
+//! unfinished change is returned as pending, and `poll` continues it.
 //!
-//! Whether a zone is locked while an action runs is not documented. So all changes are sent at once, and those that
-//! the service refuses meanwhile wait for their turn.
+//! It is undocumented whether a zone is locked while an action runs. So all changes are sent at once, and a change that
+//! the service refuses waits until the running actions have finished.
 
 use portolan_plugin::{
     Host,
@@ -16,39 +16,39 @@ use crate::{
     failure::Failure,
 };
 
-/// The changes of one call. If they run one by one, at the usual four seconds each, the last one still begins
-/// within [`SENDS_FOR`].
+/// The maximum number of changes in one call. Even if they run one by one, at the usual four seconds each, the last one
+/// starts within [`SENDS_FOR`].
 pub(crate) const CHANGES_PER_CALL: u32 = 8;
-/// For how many seconds after the zone was read a change is sent. The daemon polls for a minute, and an action can
+/// A write is sent at most this many seconds after the zone was read. The daemon polls for a minute, and an action can
 /// take 17 s.
 const SENDS_FOR: u64 = 40;
-/// The quota gives back one request a second.
+/// The polling interval in milliseconds. It matches the rate limit, which refills by one request per second.
 const POLL_MS: u32 = 1_000;
 
-/// A change, and how far it has come. In JSON it is the id of the daemon's job.
+/// A change and its progress. Its JSON is the job id that the daemon passes to `poll`.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Job {
-    /// For messages: "creating www.example.com A".
+    /// Describes the change in messages: "creating www.example.com A".
     what: String,
-    /// The action that runs.
+    /// The id of this job's running action, if there is one.
     action: Option<u64>,
     /// How many steps have ended.
     done: usize,
     /// Whether the service has refused a step while an action ran.
     was_locked_out: bool,
-    /// When it is too late for another step, in seconds since 1970.
+    /// The deadline for sending another step, in seconds since 1970.
     until: u64,
     turn: Turn,
     steps: Vec<Step>,
 }
 
-/// The place of a change among those of its call.
+/// A change's position in the order of one call's changes.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Turn {
-    /// Lower ones come first.
+    /// Changes with a lower rank are sent first.
     pub(crate) rank: usize,
     pub(crate) name: String,
-    /// Whether the changes of this name that come first must have been made.
+    /// Whether this change must wait until the earlier changes to the same name have succeeded.
     pub(crate) follows: bool,
 }
 
@@ -70,7 +70,8 @@ impl Job {
             .map_err(|_| Error::Invalid(format!("`{id}` is not a job")))
     }
 
-    /// The failure of the next step, as that of the whole change.
+    /// Converts the failure of a step to the failure of the whole change, which is partly applied if earlier steps
+    /// succeeded.
     fn failed(&self, failure: Failure) -> Failure {
         if self.done == 0 {
             return failure;
@@ -131,18 +132,19 @@ pub(crate) fn advance(
     results
 }
 
-/// What one call has found out so far.
+/// The state of one pass over the jobs, within a single `apply` or `poll` call.
 struct Pass<'a> {
     api: &'a Api,
     host: &'a dyn Host,
     zone: &'a str,
     /// How many actions of these jobs are not known to have ended.
     running: usize,
-    /// Whether an action was seen running. Later ones hardly end sooner, so they are not checked.
+    /// Whether an action was seen still running in this pass. Later actions are then not checked, because they rarely
+    /// finish sooner.
     is_busy: bool,
     /// Whether the service has refused a step while an action ran.
     is_locked: bool,
-    /// An error that concerns the token. More requests would only make it worse.
+    /// The error after which no more requests are sent, such as throttling or a rejected token.
     stopped: Option<Error>,
 }
 

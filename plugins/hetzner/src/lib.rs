@@ -1,9 +1,9 @@
 //! Portolan plugin for Hetzner DNS, which is a part of the Hetzner Cloud API.
 //!
-//! The service has real record sets, so each of ours is one of theirs. [`Hetzner`] reads them (`rrset`
-//! translates), and finds the requests for changes (`apply`), in the `order` that CNAMEs need.
-//! Every change is an action that finishes some time after its request was answered: `jobs` follows them.
-//! `api` makes the requests and interprets the errors.
+//! The service has native record sets, which map one-to-one to Portolan's. [`Hetzner`] reads them (`rrset` translates),
+//! and plans the requests for changes (`apply`), in the `order` that CNAMEs need. Every change is an action that
+//! finishes some time after its request was answered, and `jobs` tracks these actions. `api` makes the requests and
+//! interprets the errors.
 
 mod api;
 mod apply;

@@ -13,7 +13,8 @@ pub(crate) fn order(changes: &[Change]) -> Vec<usize> {
     order.extend(numbered().filter_map(|(number, change)| {
         (change.after.is_some() && !exchanged(change)).then_some(number)
     }));
-    // Handled name by name, so that no name waits for another one's exchange.
+    // Finish each name's CNAME replacement before starting the next, so that no name is without records while another
+    // is handled.
     for (number, change) in numbered() {
         if order.contains(&number) || !exchanged(change) {
             continue;
@@ -30,8 +31,8 @@ pub(crate) fn order(changes: &[Change]) -> Vec<usize> {
     order
 }
 
-/// The changes under the same name that depend on each other, because some delete what others replace.
-/// The result includes this change, and is empty if it depends on none.
+/// The indices of the changes at this change's name in which a CNAME and other sets replace each other. Includes this
+/// change, and is empty if it takes no part in such a replacement.
 pub(crate) fn exchange(changes: &[Change], change: &Change) -> Vec<usize> {
     let exchanged = |change: &Change| changes.iter().any(|other| takes_turns(change, other));
     let numbered = changes.iter().enumerate();
@@ -40,7 +41,7 @@ pub(crate) fn exchange(changes: &[Change], change: &Change) -> Vec<usize> {
     if exchanged(change) { group } else { Vec::new() }
 }
 
-/// Whether one of the two must be deleted before the other can be written.
+/// Whether one of the two changes deletes a set that must be gone before the other can be written.
 fn takes_turns(one: &Change, other: &Change) -> bool {
     one.key.name == other.key.name
         && exclude_each_other(&one.key.rtype, &other.key.rtype)
@@ -59,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn deletes_come_last_save_for_what_stands_in_the_way() {
+    fn deletions_come_last_unless_they_block_a_write() {
         let address = |name: &str| set(name, "A", &["192.0.2.1"]);
         let alias = |name: &str| set(name, "CNAME", &["target.example.net"]);
         let changes = [

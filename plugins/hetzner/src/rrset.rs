@@ -19,7 +19,8 @@ pub(crate) const RECORD_TYPES: [&str; 15] = [
     "TLSA", "TXT",
 ];
 
-/// The set in our form, or `None` if the daemon does not handle it. `default_ttl` is the zone's.
+/// Converts a Hetzner record set to the SDK's form. `None` if it is empty or its type is unsupported. `default_ttl` is
+/// the zone's TTL.
 pub(crate) fn read(zone: &str, rrset: &RrSet, default_ttl: u32) -> Option<RecordSet> {
     if !RECORD_TYPES.contains(&rrset.rtype.as_str()) || rrset.records.is_empty() {
         return None;
@@ -27,7 +28,7 @@ pub(crate) fn read(zone: &str, rrset: &RrSet, default_ttl: u32) -> Option<Record
     let mut values: Vec<RecordValue> = Vec::with_capacity(rrset.records.len());
     for record in &rrset.records {
         let value = RecordValue::new(content(zone, &rrset.rtype, &record.value));
-        // The service stores different spellings of the same value.
+        // Deduplicate, because the service can store several spellings of the same value.
         if !values.contains(&value) {
             values.push(value);
         }
@@ -66,7 +67,7 @@ pub(crate) fn labels(wanted: &RecordSet) -> Option<BTreeMap<String, String>> {
     Some(all)
 }
 
-/// Refuses labels that would not read back.
+/// Refuses labels that would not read back unchanged: a duplicate name, or `name=` with an empty value.
 pub(crate) fn check_labels(wanted: &RecordSet) -> Result<(), Error> {
     let entries =
         wanted.shared_attribute("labels").map(AttributeValue::into_texts).unwrap_or_default();
@@ -85,8 +86,8 @@ pub(crate) fn is(zone: &str, rrset: &RrSet, key: &RecordKey) -> bool {
 
 /// The records to write for a desired set. `standing` are the existing records.
 ///
-/// A write replaces comments, too. A value that stays keeps its comment. A new value takes over the
-/// comment of a removed one, since people see a changed address as the same record.
+/// A write also replaces the records' comments. A value that stays keeps its comment. A new value inherits the comment
+/// of a removed one, because people see a changed address as the same record.
 pub(crate) fn records(zone: &str, wanted: &RecordSet, standing: &[Record]) -> Vec<Record> {
     let rtype = &wanted.key.rtype;
     let mut left: Vec<(String, &Record)> =
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn comments_stay_with_their_values_or_go_to_the_ones_that_come() {
+    fn comments_stay_with_their_values_or_pass_to_replacements() {
         let standing = [record("192.0.2.1", Some("first")), record("192.0.2.2", Some("second"))];
         let written = |contents: &[&str]| {
             let wanted = testing::set("www.example.com", "A", contents);
@@ -190,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn dots_go_out_with_host_names() {
+    fn host_names_are_written_with_a_trailing_dot() {
         let wanted = testing::set("www.example.com", "CNAME", &["web.example.net"]);
         assert_eq!(records(ZONE, &wanted, &[])[0].value, "web.example.net.");
     }

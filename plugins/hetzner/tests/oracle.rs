@@ -1,5 +1,5 @@
-//! Hetzner's own client and the plugin work in the same zone of the stand-in. The client understands the
-//! stand-in and changes records in it, which shows that the stand-in is realistic.
+//! Runs Hetzner's own client and the plugin against the same zone of the stub. That the client works with the stub
+//! shows that the stub is realistic.
 
 use portolan_plugin::{
     dns::{Error, Outcome},
@@ -14,7 +14,7 @@ use crate::bench::{ZONE, bench, commented, records};
 #[tokio::test(flavor = "multi_thread")]
 async fn the_official_client_and_the_plugin_understand_each_other_in_one_zone() {
     let bench = bench().await;
-    // More than a page of the client, which requests 50 items.
+    // Insert more sets than fit on one page of the client, which requests 50 items.
     for n in 0..120 {
         bench.vendor.insert(HetznerRrSet::new(&format!("n{n}"), "A", &["192.0.2.7"]));
     }

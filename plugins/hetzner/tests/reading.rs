@@ -1,4 +1,4 @@
-//! The provider against a stand-in for the service: what it reads, and how many requests that takes.
+//! Tests the provider's reads against a stub of the service, including how many requests they take.
 
 use portolan_hetzner::Hetzner;
 use portolan_plugin::{
@@ -12,7 +12,7 @@ use portolan_vendors::{Hetzner as Service, HetznerRrSet, When, bench::address};
 use crate::bench::{ZONE, bench, commented};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn names_without_a_dot_are_read_as_the_zones() {
+async fn names_without_a_trailing_dot_are_relative_to_the_zone() {
     let bench = bench().await;
     bench.vendor.insert(commented("www", "CNAME", &[("web", "")]));
     bench.vendor.insert(commented("@", "MX", &[("10 mail", ""), ("20 @", "")]));
@@ -38,25 +38,25 @@ async fn a_large_zone_is_read_over_all_its_pages() {
     let pages = names.filter(|name| name == "GET /v1/zones/example.com/rrsets");
     assert_eq!(pages.count(), 13);
 
-    // Before a change it reads name by name or all pages, whichever takes fewer requests.
+    // Before a change, the provider reads name by name or reads all pages, whichever takes fewer requests.
     let apply = |numbers: std::ops::Range<usize>| {
         let since = bench.now();
         let wanted = |n: usize| create(address(&format!("m{n}.example.com"), "192.0.2.1"));
         let count = numbers.len();
         let results = bench.apply(numbers.map(wanted).collect());
         assert_eq!(results, vec![Ok(Outcome::Applied); count]);
-        // Each change is checked once.
+        // Count only the reads: subtract each change's write and the one check of its action.
         bench.now() - since - 2 * count
     };
     assert_eq!(apply(0..1), 1);
-    // The first page has the total.
+    // The first page is read only to learn the total, and then each name is read.
     assert_eq!(apply(1..10), 1 + 9);
-    // One more request for the zone's own TTL, which its name servers use.
+    // All 13 pages are read, plus the zone's default TTL, which its NS set uses.
     assert_eq!(apply(10..23), 13 + 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_zone_that_changes_between_pages_is_not_taken_for_smaller() {
+async fn zone_that_changes_between_pages_fails_the_read() {
     let bench = bench().await;
     for n in 0..250 {
         let rrset = HetznerRrSet::new(&format!("n{n:03}"), "A", &["192.0.2.1"]);

@@ -1,4 +1,4 @@
-//! The provider against a stand-in for the service: changes that succeed.
+//! Tests successful changes against a stub of the service.
 
 use portolan_plugin::attributes::AttributeValue;
 use portolan_plugin::{
@@ -18,7 +18,7 @@ fn with_ttl(ttl: u32, set: RecordSet) -> RecordSet {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_record_set_comes_changes_and_goes() {
+async fn record_set_is_created_updated_and_deleted() {
     let bench = bench().await;
     let first = www(&["192.0.2.1"]);
     assert_eq!(bench.apply(vec![create(first.clone())]), [Ok(Outcome::Applied)]);
@@ -43,7 +43,7 @@ async fn a_record_set_comes_changes_and_goes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn contents_come_before_the_ttl_and_each_alone_where_the_other_stays() {
+async fn contents_are_written_before_the_ttl_and_only_if_changed() {
     let bench = bench().await;
     let old = www(&["192.0.2.1"]);
     bench.apply(vec![create(old.clone())]);
@@ -65,7 +65,7 @@ async fn contents_come_before_the_ttl_and_each_alone_where_the_other_stays() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_set_without_a_ttl_goes_by_the_zones_and_keeps_doing_so() {
+async fn set_without_a_ttl_keeps_using_the_zone_ttl() {
     let bench = bench().await;
     bench.vendor.insert(HetznerRrSet::new("www", "A", &["192.0.2.1"]));
     let standing = bench.only("www.example.com");
@@ -99,7 +99,7 @@ async fn comments_and_labels_are_preserved() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn labels_change_alone_and_those_that_would_not_read_back_are_refused() {
+async fn labels_can_change_alone_and_invalid_labels_are_refused() {
     let bench = bench().await;
     bench.vendor.insert(commented("www", "A", &[("192.0.2.1", "rack 1")]));
     let label = |entries: &str| {
@@ -149,7 +149,7 @@ async fn every_type_reads_back_as_normalize_says() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_the_service_cannot_hold_is_said_beforehand() {
+async fn unsupported_sets_are_refused_without_a_request() {
     let bench = bench().await;
     let address = || www(&["192.0.2.1"]);
     assert_eq!(bench.normalize(with_ttl(1, address())).unwrap().ttl, 60);
@@ -193,7 +193,7 @@ async fn other_names_and_types_stay_untouched() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_bad_change_does_not_keep_the_others_out() {
+async fn one_bad_change_does_not_block_the_others() {
     let bench = bench().await;
     bench.vendor.insert(commented("alias", "CNAME", &[("web.example.net.", "")]));
     let results = bench.apply(vec![
@@ -214,7 +214,7 @@ async fn one_bad_change_does_not_keep_the_others_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cname_takes_turns_with_others_in_one_call() {
+async fn cname_and_other_sets_replace_each_other_in_one_call() {
     let bench = bench().await;
     let alias = set("www.example.com", "CNAME", &["web.example.net"]);
     let address = www(&["192.0.2.1"]);
@@ -229,7 +229,7 @@ async fn a_cname_takes_turns_with_others_in_one_call() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_goes_for_a_successor_that_cannot_come() {
+async fn set_is_kept_if_its_replacement_cannot_be_written() {
     let bench = bench().await;
     let alias = set("www.example.com", "CNAME", &["web.example.net"]);
     bench.apply(vec![create(alias.clone())]);

@@ -1,4 +1,5 @@
-//! Actions that take seconds. The stand-in counts requests instead, and a poll of each second sends one.
+//! Tests with actions that take seconds. The stub measures their duration in requests, and the provider polls once per
+//! second.
 
 use portolan_plugin::{
     Host, Provider,

@@ -1,4 +1,4 @@
-//! The provider against a stand-in for the service: errors and failures.
+//! Tests the provider's error handling against a stub of the service.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -17,7 +17,7 @@ use serde_json::json;
 
 use crate::bench::{Bench, ZONE, bench, writes};
 
-/// A refusal of the service.
+/// A fault that makes the stub refuse a request with this status and error code.
 fn refusal(status: u16, code: &str) -> Fault {
     let error = json!({ "code": code, "message": "because", "details": null });
     Fault::Refuse(Answer::json(status, &json!({ "error": error })))
@@ -27,7 +27,7 @@ fn address(name: &str) -> RecordSet {
     set(&format!("{name}.example.com"), "A", &["192.0.2.1"])
 }
 
-/// Makes changes. The fault hits the read or write that follows this many successful ones.
+/// Applies changes, and injects the fault into the read or write that follows `good` successful ones.
 fn apply_with(
     bench: &Bench,
     (good, when, fault): (usize, When, Fault),
@@ -38,7 +38,7 @@ fn apply_with(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_error_within_the_service_is_unknown_after_a_write_only() {
+async fn server_error_is_unknown_after_a_write_only() {
     let bench = bench().await;
     let error = json!({ "error": { "code": "server_error", "message": "because" } });
     bench.vendor.next(When::Writes, Fault::Disguise(Answer::json(500, &error)));
@@ -59,7 +59,7 @@ async fn an_action_that_fails_says_why() {
     for (code, expected) in [
         ("invalid_input", "Invalid"),
         ("resource_limit_exceeded", "Quota"),
-        // The action had started, so nobody knows how far it came.
+        // For these codes the action had started, so it is unknown how far it got.
         ("conflict", "UnknownOutcome"),
         ("server_error", "UnknownOutcome"),
     ] {
@@ -84,7 +84,8 @@ async fn an_action_is_followed_through_failures_unless_the_service_denies_it() {
         matches!(&results[0], Err(Error::UnknownOutcome(text)) if text.contains("not be followed")),
         "{results:?}"
     );
-    // Throttled: this change is checked later, and no request is sent for the rest.
+    // When the check of an action is throttled, that change is checked again later, and the remaining changes are not
+    // sent.
     let since = bench.now();
     let results = apply_with(
         &bench,
@@ -124,7 +125,7 @@ async fn an_error_between_contents_and_ttl_never_claims_that_nothing_was_changed
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_the_service_would_take_another_time_is_transient() {
+async fn retryable_refusals_are_transient() {
     let bench = bench().await;
     for (status, code) in
         [(423, "locked"), (409, "conflict"), (503, "maintenance"), (503, "unavailable")]
@@ -140,7 +141,7 @@ async fn what_the_service_would_take_another_time_is_transient() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_was_faster_is_seen() {
+async fn concurrent_write_gives_already_or_stale() {
     let bench = bench().await;
     let theirs =
         |ttl: u32| HetznerRrSet { ttl: Some(ttl), ..HetznerRrSet::new("www", "A", &["192.0.2.1"]) };
@@ -175,7 +176,8 @@ async fn throttling_ends_the_work_of_a_call_and_says_until_when() {
     for (asked, expected) in [
         (None, None),
         (Some(7), Some(6_000..=8_000)),
-        // All requests of an hour would be available by then, but some are much sooner.
+        // The whole hourly quota is back only after 3,000 s, but the wait is capped because some requests are available
+        // much sooner.
         (Some(3_000), Some(60_000..=60_000)),
     ] {
         let fits = |told: Option<u32>| match (&expected, told) {
@@ -200,7 +202,7 @@ async fn throttling_ends_the_work_of_a_call_and_says_until_when() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wait_in_seconds_counts_more_than_the_moment_of_full_recovery() {
+async fn retry_after_takes_precedence_over_ratelimit_reset() {
     let bench = bench().await;
     let error = json!({ "error": { "code": "rate_limit_exceeded", "message": "slow" } });
     let answer = Answer::json(429, &error)
@@ -215,7 +217,7 @@ async fn a_wait_in_seconds_counts_more_than_the_moment_of_full_recovery() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_concerns_the_whole_call_is_its_error() {
+async fn errors_of_the_account_or_zone_fail_the_whole_call() {
     let bench = bench().await;
     let apply = |host: &TestHost, zone: &str| {
         bench.provider.apply(host, zone, vec![create(address("www"))])

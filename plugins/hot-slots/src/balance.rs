@@ -1,10 +1,11 @@
-//! The load of each shard, and its share.
+//! Computes each shard's load and its fair share of the total load.
 
 use portolan_plugin::migration::{SLOTS, SlotMap};
 
 use crate::{Load, load::Loads};
 
-/// How many slots without statistics a shard may have, in percent of the slots of an average shard.
+/// A shard is left out of balancing if more of its slots than this have no statistics, in percent of an average shard's
+/// slot count.
 const MOST_UNKNOWN_PERCENT: usize = 10;
 
 /// The load of the shards among which load can be shifted.
@@ -12,15 +13,15 @@ pub(crate) struct Balance {
     pub(crate) loads: Loads,
     /// Each shard's share of the load; `None` for shards that are left out.
     dues: Vec<Option<f64>>,
-    /// What each shard carries now.
+    /// The current load of each shard.
     carried: Vec<f64>,
-    /// The load of all shards that take part.
+    /// The total load of the shards that take part in balancing.
     all: f64,
 }
 
 impl Balance {
-    /// Determines which shards take part: those with a weight, with statistics, and with a reachable
-    /// master. The error says why none does.
+    /// Determines which shards take part in balancing: those with a weight, statistics and a reachable master. The
+    /// error says why balancing is impossible.
     pub(crate) fn new(map: &SlotMap, metric: Load) -> Result<Self, String> {
         let loads = Loads::of(map, metric);
         let shards = map.shards();
@@ -75,8 +76,8 @@ impl Balance {
         Ok(balance)
     }
 
-    /// Recalculates what each shard carries. It adds slots in order, so that a shard with the same slots
-    /// always gets exactly the same sum, whatever moved before.
+    /// Recalculates each shard's load. Slots are added in order, so that the same slots always give exactly the same
+    /// floating-point sum, whatever moved before.
     pub(crate) fn recount(&mut self, map: &SlotMap) {
         self.carried = vec![0.0; self.dues.len()];
         for slot in 0..SLOTS {
@@ -86,7 +87,7 @@ impl Balance {
         }
     }
 
-    /// The shards that take part.
+    /// The positions of the shards that take part in balancing.
     pub(crate) fn shards(&self) -> impl Iterator<Item = usize> {
         (0..self.dues.len()).filter(|&shard| self.dues[shard].is_some())
     }
@@ -113,7 +114,7 @@ impl Balance {
         })
     }
 
-    /// The shard that can take the most load until it reaches its share, except `but`.
+    /// The shard with the most room below its share of the load, other than the shard `but`.
     pub(crate) fn idlest(&self, map: &SlotMap, but: usize) -> Option<usize> {
         let takers = self.shards().filter(|&shard| shard != but && map.can_take(shard).is_ok());
         takers.max_by(|&one, &other| {

@@ -1,4 +1,4 @@
-//! The policy.
+//! The migration policy that moves load away from hot shards.
 
 use portolan_plugin::{
     Policy,
@@ -17,14 +17,14 @@ use crate::{Load, balance::Balance};
 pub struct Settings {
     /// The metric that counts as load.
     pub metric: Load,
-    /// A shard with less load than this is never relieved; see [`Load::worth_acting`].
+    /// A shard with less load than this never counts as hot. The default is [`Load::worth_acting`].
     pub min_load: Option<f64>,
-    /// How far above its share a shard's load must be before anything moves, in percent of that share.
-    /// The shard is then brought down to half of that.
+    /// How far above its share a shard's load must be before any slots move, in percent of the share. Slots then move
+    /// until the excess is at most half this threshold.
     pub threshold_percent: f64,
-    /// The least load that a move must take away, in percent of the giver's share.
+    /// The least load that a move must take away, in percent of the source shard's share.
     pub min_gain_percent: f64,
-    /// Older statistics are ignored.
+    /// The policy plans nothing if the statistics are older than this many seconds.
     pub max_age_seconds: u64,
 }
 
@@ -101,7 +101,7 @@ impl Policy for HotSlots {
             true => vec![self.calm(&balance, &map)],
             false => Vec::new(),
         };
-        // Repeats with the hottest shard, until each one is relieved or cannot be helped.
+        // Keep relieving the hottest shard, until every hot shard is below the goal or has no useful move.
         let relieved = self.settings.threshold_percent / 2.0;
         while let Some(from) = balance.hottest(&hot) {
             let helped = balance.excess_percent(from) > relieved
@@ -123,7 +123,7 @@ struct Shift {
     room: f64,
     /// The least and the most load that the move should take away.
     wanted: (f64, f64),
-    /// A description of how hot the shard is.
+    /// A sentence about the hot shard's load and share, for the plan's texts.
     hot: String,
 }
 
@@ -133,7 +133,7 @@ impl HotSlots {
             && balance.load(shard) >= self.min_load
     }
 
-    /// Proposes one move away from a hot shard, or says why there is none.
+    /// Proposes one move away from a hot shard and returns true, or records why there is none and returns false.
     fn relieve(
         &self,
         balance: &mut Balance,
@@ -173,7 +173,7 @@ impl HotSlots {
             return false;
         };
         let why = Why {
-            // The hottest shard comes first.
+            // The further a shard is above its share, the higher the priority of its moves.
             priority: percent.min(f64::from(u16::MAX)) as u32,
             code: "hot",
             text: format!(

@@ -4,8 +4,8 @@ use portolan_plugin::migration::{SlotMap, SlotRange, per_slot, runs};
 
 use crate::Load;
 
-/// A range with this fraction of the wanted load is good enough. The shortest such range moves, since
-/// every slot that moves has a cost.
+/// A range that carries at least this fraction of the wanted load is good enough. The shortest such range is chosen,
+/// because every moved slot has a cost.
 const GOOD_ENOUGH: f64 = 0.8;
 
 /// The load of each slot.
@@ -32,7 +32,7 @@ impl Loads {
         self.0[slot].is_some()
     }
 
-    /// The slot of a shard that carries the most load, or `None` if no slot may move.
+    /// The movable slot of a shard with the highest load, and that load. `None` if no slot may move.
     pub(crate) fn hottest(&self, map: &SlotMap, shard: usize) -> Option<(SlotRange, f64)> {
         let slots = map.movable(shard).into_iter().flat_map(SlotRange::indices);
         let loads = slots.filter_map(|slot| Some((slot, self.0[slot]?)));
@@ -43,9 +43,9 @@ impl Loads {
         Some((range, load))
     }
 
-    /// The best range of a shard to move that carries at least `least` and at most `most`: the shortest
-    /// that carries nearly `most`, or else the one that carries the most. It has at most `slots` slots,
-    /// and `affordable` holds for it.
+    /// Picks the best range to move from a shard, with a load between `least` and `most`: the shortest range whose load
+    /// is nearly `most`, or else the range with the highest load. The range has at most `slots` slots and satisfies
+    /// `affordable`.
     pub(crate) fn pick(
         &self,
         map: &SlotMap,
@@ -82,7 +82,7 @@ impl Loads {
 /// A run of consecutive slots in which to look for ranges.
 struct Window {
     run: SlotRange,
-    /// For each slot of the run, the load of all slots before it.
+    /// Prefix sums: for each slot of the run, the total load of the run's slots before it.
     before: Vec<f64>,
 }
 

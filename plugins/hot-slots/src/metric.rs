@@ -16,7 +16,7 @@ pub enum Load {
     Network,
     /// Bytes of data.
     Bytes,
-    /// Keys.
+    /// The number of keys.
     Keys,
 }
 
@@ -53,7 +53,7 @@ impl Load {
         }
     }
 
-    /// An amount with its unit, for people.
+    /// Formats an amount of load with its unit, for display.
     pub(crate) fn show(self, amount: f64) -> String {
         const MIB: f64 = 1_048_576.0;
         match self {

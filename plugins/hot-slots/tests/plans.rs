@@ -1,4 +1,4 @@
-//! Plans for all kinds of clusters, and the rules that hold for every plan.
+//! Tests the hot-slots policy's plans for various clusters, and the properties that every plan must have.
 
 #![allow(clippy::unwrap_used, reason = "a test that fails says so")]
 
@@ -40,7 +40,8 @@ fn hot() -> Snapshot {
 fn the_hot_slots_go_to_the_idlest_shard() {
     let plan = plan("{}", &hot(), &AMPLE);
     let moves: Vec<_> = plan.moves.iter().map(|m| (m.range, m.from_shard, m.to_shard)).collect();
-    // At least 80 % of the room for 4900 on the third shard, then of the room for 2100 on the second.
+    // The first move fills at least 80 % of the third shard's spare 4900 commands/s, and the second move 80 % of the
+    // second shard's spare 2100.
     assert_eq!(moves, [(range(100, 104), 100, 102), (range(105, 106), 100, 101)]);
     assert_eq!(
         plan.moves[0].text,
@@ -51,7 +52,7 @@ fn the_hot_slots_go_to_the_idlest_shard() {
 }
 
 #[test]
-fn it_rather_does_nothing() {
+fn plan_without_moves_explains_why() {
     let calm = |settings: &str, snapshot: &Snapshot| {
         let plan = plan(settings, snapshot, &AMPLE);
         assert_eq!(plan.moves, []);
@@ -76,7 +77,7 @@ fn it_rather_does_nothing() {
 }
 
 #[test]
-fn a_slot_too_hot_for_anyone_stays_where_it_is() {
+fn slot_too_hot_for_any_shard_is_not_moved() {
     let mut snapshot = hot();
     snapshot.statistics = vec![
         ops(range(0, 99), 100.0),
@@ -102,7 +103,7 @@ fn a_slot_too_hot_for_anyone_stays_where_it_is() {
 }
 
 #[test]
-fn what_moved_a_moment_ago_rests() {
+fn recently_moved_slots_wait_for_the_cool_down() {
     let mut snapshot = hot();
     snapshot.recent = vec![RecentMove {
         range: range(100, 109),
@@ -172,7 +173,7 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
-    fn every_plan_is_sound_and_the_same_again(
+    fn every_plan_is_sound_and_deterministic(
         snapshot in prop_oneof![1 => snapshots(), 3 => busy()],
         budget in budgets(),
         settings in settings(),

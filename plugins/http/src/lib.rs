@@ -24,7 +24,7 @@ struct ThreeUrls {
     recovery_ms: Option<u32>,
 }
 
-/// What the answer of a status may add, if it is JSON.
+/// The optional fields of a JSON response from an instance's status URL.
 #[derive(Default, Deserialize)]
 struct Details {
     active: Option<bool>,
@@ -45,7 +45,7 @@ fn request(host: &dyn Host, method: Method, base: &str, path: &str) -> Request {
     }
 }
 
-/// The answer of an instance, or why there is none.
+/// Sends a GET request to an instance. The inner error says why the instance did not answer.
 fn get(host: &dyn Host, base: &str, path: &str) -> Result<Result<Response, String>, Failure> {
     let answer = request(host, Method::Get, base, path).exchange(host);
     answer.map(Ok).or_else(|error| silence(error).map(Err))
@@ -70,7 +70,7 @@ impl ThreeUrls {
             Ok(it) => return Ok(unknown(complaint(&self.status, &it))),
             Err(reason) => return Ok(unknown(reason)),
         };
-        // A field of the wrong type must not make a standby look active.
+        // Report a field of the wrong type as an unknown state. Ignoring it could make a standby look active.
         let details = match response.json::<serde_json::Map<_, _>>(&self.status) {
             Ok(fields) => match serde_json::from_value::<Details>(fields.into()) {
                 Ok(details) => details,

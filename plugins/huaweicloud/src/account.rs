@@ -21,13 +21,13 @@ pub(crate) const PAGE: usize = 500;
 /// The most lines per page, if only their ids and names are requested.
 const LINE_PAGE: usize = 1_000;
 
-/// A zone, as calls refer to it.
+/// A zone's name and the id by which API calls refer to it.
 pub(crate) struct Zone {
     pub(crate) name: String,
     id: String,
 }
 
-/// An account, and how to reach it.
+/// An account's API client, together with the plugin host that sends its requests.
 #[derive(Clone, Copy)]
 pub(crate) struct Account<'a> {
     pub(crate) client: &'a Client,
@@ -49,7 +49,8 @@ impl Account<'_> {
         let what = format!("reading the record sets of {}", name.unwrap_or(zone.name.as_str()));
         let mut sets: Vec<Set> = pages::all(&what, |page| {
             let mut query = vec![("zone_id", zone.id.clone())];
-            // A filter in the wrong form would make the sets look deleted.
+            // Do not filter by an internationalised name: if the service spells it differently, its sets would look
+            // deleted.
             if let Some(name) = name.filter(|name| !is_international(name)) {
                 query.push(("name", with_dot(name)));
                 query.push(("search_mode", "equal".to_owned()));
@@ -64,7 +65,7 @@ impl Account<'_> {
         Ok(sets)
     }
 
-    /// One of the lists of lines.
+    /// Reads all pages of a list of lines. `list` is `system-lines` or `customlines`.
     pub(crate) fn lines<'b>(
         &self,
         list: &'b str,
@@ -116,12 +117,12 @@ impl Account<'_> {
     pub(crate) fn update(&self, zone: &Zone, set: &Set, wanted: &RecordSet) -> Result<(), Failure> {
         let what = format!("updating {}", show(wanted));
         let path = ["v2.1", "zones", &zone.id, "recordsets", &set.id];
-        // The name cannot change, and the service may keep it in Unicode.
+        // Send the name as the service returned it, because it cannot change and may be stored in Unicode.
         let body = Body { name: Some(set.name.clone()), ..written(wanted) };
         self.change(Method::Put, &path, Some(body), &what)
     }
 
-    /// Does the same for several sets, all or none, and returns the ids of those that were changed.
+    /// Updates several sets atomically, and returns the ids of the sets that were changed.
     pub(crate) fn update_several(
         &self,
         zone: &Zone,
@@ -134,7 +135,8 @@ impl Account<'_> {
                 id: Some(&set.id),
                 ttl: Some(wanted.ttl),
                 records: set::records(wanted),
-                // According to the documentation, this call resets what is left out to its default.
+                // Resend the weight and description: according to the documentation, this call resets omitted fields to
+                // their defaults.
                 weight: set::weight(wanted)?.or(set.weight),
                 description: set::remark(wanted).or_else(|| set.description().map(str::to_owned)),
                 ..Body::default()
@@ -180,7 +182,7 @@ impl Account<'_> {
     }
 }
 
-/// The body for a set, without its line.
+/// The request body that writes a set, without its line.
 fn written(set: &RecordSet) -> Body<'_> {
     Body {
         name: Some(with_dot(&set.key.name)),

@@ -1,4 +1,4 @@
-//! Makes changes: updates together, everything else one call after the other.
+//! Applies changes: updates in one batch call, and creations and deletions one call at a time.
 
 use std::time::Duration;
 
@@ -19,17 +19,17 @@ use crate::{
 
 /// Up to this many names are read one by one. For more, the whole zone is read.
 const NAMES_READ_SINGLY: usize = 8;
-/// The most sets in one call that changes several.
+/// The maximum number of sets in one batch update.
 const MAX_TOGETHER: usize = 50;
 
-/// The pauses before each check whether a set is gone that is being deleted, in milliseconds, when
-/// another one replaces it. The first check is already a round trip away.
+/// The pauses, in milliseconds, before each check whether a deleted set is gone so that its replacement can be created.
+/// The first check needs no pause, because a round trip has already passed.
 const PAUSES_MS: [u64; 8] = [0, 100, 200, 400, 800, 1_000, 1_000, 1_000];
 
 /// The results of the changes so far.
 struct Progress {
     results: Vec<Result<Outcome, Error>>,
-    /// The service throttles: more calls would only make it worse.
+    /// The throttling error, once one has occurred. No more calls are made then.
     throttled: Option<Error>,
 }
 
@@ -113,7 +113,7 @@ impl Work<'_> {
             (Plan::Settled(outcome), _) => Ok(outcome.clone()),
             (Plan::Create, Some(after)) => {
                 let mut created = self.account.create(&self.zone, after);
-                // The set that this one replaces, often deleted just before, takes a while to disappear.
+                // A conflicting set that was just deleted takes a while to disappear. Wait for that, and retry.
                 if matches!(created, Err(Failure::Clash(_))) && self.way_clears(change)? {
                     created = self.account.create(&self.zone, after);
                 }
@@ -137,13 +137,12 @@ impl Work<'_> {
                 Err(Failure::Gone(_)) => Ok(Outcome::Already),
                 deleted => self.outcome(change, deleted),
             },
-            // Only a desired set is created or updated.
+            // This cannot occur: only a change with a desired set is planned as a creation or an update.
             (Plan::Create | Plan::Update { .. }, None) => Ok(Outcome::Already),
         }
     }
 
-    /// Makes updates in one call, which the service carries out completely or not at all. If it refuses
-    /// the call, makes them one by one.
+    /// Applies updates in one atomic call. If the service refuses the call, applies them one by one.
     fn update_together(
         &self,
         updates: &[Update<'_>],
@@ -190,7 +189,7 @@ impl Work<'_> {
         }
     }
 
-    /// The result of a change after its first call.
+    /// Converts the result of a write call to the outcome of the change.
     fn outcome(&self, change: &Change, called: Result<(), Failure>) -> Result<Outcome, Error> {
         match called {
             Ok(()) => Ok(Outcome::Applied),
@@ -200,7 +199,7 @@ impl Work<'_> {
         }
     }
 
-    /// Whether a set that is being deleted was in the way of the change, and is gone now.
+    /// Waits for a conflicting set that is being deleted. Returns true if there was one and it is gone now.
     fn way_clears(&self, change: &Change) -> Result<bool, Error> {
         for (look, pause) in PAUSES_MS.map(Duration::from_millis).into_iter().enumerate() {
             if !pause.is_zero() {
@@ -214,8 +213,8 @@ impl Work<'_> {
         Ok(false)
     }
 
-    /// Whether someone else has just written what this change wants, or the conflicting set is being
-    /// deleted.
+    /// Resolves a conflict: `Already` if another writer has just written the desired set, a transient error if the
+    /// conflicting set is being deleted, and otherwise the conflict.
     fn after_clash(&self, change: &Change, clash: Error) -> Result<Outcome, Error> {
         let sets = self.account.sets(&self.zone, Some(&change.key.name))?;
         if let Place::One(set) = place(&change.key, &sets)
@@ -241,8 +240,8 @@ fn leaving<'a>(change: &Change, sets: &'a [Set]) -> Option<&'a Set> {
     })
 }
 
-/// An error after the values were written, before the set was enabled: it must not read as "nothing was
-/// changed".
+/// Converts an error that occurred after the values were written but before the set was enabled. It becomes an unknown
+/// outcome, so that it does not imply that nothing changed.
 fn half_made(error: Error) -> Error {
     match error {
         Error::Transient(text) | Error::Conflict(text) | Error::NotFound(text) => {

@@ -1,4 +1,4 @@
-//! The API: signed calls, their replies, and the meaning of its errors.
+//! The client for Huawei Cloud's DNS API: signs calls, parses replies and interprets errors.
 
 use portolan_plugin::{
     Endpoint, HmacChain, Host,
@@ -13,7 +13,7 @@ use crate::{
     set::Set,
 };
 
-/// The API at one endpoint.
+/// A client for the API at one endpoint.
 pub(crate) struct Client {
     pub(crate) endpoint: Endpoint,
     /// The IAM project; `None` for the region's default project.
@@ -31,7 +31,7 @@ pub(crate) enum Failure {
     Gone(Error),
     /// The service is still processing an earlier change of the set or the zone.
     Unsteady(Error),
-    /// Anything else.
+    /// Any other error.
     Other(Error),
 }
 
@@ -65,7 +65,7 @@ impl Failure {
     }
 }
 
-/// A call. `what` describes it in messages: "listing the zones".
+/// One API request. `what` describes it in error messages: "listing the zones".
 pub(crate) struct Call<'a> {
     pub(crate) method: Method,
     /// The segments of the path.
@@ -75,8 +75,8 @@ pub(crate) struct Call<'a> {
     pub(crate) what: &'a str,
 }
 
-/// The body of any call. Each call fills in its own part. It is one type, because the code to serialize
-/// a type adds some KB to the component.
+/// The body of any API call. Each call sets only the fields that it needs. One type serves all, because each type's
+/// serialiser adds some KB to the component.
 #[derive(Default, Serialize)]
 pub(crate) struct Body<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -103,11 +103,11 @@ pub(crate) struct Body<'a> {
     pub(crate) tags: Vec<crate::set::Tag>,
 }
 
-/// The reply to any call. It is one type for the same reason.
+/// The reply to any API call. One type serves all, because each type's parser adds some KB to the component.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Reply {
-    /// For a set that was created, changed or deleted.
+    /// The id of the set that was created, changed or deleted.
     pub(crate) id: Option<String>,
     pub(crate) zones: Option<Vec<Entry>>,
     pub(crate) recordsets: Option<Vec<Set>>,
@@ -122,14 +122,14 @@ pub(crate) struct Reply {
 
 #[derive(Deserialize)]
 pub(crate) struct Metadata {
-    /// The total of all pages.
+    /// The number of items on all pages together.
     pub(crate) total_count: usize,
 }
 
-/// A zone or a line.
+/// A zone or a DNS line in a list reply.
 #[derive(Deserialize)]
 pub(crate) struct Entry {
-    /// The account's own lines have it under the other name.
+    /// The id of the zone or line. For the account's custom lines, the field is called `line_id`.
     #[serde(alias = "line_id")]
     pub(crate) id: String,
     pub(crate) name: String,
@@ -188,7 +188,7 @@ impl Client {
     }
 }
 
-/// The meaning of an error reply.
+/// Converts an error reply to a `Failure`.
 fn failure(response: &Response, effect: Effect, what: &str) -> Failure {
     let refusal: Reply = response.json(what).unwrap_or_default();
     let Reply { code, message, .. } = refusal;
@@ -200,7 +200,7 @@ fn failure(response: &Response, effect: Effect, what: &str) -> Failure {
         None => format!("{code}: {message}"),
     };
     let text = format!("{what}: {reason}");
-    // The gateway uses two names for itself.
+    // Error codes from the API gateway begin with either `APIGW.` or `APIG.`.
     let gateway = code.strip_prefix("APIGW.").or_else(|| code.strip_prefix("APIG."));
     Failure::Other(match (gateway, code.as_str()) {
         (Some("0308"), _) | (None, "DNS.0014") => response.throttled(text),
@@ -210,12 +210,12 @@ fn failure(response: &Response, effect: Effect, what: &str) -> Failure {
         (None, "DNS.0005" | "DNS.0013" | "DNS.0030" | "DNS.0040" | "DNS.1802") => Error::Auth(text),
         (None, "DNS.0301" | "DNS.0302") => Error::NotFound(text),
         (None, "DNS.0004" | "DNS.0313") => return Failure::Gone(Error::NotFound(text)),
-        // 0209: the zone is in transition; 0314: the set is; 0021: no lock on it was available.
+        // 0209: the zone is in transition; 0314: the set is in transition; 0021: the service could not get a lock.
         (None, "DNS.0021" | "DNS.0209" | "DNS.0314") => {
             return Failure::Unsteady(Error::Transient(text));
         }
-        // 0016, 0312, 0335: the set already exists; 0324: too many sets of one key. The others are not
-        // in every edition of the list, and concern other sets of the same name.
+        // 0016, 0312, 0335: the set already exists; 0324: too many sets of one key. The other codes mean a conflict
+        // with other sets of the same name, and appear only in some editions of the vendor's error list.
         (
             None,
             "DNS.0016" | "DNS.0312" | "DNS.0324" | "DNS.0328" | "DNS.0334" | "DNS.0335"
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn the_secret_stays_out_of_what_leaves() {
+    fn secret_key_is_not_in_the_request() {
         let host = TestHost::answering(202, &[], "{}")
             .credential("access-key", "my-key")
             .credential("secret-key", "my-secret");

@@ -1,4 +1,4 @@
-//! The provider.
+//! The DNS provider for Huawei Cloud.
 
 use std::sync::LazyLock;
 
@@ -28,7 +28,7 @@ pub struct Settings {
     pub endpoint: Option<String>,
     /// The IAM project, if the account has several in the endpoint's region.
     pub project_id: Option<String>,
-    /// The enterprise project of the zones, if they are not found without it.
+    /// The enterprise project of the zones. Needed only if the zones are not found without it.
     pub enterprise_project_id: Option<String>,
 }
 
@@ -37,7 +37,7 @@ pub struct HuaweiCloud {
     client: Client,
 }
 
-/// Made once, and not for each record set.
+/// The provider's capabilities, built once rather than for each record set.
 static CAPS: LazyLock<Caps> = LazyLock::new(HuaweiCloud::describe);
 
 impl Provider for HuaweiCloud {
@@ -45,8 +45,8 @@ impl Provider for HuaweiCloud {
 
     fn describe() -> Caps {
         Caps {
-            // No `disable`, `weights` or `comment`: the service has them for whole sets, not for values.
-            // All three stay as they are.
+            // The features `disable`, `weights` and `comment` are omitted, because the service has these for whole
+            // sets, not for single values.
             features: Features::LINES | Features::ATOMIC_RRSET,
             max_values: MAX_VALUES,
             changes_per_call: 100,
@@ -84,7 +84,7 @@ impl Provider for HuaweiCloud {
         let query = vec![("show_detail", "false".to_owned())];
         match account.lines("customlines", query, "listing the account's own lines") {
             Ok(own) => lines.extend(own),
-            // Not every account has such lines, and not every user may see them.
+            // Tolerate a failure to list custom lines: not every account has them, and not every user may see them.
             Err(Error::Auth(text) | Error::NotFound(text) | Error::Invalid(text)) => {
                 host.log(Level::Warn, "own lines left out", &[("reason", &text)]);
             }
@@ -102,7 +102,8 @@ impl Provider for HuaweiCloud {
     ) -> Result<RecordPage, Error> {
         let account = self.account(host);
         let found = account.zone(zone)?;
-        // Reads of one name go on, so that the records are right when the zone answers again.
+        // Check for a paused zone only on a full read. Reads of one name keep working, so that the records are up to
+        // date when the zone is served again.
         if name.is_none() {
             zones::check_status(account, zone)?;
         }

@@ -1,4 +1,4 @@
-//! Line codes.
+//! Translates DNS line codes between Portolan and Huawei Cloud.
 
 use portolan_plugin::lines::Codes;
 
@@ -6,7 +6,7 @@ use portolan_plugin::lines::Codes;
 const LINES: Codes =
     Codes(["default_view", "Dianxin", "Liantong", "Yidong", "Jiaoyuwang", "Abroad"]);
 
-/// The service's `CU` is Cuba, and ours is China Unicom.
+/// Our code and the service's code for Cuba. It needs its own mapping, because `CU` is China Unicom in Portolan.
 const CUBA: (&str, &str) = ("country-CU", "CU");
 
 /// Our code for one of the service's lines.

@@ -14,8 +14,8 @@ pub(crate) enum Plan<'a> {
     Settled(Outcome),
     /// Add a set.
     Create,
-    /// Write new values and a new TTL to this set, enable it, or do both in this order, so that it never
-    /// serves the values from before it was disabled.
+    /// Write new values and a new TTL to this set, enable it, or both. Writing comes first, so that the set never
+    /// serves its old values again.
     Update { set: &'a Set, write: bool, enable: bool },
     /// Delete this set.
     Delete(&'a Set),
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_paused_set_is_written_before_it_is_switched_on() {
+    fn paused_set_is_written_before_it_is_enabled() {
         let paused = [standing_set("DISABLE", "192.0.2.1")];
         let before = paused[0].record_set();
         let steps = |address: &str| {
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_that_is_being_deleted_does_not_stand_any_more() {
+    fn set_being_deleted_counts_as_absent() {
         let leaving = [standing_set("PENDING_DELETE", "192.0.2.1")];
         let change = delete(leaving[0].record_set());
         assert!(matches!(plan(&change, &leaving), Ok(Plan::Settled(Outcome::Already))));

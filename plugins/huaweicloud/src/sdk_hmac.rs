@@ -11,7 +11,7 @@ use portolan_plugin::{
     signing::{self, hex, in_order, sha256_hex, sha256_hex_with},
 };
 
-/// The signature's name.
+/// The name of the signature algorithm.
 pub const ALGORITHM: &str = "SDK-HMAC-SHA256";
 /// The header with the time. The string to sign also contains its value.
 pub const DATE: &str = "x-sdk-date";
@@ -19,15 +19,15 @@ pub const DATE: &str = "x-sdk-date";
 /// A request to sign.
 #[derive(Clone, Debug)]
 pub struct Unsigned<'a> {
-    /// In upper case.
+    /// The HTTP method, in upper case.
     pub method: &'a str,
     /// The segments of the path, not encoded.
     pub path: Vec<&'a str>,
-    /// Names and values, not encoded, in the order of the signature.
+    /// The names and values of the query parameters, not URL-encoded, sorted as the signature needs them.
     pub query: Vec<(&'a str, String)>,
     /// `host`, [`DATE`] and any others to sign, with names in lower case, sorted.
     pub headers: Vec<(&'a str, String)>,
-    /// The body; empty for none.
+    /// The request's body. Empty if there is none.
     pub body: &'a [u8],
 }
 
@@ -76,7 +76,7 @@ impl<'a> Unsigned<'a> {
         )
     }
 
-    /// What is signed with the secret access key.
+    /// The string that is signed with the secret access key.
     ///
     /// # Errors
     /// If a header is `{{session-token}}`, and the daemon does not hash that.
@@ -109,7 +109,7 @@ mod tests {
 
     /// The example of the vendor's guide to signing API requests.
     #[test]
-    fn the_published_example_comes_out() {
+    fn signature_matches_the_published_example() {
         let request = Unsigned::new(
             "GET",
             &["v1", "77b6a44cba5143ab91d13ab9a8ff44fd", "vpcs"],

@@ -12,18 +12,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::line::ours;
 
-/// The types of public zones that have record sets. The service manages SOA itself.
+/// The supported record types of public zones. The service manages SOA itself.
 pub(crate) const RECORD_TYPES: [&str; 8] = ["A", "AAAA", "CAA", "CNAME", "MX", "NS", "SRV", "TXT"];
 /// The longest TXT value in characters, with all of its strings and quotation marks.
 const MAX_TXT: usize = 4096;
-/// The attribute for the weight of a whole set. It is empty for the default, which is 1.
+/// The name of the attribute for the weight of a whole set. An empty value means the default weight, 1.
 const WEIGHT: &str = "set_weight";
 
 /// A record set as the service returns it.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Set {
     pub(crate) id: String,
-    /// With a trailing dot.
+    /// The set's domain name, with a trailing dot.
     pub(crate) name: String,
     #[serde(rename = "type")]
     pub(crate) rtype: String,
@@ -32,7 +32,7 @@ pub(crate) struct Set {
     line: Option<String>,
     #[serde(default)]
     status: String,
-    /// Up to 20 sets of one name, type and line share the queries by weight.
+    /// The set's weight. Up to 20 sets with the same name, type and line share the queries by weight.
     pub(crate) weight: Option<u32>,
     pub(crate) description: Option<String>,
     alias_target: Option<Alias>,
@@ -60,15 +60,15 @@ impl Item for Set {
 /// The state of a set at the service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
-    /// Served now, or soon.
+    /// The set is being served, or will be soon.
     Served,
-    /// Someone has disabled it.
+    /// A user has disabled the set.
     Paused,
-    /// The service has disabled it: the account owes money, or an authority demands it.
+    /// The service has disabled the set, because the account owes money or an authority demands it.
     Frozen,
-    /// Its last change failed.
+    /// The set's last change failed.
     Failed,
-    /// It is being deleted, and counts as deleted.
+    /// The set is being deleted, and counts as deleted.
     Leaving,
 }
 
@@ -139,14 +139,14 @@ impl Set {
     }
 }
 
-/// What exists under a key.
+/// What the zone contains for one name, type and line.
 #[derive(Debug)]
 pub(crate) enum Place<'a> {
-    /// Nothing.
+    /// No record set exists.
     Free,
     /// One set, which the daemon can manage.
     One(&'a Set),
-    /// Something that the daemon cannot represent, with the reason.
+    /// An alias or several weighted sets, which the daemon cannot manage. The text gives the reason.
     Closed(&'static str),
 }
 
@@ -168,7 +168,7 @@ pub(crate) fn place<'a>(key: &RecordKey, sets: &'a [Set]) -> Place<'a> {
     found
 }
 
-/// The zone's sets. Those that the daemon cannot manage say so.
+/// Converts the zone's sets to the SDK's form. Sets that the daemon cannot manage are marked as restricted.
 pub(crate) fn record_sets(zone: &str, sets: &[Set]) -> Vec<RecordSet> {
     let keys: Vec<RecordKey> = sets.iter().map(Set::key).collect();
     let mut order: Vec<usize> =
@@ -195,12 +195,12 @@ fn text(key: &RecordKey) -> (&str, &str, &str) {
     (&key.name, &key.rtype, &key.line)
 }
 
-/// The description that a desired set is to get, if it names one.
+/// The desired set's attribute `remark`, which the service stores as the description.
 pub(crate) fn remark(set: &RecordSet) -> Option<String> {
     set.shared_attribute("remark").map(AttributeValue::into_text)
 }
 
-/// The weight that a desired set names.
+/// Parses the desired set's attribute `set_weight`. `None` if the set does not have it.
 pub(crate) fn weight(set: &RecordSet) -> Result<Option<u32>, Error> {
     let Some(text) = set.shared_attribute(WEIGHT).map(AttributeValue::into_text) else {
         return Ok(None);
@@ -212,7 +212,7 @@ pub(crate) fn weight(set: &RecordSet) -> Result<Option<u32>, Error> {
     }
 }
 
-/// The tags that a desired set names. None if an entry is not `key=value`.
+/// Parses the desired set's attribute `tags`. `None` if an entry is not `key=value`.
 pub(crate) fn tags(set: &RecordSet) -> Option<Vec<Tag>> {
     let mut tags = Vec::new();
     for entry in &set.shared_attribute("tags").map(AttributeValue::into_texts).unwrap_or_default() {
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_is_told_of_in_our_terms() {
+    fn set_is_converted_with_its_line_weight_and_remark() {
         let told = set(serde_json::json!({
             "line": "Dianxin", "weight": 0, "description": "rack 7", "type": "MX",
             "records": ["10 Mail.example.com."], "status": "PENDING_UPDATE",
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_served_is_enabled() {
+    fn values_are_enabled_only_while_the_set_is_served() {
         for (status, enabled) in [
             ("ACTIVE", true),
             ("PENDING_CREATE", true),
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_key_cannot_express_is_restricted() {
+    fn aliases_and_multiple_weighted_sets_are_restricted() {
         let sets = [
             set(serde_json::json!({ "id": "1", "weight": 3 })),
             set(serde_json::json!({ "id": "2", "weight": 1 })),

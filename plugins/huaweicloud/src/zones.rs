@@ -1,4 +1,4 @@
-//! The account's zones: which there are, and whether they answer.
+//! Lists and finds the account's zones, and checks whether a zone is being served.
 
 use portolan_plugin::{
     dns::Error,
@@ -11,10 +11,10 @@ use crate::{
     client::Entry,
 };
 
-/// Stands for all enterprise projects. The vendor documents it only for its other services, so this one may
-/// refuse it or find nothing.
+/// The enterprise project id that means "all projects". The vendor documents it only for its other services, so the DNS
+/// service may refuse it or find nothing.
 const ALL_PROJECTS: &str = "all_granted_eps";
-/// For how many seconds a zone that was seen to answer is not looked up again.
+/// How many seconds the result "this zone is being served" is cached.
 const ANSWERS_FOR: u32 = 30;
 
 /// One page of the account's zones.
@@ -60,7 +60,7 @@ pub(crate) fn find(account: Account<'_>, name: &str) -> Result<Entry, Error> {
     Ok(zone)
 }
 
-/// Fails for a zone that answers nobody, whatever its records are.
+/// Fails if the zone is paused or frozen, because then none of its records are served.
 pub(crate) fn check_status(account: Account<'_>, name: &str) -> Result<(), Error> {
     if account.host.cached(name).is_some() {
         return Ok(());
@@ -75,7 +75,7 @@ pub(crate) fn check_status(account: Account<'_>, name: &str) -> Result<(), Error
     )))
 }
 
-/// Why a zone does not answer, and what to do about it.
+/// If the zone is not being served, its state and the remedy.
 fn outage(zone: &Entry) -> Option<(&'static str, &'static str)> {
     match zone.status.as_deref()? {
         "DISABLE" | "PENDING_DISABLE" => Some(("paused", "enable it in the console")),

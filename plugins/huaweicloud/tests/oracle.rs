@@ -1,5 +1,5 @@
-//! The vendor's SDK as the oracle for signatures: for generated requests, what it signed and what the
-//! plugin would sign must be the same, octet by octet.
+//! Checks signatures against the vendor's SDK: for generated requests, the SDK and the plugin must sign exactly the
+//! same bytes.
 
 use portolan_huaweicloud::sdk_hmac::Unsigned;
 use portolan_vendors::oracle::{self, Vector};

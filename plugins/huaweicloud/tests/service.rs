@@ -1,4 +1,4 @@
-//! How the provider changes the zone, against a stand-in for the service that checks signatures itself.
+//! Tests the provider's writes against a stub of the service, which verifies signatures itself.
 
 use portolan_plugin::{
     dns::{Error, Outcome, RecordSet},
@@ -19,7 +19,7 @@ const ENABLE: &str = "PUT /v2.1/recordsets/{id}/statuses/set";
 const DELETE: &str = "DELETE /v2.1/zones/{id}/recordsets/{id}";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_record_set_comes_changes_and_goes_on_its_own_line() {
+async fn record_set_is_created_updated_and_deleted_on_its_own_line() {
     let bench = bench().await;
     let everyone = address("www.example.com", "192.0.2.1");
     let telecom = set("www.example.com", "A", "CT", &["192.0.2.2"]);
@@ -54,7 +54,7 @@ async fn a_record_set_comes_changes_and_goes_on_its_own_line() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_ttl_alone_is_written_in_place() {
+async fn ttl_change_alone_is_written_in_place() {
     let bench = bench().await;
     bench.apply(vec![create(address("www.example.com", "192.0.2.1"))]);
     let before = bench.only("www.example.com");
@@ -126,7 +126,7 @@ async fn a_set_that_is_created_again_has_its_tags() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn updates_of_several_sets_leave_together_and_keep_what_is_not_managed() {
+async fn updates_are_batched_and_keep_unmanaged_attributes() {
     let bench = bench().await;
     for (line, weight) in [("default_view", 7), ("Dianxin", 0), ("Abroad", 1)] {
         bench.vendor.insert(HuaweiSet {
@@ -157,7 +157,7 @@ async fn updates_of_several_sets_leave_together_and_keep_what_is_not_managed() {
         assert_eq!(set.tags.len(), 1);
     }
 
-    // A single update uses the other call.
+    // A single update uses the single-set call, which must keep the attributes too.
     let before = bench.read(Some("www.example.com")).remove(0);
     let mut after = before.clone();
     after.values[0].content = "192.0.2.10".to_owned();
@@ -169,13 +169,13 @@ async fn updates_of_several_sets_leave_together_and_keep_what_is_not_managed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_bad_update_does_not_keep_the_others_out() {
+async fn one_bad_update_does_not_block_the_others() {
     let bench = bench().await;
     for n in 0..3 {
         bench.apply(vec![create(address(&format!("n{n}.example.com"), "192.0.2.1"))]);
     }
     let before: Vec<RecordSet> = (0..3).map(|n| bench.only(&format!("n{n}.example.com"))).collect();
-    // The service refuses only the write; nothing in the read shows it.
+    // Make one set a system set: the service refuses to write it, but a read does not show that.
     let id = before[1].handle.clone();
     bench.vendor.edit(&id, |set| set.system = true);
     let changes = before.into_iter().map(|before| {
@@ -195,7 +195,7 @@ async fn one_bad_update_does_not_keep_the_others_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_bad_change_does_not_keep_the_others_out() {
+async fn one_bad_change_does_not_block_the_others() {
     let bench = bench().await;
     let alias = HuaweiSet::new("alias.example.com", "CNAME", &["www.example.com."]);
     bench.vendor.insert(alias);
@@ -216,7 +216,7 @@ async fn one_bad_change_does_not_keep_the_others_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_set_that_was_switched_off_shows_so_and_is_switched_on_where_it_is_wanted() {
+async fn disabled_set_reads_as_disabled_and_is_enabled_when_desired() {
     let bench = bench().await;
     let paused = HuaweiSet {
         status: "DISABLE".to_owned(),
@@ -234,7 +234,7 @@ async fn a_set_that_was_switched_off_shows_so_and_is_switched_on_where_it_is_wan
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_paused_set_gets_its_new_values_before_it_is_switched_on() {
+async fn paused_set_gets_its_new_values_before_it_is_enabled() {
     let bench = bench().await;
     let paused = HuaweiSet {
         status: "DISABLE".to_owned(),
@@ -243,7 +243,7 @@ async fn a_paused_set_gets_its_new_values_before_it_is_switched_on() {
     bench.vendor.insert(paused);
     let before = bench.only("www.example.com");
     let after = address("www.example.com", "192.0.2.2");
-    // The set is still pending after the first step when the second one comes.
+    // The set is still pending from the first step (the write) when the second step (enabling) arrives.
     bench.vendor.changes_take(2);
     let results = bench.apply(vec![update(before, after.clone())]);
     assert!(
@@ -259,7 +259,7 @@ async fn a_paused_set_gets_its_new_values_before_it_is_switched_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_key_cannot_express_is_shown_as_an_alias_and_not_touched() {
+async fn aliases_and_weighted_sets_are_restricted_and_not_changed() {
     let bench = bench().await;
     for (address, weight) in [("192.0.2.1", 80), ("192.0.2.2", 20)] {
         bench.vendor.insert(HuaweiSet {
@@ -316,7 +316,7 @@ async fn the_sets_that_the_service_made_cannot_be_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_set_in_a_pending_state_stands_and_cannot_be_written_yet() {
+async fn pending_set_is_read_but_cannot_be_written_yet() {
     let bench = bench().await;
     bench.vendor.changes_take(6);
     bench.apply(vec![create(address("www.example.com", "192.0.2.1"))]);
@@ -332,7 +332,7 @@ async fn a_set_in_a_pending_state_stands_and_cannot_be_written_yet() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_set_that_is_being_deleted_does_not_stand_and_is_in_the_way_for_a_while() {
+async fn set_being_deleted_is_not_read_but_blocks_its_recreation() {
     let bench = bench().await;
     bench.apply(vec![create(address("www.example.com", "192.0.2.1"))]);
     let before = bench.only("www.example.com");
@@ -354,7 +354,7 @@ async fn a_set_that_is_being_deleted_does_not_stand_and_is_in_the_way_for_a_whil
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_being_deleted_is_waited_for_where_another_takes_its_place() {
+async fn creation_waits_until_the_replaced_set_is_deleted() {
     let bench = bench().await;
     let alias = HuaweiSet::new("www.example.com", "CNAME", &["www.example.net."]);
     bench.vendor.insert(alias);
@@ -369,7 +369,7 @@ async fn what_is_being_deleted_is_waited_for_where_another_takes_its_place() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cname_gives_way_to_an_address() {
+async fn cname_is_replaced_by_an_address_in_one_apply() {
     let bench = bench().await;
     let alias = HuaweiSet::new("www.example.com", "CNAME", &["www.example.net."]);
     bench.vendor.insert(alias);
@@ -383,7 +383,7 @@ async fn a_cname_gives_way_to_an_address() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn equal_values_under_another_id_are_another_state() {
+async fn same_values_under_another_id_make_the_change_stale() {
     let bench = bench().await;
     bench.apply(vec![create(address("www.example.com", "192.0.2.1"))]);
     let before = bench.only("www.example.com");

@@ -1,4 +1,4 @@
-//! How the provider handles failures, large zones, and the lists of an account.
+//! Tests how the provider handles failures, large zones, and the lists of zones and lines.
 
 use portolan_huaweicloud::HuaweiCloud;
 use portolan_plugin::{
@@ -107,7 +107,7 @@ async fn a_reply_without_its_list_is_not_an_empty_zone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn someone_else_who_wrote_the_same_is_no_error() {
+async fn concurrent_identical_write_is_not_an_error() {
     let bench = bench().await;
     let clash = serde_json::json!({
         "code": "DNS.0312", "message": "This record set already exists.",
@@ -123,7 +123,7 @@ async fn someone_else_who_wrote_the_same_is_no_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_set_that_went_meanwhile_makes_the_change_stale() {
+async fn set_deleted_meanwhile_makes_the_change_stale() {
     let bench = bench().await;
     bench.apply(vec![wanted(1)]);
     let before = bench.only("n1.example.com");
@@ -165,7 +165,7 @@ async fn a_large_zone_is_read_over_all_its_pages() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_zone_that_changes_between_pages_is_not_taken_for_smaller() {
+async fn zone_that_changes_between_pages_fails_the_read() {
     let bench = bench().await;
     let ids: Vec<String> = (0..600)
         .map(|n| {
@@ -202,7 +202,7 @@ async fn zones_are_listed_page_by_page() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_zone_whose_name_is_within_another_is_the_right_one() {
+async fn zone_is_not_confused_with_zones_that_contain_its_name() {
     let bench = bench().await;
     for zone in ["myexample.com", "example.com.cn"] {
         bench.vendor.add_zone(zone);
@@ -215,7 +215,7 @@ async fn a_zone_whose_name_is_within_another_is_the_right_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lines_are_listed_with_the_account_s_own() {
+async fn lines_include_the_custom_lines_of_the_account() {
     let bench = bench().await;
     let codes = || -> Vec<String> {
         let lines = bench.provider.lines(&bench.host, ZONE).unwrap();
@@ -235,7 +235,7 @@ async fn lines_are_listed_with_the_account_s_own() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_concerns_the_whole_call_is_its_error() {
+async fn errors_of_the_account_or_zone_fail_the_whole_call() {
     let bench = bench().await;
     let apply = |host: &TestHost, zone: &str| bench.provider.apply(host, zone, vec![wanted(1)]);
     let wrong = apply(&host(&bench.vendor.wrong_binding()), ZONE);

@@ -1,4 +1,4 @@
-//! The API: signed requests, their replies, and the meaning of its errors.
+//! The client for JD Cloud's DNS API: signs requests, parses replies and interprets errors.
 
 use portolan_plugin::{
     Endpoint, Host,
@@ -10,7 +10,8 @@ use portolan_plugin::{
 };
 use serde::{Deserialize, de::DeserializeOwned};
 
-/// The service is global, and is addressed in this region.
+/// The parameters of JD Cloud's request signature. The DNS service is global, but requests name the region
+/// `cn-north-1`.
 const SIGNATURE: V4<'static> = V4 {
     algorithm: "JDCLOUD3-HMAC-SHA256",
     prefix: "JDCLOUD3",
@@ -23,12 +24,13 @@ const SIGNATURE: V4<'static> = V4 {
 /// The most items per page, according to other clients.
 const PAGE: usize = 99;
 
-/// The API at one endpoint. A `path` is what follows `/domain`, and `what` describes a request in messages.
+/// A client for the API at one endpoint. In its methods, `path` is the part after `/domain`, and `what` describes the
+/// request in error messages.
 pub(crate) struct Client(pub(crate) Endpoint);
 
 type Query<'a> = Vec<(&'a str, String)>;
 
-/// What every reply has beside its result.
+/// The fields that every reply has besides its result.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Envelope {
@@ -39,7 +41,7 @@ struct Envelope {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Refusal {
-    /// An HTTP status; 0 for no error.
+    /// The error's HTTP status code, or 0 for no error.
     code: u16,
     status: String,
     message: String,
@@ -72,7 +74,7 @@ impl Client {
         Ok(response.json::<Reply<List<T>>>(what)?.result)
     }
 
-    /// The number of items on all pages of a list, and those of one page.
+    /// Reads one page of a list. Returns the total number of items on all pages, and this page's items.
     pub(crate) fn page<T: DeserializeOwned>(
         &self,
         host: &dyn Host,
@@ -89,7 +91,7 @@ impl Client {
         Ok((total, list.data_list.unwrap_or_default()))
     }
 
-    /// Makes a change.
+    /// Sends a write request.
     pub(crate) fn write(
         &self,
         host: &dyn Host,
@@ -126,7 +128,7 @@ impl Client {
                 Err(refused(&response, what, &refusal, &request_id))
             }
             _ if !response.is_success() => Err(response.error(what, &response.text())),
-            // A reply without a body has the request's id in a header.
+            // Accept an empty body only if the header has a request id, which shows that the service itself answered.
             Err(_) if response.text().is_empty() => {
                 present(response.header("x-jdcloud-request-id"), effect, what)?;
                 Ok(response)
@@ -136,7 +138,7 @@ impl Client {
     }
 }
 
-/// The error's own code counts, because the status of the response can be 200.
+/// Converts an error reply by the code in its body, because the HTTP status can be 200 even for an error.
 fn refused(response: &Response, what: &str, refusal: &Refusal, request: &str) -> Error {
     let Refusal { code, status, message } = refusal;
     let reason = format!("{status}: {message} (request {request})");

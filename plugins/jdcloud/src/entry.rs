@@ -13,7 +13,8 @@ use portolan_plugin::{
 };
 use serde::{Deserialize, Deserializer, de::Visitor};
 
-/// The number of the education network is not known.
+/// JD Cloud's numbers for the shared lines. The number of the education network is unknown, so `CNEdu` stays
+/// untranslated.
 pub(crate) const LINES: Codes = Codes(["-1", "1", "2", "3", "CNEdu", "4"]);
 
 /// The longest TXT value, in bytes.
@@ -33,8 +34,8 @@ pub(crate) struct Domain {
 }
 
 impl Domain {
-    /// Why the service answers nobody for this zone, if it is the one with this name. A zone whose name servers are
-    /// not yet the service's can be prepared.
+    /// If this is the zone `name` and it is not being served, the reason. A zone that is not yet delegated to the
+    /// service does not count, so that it can be prepared.
     pub(crate) fn why_unserved(&self, name: &str) -> Option<&'static str> {
         let status = self
             .resolving_status
@@ -56,14 +57,14 @@ impl Domain {
             min_ttl: match edition {
                 2 => 1,
                 1 => 60,
-                // Every edition allows what the free one does.
+                // For other editions, assume the free edition's limits, which are valid in all editions.
                 _ => 120,
             },
         }
     }
 }
 
-/// A line in the tree of the service's lines, or one of the zone's own.
+/// A DNS line: a node in the service's tree of lines, or a custom line of the zone.
 #[derive(Deserialize)]
 pub(crate) struct View {
     #[serde(rename = "viewId")]
@@ -104,7 +105,7 @@ pub(crate) struct ServiceRecord {
     rtype: String,
     host_value: String,
     ttl: u32,
-    /// The path to its line in the tree of lines.
+    /// The path to the record's line in the tree of lines. The last number is the line itself.
     view_value: Vec<i64>,
     mx_priority: Option<u16>,
     port: Option<u16>,
@@ -113,7 +114,7 @@ pub(crate) struct ServiceRecord {
     resolving_status: Option<Status>,
 }
 
-/// A number, which the service may write as a string.
+/// A status number, which the service may send as a number or as a string.
 #[derive(PartialEq)]
 struct Status(Option<u64>);
 
@@ -207,7 +208,7 @@ pub(crate) fn written(
     Ok(fields.with("hostValue", rest).within("req"))
 }
 
-/// How a canonical content reads back, or why the service cannot hold it.
+/// The content that the service returns after a canonical content is written, or why the service cannot store it.
 pub(crate) fn read_back(rtype: &str, content: &str) -> Result<String, String> {
     if rtype == "TXT" && txt_octets(content)?.len() > MAX_TXT {
         return Err(format!("the service takes TXT values of at most {MAX_TXT} bytes"));
@@ -222,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_paused_zone_is_not_served_and_one_that_is_not_yet_delegated_can_be_prepared() {
+    fn paused_zone_is_refused_but_an_undelegated_zone_is_not() {
         for (status, is_refused) in [(json!(4), true), (json!("9"), true), (json!("5"), false)] {
             let listed = json!({"id": 1, "domainName": "example.com", "resolvingStatus": status});
             let zone: Domain = serde_json::from_value(listed).unwrap();
@@ -232,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_is_paused_by_a_number_or_its_digits_and_is_on_the_last_line_of_its_path() {
+    fn record_status_is_a_number_or_string_and_its_line_ends_its_path() {
         for (status, enabled) in [(json!(4), false), (json!("4"), false), (json!("2"), true)] {
             let listed = json!({
                 "id": 7, "hostRecord": "@", "type": "A", "hostValue": "192.0.2.1", "ttl": 600,

@@ -1,4 +1,4 @@
-//! The provider.
+//! The DNS provider for JD Cloud.
 
 use std::sync::LazyLock;
 
@@ -24,15 +24,15 @@ use crate::{
 
 /// The host of the public API.
 const HOST: &str = "domainservice.jdcloud-api.com";
-/// The service has others that are not DNS (`JNAME`, `EXPLICIT_URL`).
+/// The supported record types. The service also has types that are not DNS, such as `JNAME` and `EXPLICIT_URL`.
 const TYPES: [&str; 8] = ["A", "AAAA", "CAA", "CNAME", "MX", "NS", "SRV", "TXT"];
-/// In seconds.
+/// The highest TTL, in seconds.
 const MAX_TTL: u32 = 604_800;
 
 /// An account of JD Cloud.
 pub struct JdCloud(Client);
 
-/// Made once, and not for each record set.
+/// The provider's capabilities, built once rather than for each record set.
 static CAPS: LazyLock<Caps> = LazyLock::new(JdCloud::describe);
 
 impl Provider for JdCloud {
@@ -136,7 +136,8 @@ impl Records for JdCloud {
             self.0.write(host, &what, (Method::Post, &path), Some(&body))?;
             return records::pause_added(self, host, zone, set, value);
         };
-        // A set can gain or lose its weights while this record keeps the plain one.
+        // Skip the update if this record is unchanged. That happens when a set gains or loses weights while this record
+        // keeps the default weight.
         let weight = |value: &RecordValue| value.weight.unwrap_or(PLAIN_WEIGHT);
         let old = (&record.value.content, record.ttl, weight(&record.value));
         let mark = set.attribute(&value.content, RESOURCE);
@@ -197,7 +198,8 @@ impl JdCloud {
     }
 }
 
-/// Every address has a weight at the service. A set in which all have the plain one counts as a set without weights.
+/// Whether a value has the default weight. The service gives every address a weight, so a set with only default weights
+/// counts as unweighted.
 fn is_plain(value: &RecordValue) -> bool {
     value.weight == Some(PLAIN_WEIGHT)
 }

@@ -1,6 +1,6 @@
 //! Portolan plugin for JD Cloud DNS (API `domainservice`, version 2).
 //!
-//! The service manages single records, of which the SDK makes record sets. `client` signs the API's requests and
+//! The service manages single records, which the SDK groups into record sets. `client` signs the API's requests and
 //! interprets its errors; `entry` translates the items of its lists.
 
 mod client;

@@ -10,13 +10,13 @@ use serde_json::{Map, Value};
 
 const DAY_SECONDS: u64 = 86_400;
 
-/// A member, as the settings name it, with its answer to `GET /patroni` or the reason why there is none.
+/// A Patroni member from the setting `nodes`, with its answer to `GET /patroni` or the reason why it did not answer.
 pub(crate) struct Node<'a> {
     pub(crate) url: &'a str,
     pub(crate) status: Result<Status, String>,
 }
 
-/// The live state of one member.
+/// The live state of one Patroni member, from `GET /patroni`.
 #[derive(Deserialize)]
 pub(crate) struct Status {
     pub(crate) state: String,
@@ -33,7 +33,7 @@ pub(crate) struct Status {
     pub(crate) tags: Map<String, Value>,
     #[serde(default)]
     pub(crate) pause: bool,
-    /// Whether no member holds the leader lock.
+    /// Whether no Patroni member holds the leader lock.
     #[serde(default)]
     pub(crate) cluster_unlocked: bool,
     #[serde(default)]
@@ -44,19 +44,19 @@ pub(crate) struct Status {
     #[serde(default)]
     pub(crate) watchdog_failed: bool,
     pub(crate) timeline: Option<u64>,
-    /// Seconds since 1970, by the member's clock.
+    /// When the Patroni member last reached its DCS, in seconds since 1970 by its own clock.
     dcs_last_seen: Option<u64>,
-    /// Seconds since midnight when it answered, by the same clock.
+    /// When the Patroni member answered, in seconds since midnight by its own clock.
     #[serde(skip)]
     time_of_day: Option<u64>,
-    /// All else that it reports.
+    /// All other fields of the status.
     #[serde(flatten)]
     pub(crate) rest: Map<String, Value>,
 }
 
 #[derive(Deserialize)]
 pub(crate) struct Identity {
-    /// Patroni reports it from 3.2 on. For older ones, it is taken from `/cluster`.
+    /// The Patroni member's name. Patroni reports it from 3.2 on; for older releases it is taken from `/cluster`.
     #[serde(default)]
     pub(crate) name: String,
     pub(crate) scope: Option<String>,
@@ -78,7 +78,7 @@ pub(crate) struct Sender {
     pub(crate) sync_state: Option<String>,
 }
 
-/// The answer to `GET /cluster`. It is stale, so only names and addresses are taken from it.
+/// The answer to `GET /cluster`. It can be out of date, so only names and addresses are taken from it.
 #[derive(Deserialize)]
 pub(crate) struct Cluster {
     pub(crate) members: Vec<Member>,
@@ -97,7 +97,7 @@ pub(crate) struct Member {
 pub(crate) struct Config(pub(crate) Map<String, Value>);
 
 impl Config {
-    /// Patroni takes numbers as texts, too.
+    /// Reads a numeric setting, or returns `default`. Patroni also accepts numbers written as strings.
     pub(crate) fn number(&self, name: &str, default: u64) -> u64 {
         self.0.get(name).and_then(number).unwrap_or(default)
     }
@@ -107,7 +107,7 @@ impl Config {
     }
 }
 
-/// Patroni reads tags as Python's `bool` does, for which the text "false" is true.
+/// Whether a tag's value is true as Patroni reads it, with Python's `bool`. The string "false" is therefore true.
 pub(crate) fn is_truthy(value: &Value) -> bool {
     match value {
         Value::Null => false,
@@ -139,7 +139,7 @@ fn is_on(value: &Value) -> bool {
 
 impl Status {
     pub(crate) fn is_primary(&self) -> bool {
-        // Releases before 4.0 say `master`.
+        // Patroni before 4.0 calls the role `master`.
         self.state == "running" && matches!(self.role.as_str(), "primary" | "master")
     }
 
@@ -151,31 +151,32 @@ impl Status {
         self.replication_state == "streaming"
     }
 
-    /// Whether this member sends its log to a replica.
+    /// Whether this Patroni member streams its WAL to the named replica.
     pub(crate) fn streams_to(&self, name: &str) -> bool {
         self.replication
             .iter()
             .any(|it| it.application_name == name && it.state.as_deref() == Some("streaming"))
     }
 
-    /// How much of the log it has.
+    /// The member's WAL position: written on a primary, and received or replayed on a replica.
     pub(crate) fn position(&self) -> Option<u64> {
         self.xlog.location.or(self.xlog.received_location.max(self.xlog.replayed_location))
     }
 
-    /// The tag that keeps Patroni from promoting it.
+    /// The tag that keeps Patroni from promoting this member, if it has one.
     pub(crate) fn barring_tag(&self) -> Option<String> {
         self.refusal("nofailover", "failover_priority")
     }
 
-    /// Whether Patroni could make it a synchronous standby.
+    /// Whether Patroni could make this member a synchronous standby.
     pub(crate) fn may_be_synchronous(&self) -> bool {
         self.is_replica()
             && self.is_streaming()
             && self.refusal("nosync", "sync_priority").is_none()
     }
 
-    /// The one of a pair of tags that says no. The switch overrides the priority.
+    /// Returns the tag that rules this member out, if any: the boolean tag `switch`, or the tag `priority` with a value
+    /// of 0 or less. `switch` takes precedence if it is set.
     fn refusal(&self, switch: &str, priority: &str) -> Option<String> {
         match self.tags.get(switch).filter(|it| !it.is_null()) {
             Some(Value::Bool(true)) => Some(switch.to_owned()),
@@ -189,11 +190,12 @@ impl Status {
         }
     }
 
-    /// How long ago it has read its store. Seconds.
+    /// How many seconds ago this Patroni member last reached its DCS.
     pub(crate) fn store_age(&self) -> Option<u64> {
         let age =
             (self.time_of_day? + DAY_SECONDS - self.dcs_last_seen? % DAY_SECONDS) % DAY_SECONDS;
-        // It may have read the store after it has written the header.
+        // An age of almost a full day is really slightly negative: the member may have reached the DCS after it wrote
+        // the `Date` header.
         Some(if age + 2 >= DAY_SECONDS { 0 } else { age })
     }
 }
@@ -205,7 +207,8 @@ impl<'a> Node<'a> {
         Ok(Self { url, status })
     }
 
-    /// Its name as an instance. Patroni's own is not known while it does not answer.
+    /// The member's instance name for Portolan: the host and port of its URL. Patroni's own name for it is unknown
+    /// while it does not answer.
     pub(crate) fn name(&self) -> &'a str {
         authority(self.url)
     }
@@ -218,7 +221,7 @@ impl<'a> Node<'a> {
         Ok(get(host, self.url, path)?.map(|it| it.0))
     }
 
-    /// Returns the status and the text of the answer.
+    /// Sends a POST request to the Patroni member. Returns the response's status and text.
     pub(crate) fn post(
         &self,
         host: &dyn Host,
@@ -244,7 +247,7 @@ fn at(url: &str, path: &str) -> String {
     format!("{}/{path}", url.trim_end_matches('/'))
 }
 
-/// A document, and the time of day in the header `Date`.
+/// A parsed response, and the time of day from its `Date` header in seconds since midnight.
 type Dated<T> = (T, Option<u64>);
 
 fn get<T: DeserializeOwned>(

@@ -1,4 +1,4 @@
-//! What a switchover or a failover depends on. Each check goes by the members' live answers.
+//! The checks before a switchover or a failover. Each uses the live answers of the Patroni members.
 
 use std::time::Duration;
 
@@ -8,13 +8,14 @@ use serde_json::json;
 
 use crate::api::{Cluster, Config, Node, Status, is_truthy};
 
-/// A replica is asked so often, with this pause, whether it has what its primary had.
+/// How many times, and with what pause, a replica is polled to see whether it has caught up.
 const CATCH_UP_TRIES: usize = 15;
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
-/// The received log may end with the header of a page, which is never replayed.
+/// A replay backlog of up to this many bytes is ignored, because the received WAL may end with a page header, which is
+/// never replayed.
 const PAGE_HEADER_BYTES: u64 = 40;
 
-/// Whether Patroni would promote a member, whatever its data.
+/// Checks whether Patroni would promote this member, regardless of how current its data is.
 pub(crate) fn candidate(target: &Status) -> Result<String, String> {
     let name = &target.patroni.name;
     if !target.is_replica() {
@@ -39,7 +40,7 @@ fn in_standby_cluster(name: &str) -> String {
     format!("{name} belongs to a standby cluster, which Patroni never promotes")
 }
 
-/// The same as [`candidate`], also by the configuration and beside the primary.
+/// Like [`candidate`], and also checks the cluster's configuration and compares the member with the primary.
 pub(crate) fn electable(
     target: &Status,
     primary: Option<&Status>,
@@ -60,7 +61,8 @@ pub(crate) fn electable(
     Ok(verdict)
 }
 
-/// A replica replays all that it has received before it takes writes, and Patroni judges its lag by that.
+/// Returns a finding if a replica is slow to replay the WAL that it has received. A replica replays all of it before it
+/// takes writes, and Patroni measures its lag by the replayed position.
 pub(crate) fn replay(
     host: &dyn Host,
     url: &str,
@@ -84,7 +86,8 @@ pub(crate) fn replay(
     Ok(Some(Finding::new("replay", Proof::Unproven, reason)))
 }
 
-/// With quorum commit, a standby needs the votes of so many others that one of them all must have each commit.
+/// Checks that enough quorum standbys would be left to elect a successor. With quorum commit, a candidate needs enough
+/// votes that at least one voter has every commit.
 pub(crate) fn votes(
     primary: &Status,
     others: &[&Status],
@@ -101,7 +104,7 @@ pub(crate) fn votes(
     if left >= needed { Ok(text) } else { Err(text) }
 }
 
-/// Whether the replica gets the primary's writes. Patroni itself promotes one that does not.
+/// Checks that the replica receives the primary's writes. Patroni itself would promote a replica that does not.
 pub(crate) fn replication(
     host: &dyn Host,
     primary: &Status,
@@ -126,7 +129,8 @@ pub(crate) fn replication(
     let Some(wanted) = primary.position() else {
         return Ok(Err(format!("{source} does not say how much it has written")));
     };
-    // Both ends call a link that drops its packets `streaming`, for a minute.
+    // Check that the replica really catches up: for a minute, both ends still report `streaming` for a link that drops
+    // its packets.
     let mut has = replica.position().unwrap_or(0);
     for _ in 0..CATCH_UP_TRIES {
         if has >= wanted {
@@ -146,7 +150,7 @@ pub(crate) fn replication(
     })
 }
 
-/// In synchronous mode, Patroni promotes only a synchronous standby.
+/// Checks that the target is a synchronous standby. In synchronous mode, Patroni promotes no other.
 pub(crate) fn synchronous(target: &Status) -> Result<String, String> {
     let name = &target.patroni.name;
     match target.sync_standby || target.quorum_standby {
@@ -157,7 +161,8 @@ pub(crate) fn synchronous(target: &Status) -> Result<String, String> {
     }
 }
 
-/// Sends an order that Patroni refuses without any effect, and only after it has checked the credential.
+/// Tests whether Patroni accepts commands with this credential. It sends an invalid switchover, which Patroni refuses
+/// without effect, but only after checking the credential.
 pub(crate) fn commands(host: &dyn Host, user: &str, node: &Node) -> Result<Finding, Failure> {
     let name = node.name();
     let (state, reason) =
@@ -179,7 +184,7 @@ pub(crate) fn refused(name: &str, status: u16, text: &str) -> String {
     )
 }
 
-/// Whether a member reaches the store. It reads that once in each loop.
+/// Checks that a Patroni member reaches its DCS, which it reads once in each loop.
 pub(crate) fn store_link(target: &Status, config: &Config) -> Finding {
     let name = &target.patroni.name;
     let (state, reason) = match target.store_age() {
@@ -192,7 +197,8 @@ pub(crate) fn store_link(target: &Status, config: &Config) -> Finding {
     Finding::new("store link (read)", state, reason)
 }
 
-/// Patroni may promote a member that the settings do not name, which nobody would observe.
+/// Returns a finding if the cluster has a member that is not in the setting `nodes`. Patroni may promote it, and
+/// Portolan would not observe it.
 pub(crate) fn members(cluster: &Cluster, nodes: &[Node]) -> Option<Finding> {
     let stranger = cluster.members.iter().find(|member| {
         !nodes.iter().any(|node| {

@@ -1,11 +1,13 @@
-//! The settings, tags and states that cannot keep a replica from being elected, or that `checks` judges. All others are unproven.
+//! The allowlist of Patroni settings, tags and states that cannot keep a replica from being elected, or that `checks`
+//! evaluates. Any other one makes readiness unproven.
 
 use portolan_plugin::resource::{Finding, Proof};
 use serde_json::Value;
 
 use crate::api::{Config, Status, integer};
 
-/// Patroni's default of `maximum_lag_on_failover`. With less, the last writes before a loss can leave no candidate.
+/// Patroni's default of `maximum_lag_on_failover`. With a lower value, the last writes before the primary is lost can
+/// disqualify every candidate.
 const USUAL_LAG_BYTES: i64 = 1 << 20;
 
 const SWITCHES: [&str; 5] =
@@ -41,7 +43,8 @@ fn is_harmless(name: &str, value: &Value) -> bool {
         }
         _ if NUMBERS.contains(&name) => integer(value).is_some(),
         _ => match name.strip_prefix("postgresql.parameters.") {
-            // The primary works with the same parameters, so only those about standbys are in doubt.
+            // The primary already runs with the same PostgreSQL parameters, so only those that affect standbys are
+            // suspect.
             Some(parameter) => {
                 word.is_empty()
                     || ![
@@ -59,7 +62,7 @@ fn is_harmless(name: &str, value: &Value) -> bool {
     }
 }
 
-/// Whether all that bears on the election of a replica is understood, or `accepted` by the operator.
+/// Checks that every setting, tag and state of the target is either known to be harmless or `accepted` by the operator.
 pub(crate) fn understood(target: &Status, config: &Config, accepted: &[String]) -> Finding {
     let mut sections = vec![
         (String::new(), &config.0),
@@ -98,7 +101,8 @@ pub(crate) fn understood(target: &Status, config: &Config, accepted: &[String]) 
     }
 }
 
-/// A text in the configuration may be a command with a password.
+/// Formats a setting for a message. String values are omitted except for tags, because one may be a command with a
+/// password.
 fn shown(name: &str, value: &Value) -> String {
     match name {
         "maximum_lag_on_failover" => format!("`{name}: {value}` (by default {USUAL_LAG_BYTES})"),

@@ -22,15 +22,16 @@ use self::api::{Cluster, Config, Node, Status};
 portolan_plugin::manifest!("manifest.json");
 portolan_plugin::export_resource!(Patroni);
 
-/// A member that has kept a request waiting for so long is not observed for a while, so that it does not delay the news of
-/// the others each time. Seconds.
+/// A Patroni member whose request fails after `SLOW` seconds or more is skipped for `SKIPPED_FOR` seconds, so that it
+/// does not delay every observation of the others.
 const SLOW: u64 = 3;
 const SKIPPED_FOR: u32 = 15;
-/// How long the address of a member's database is kept. Seconds.
+/// How long the address of a Patroni member's database is cached, in seconds.
 const ADDRESS_KEPT: u32 = 60;
-/// How long the primary's last position outlasts the last observation. An older one would understate the lag. Seconds.
+/// How long the primary's last WAL position stays cached after the last observation, in seconds. An older position
+/// would understate the lag.
 const POSITION_KEPT: u32 = 30;
-/// The key of that position in the cache.
+/// The cache key of the primary's last WAL position.
 const WRITTEN: &str = "written";
 
 #[derive(Deserialize)]
@@ -50,7 +51,7 @@ fn silence_key(url: &str) -> String {
     format!("silent {url}")
 }
 
-/// Asks a member, unless it has been silent lately and is not `wanted`.
+/// Asks a Patroni member for its status. A member that was recently unresponsive is skipped, unless `is_wanted`.
 fn look_at<'a>(host: &dyn Host, url: &'a str, is_wanted: bool) -> Result<Node<'a>, Failure> {
     if let Some(reason) = host.cached(&silence_key(url)).filter(|_| !is_wanted) {
         return Ok(Node { url, status: Err(reason) });
@@ -76,13 +77,13 @@ fn find<'a>(nodes: &'a [Node], name: &str) -> Result<&'a Node<'a>, Failure> {
     found.ok_or_else(|| Failure::Permanent(format!("{name} is not in the setting `nodes`")))
 }
 
-/// The host at which Patroni announces a member's database, which need not be that of its API.
+/// The host that Patroni announces for a member's database. It can differ from the host of the member's API.
 fn address(host: &dyn Host, node: &Node, status: &Status) -> Result<Option<String>, Failure> {
     let key = format!("address {}", node.url);
     if let Some(kept) = host.cached(&key) {
         return Ok(Some(kept));
     }
-    // Without its store, a member lets this request wait.
+    // Skip `GET /cluster` if the member cannot reach its DCS, because the request would hang.
     if status.store_age().is_some_and(|age| age > ADDRESS_KEPT.into())
         || host.cached("no cluster").is_some()
     {
@@ -100,7 +101,8 @@ fn address(host: &dyn Host, node: &Node, status: &Status) -> Result<Option<Strin
     Ok(found.inspect(|it| host.cache(&key, it, ADDRESS_KEPT)))
 }
 
-/// The end of the log. Without a primary, it is the most that the last primary or any replica was seen to have.
+/// The latest WAL position in the cluster. Without a primary, it is the highest position seen on the last primary or on
+/// any replica.
 fn written(host: &dyn Host, nodes: &[Node]) -> Option<u64> {
     if let Some((_, primary)) = primaries(nodes).first() {
         return primary
@@ -139,7 +141,8 @@ fn instance(host: &dyn Host, node: &Node, written: Option<u64>) -> Result<Instan
         lag: positions
             .filter(|_| role == Role::Standby)
             .map(|(written, has)| written.saturating_sub(has))
-            // Only a primary's position can show that a replica lacks nothing.
+            // Report a lag of 0 only if a primary's position is known, because nothing else proves that a replica is up
+            // to date.
             .filter(|lag| *lag > 0 || host.cached(WRITTEN).is_some()),
         note,
     })
@@ -267,16 +270,17 @@ false => store::quorum(host, &self.store_sites, &self.store_health, site)?,
                     .and_then(|it| checks::members(&it, &nodes)),
             );
         }
-        // The lease runs out, and the replicas notice that in their next loop.
+        // Recovery takes until the leader lock expires (`ttl`), plus one loop (`loop_wait`) for the replicas to notice.
         let lease_ms = (config.number("ttl", 30).saturating_add(config.number("loop_wait", 10)))
             .saturating_mul(1_000);
         Ok(Assessment {
             findings,
-            // One standby of a quorum need not have every commit.
+            // Only a synchronous standby is sure to have every commit. A quorum standby may lack some.
             may_lose_data: is_loss
                 && !target.is_primary()
                 && !(is_synchronous && target.sync_standby),
-            // Without a watchdog, PostgreSQL goes on after Patroni has died. The API does not show whether there is one.
+            // Do not claim fencing: without a watchdog, PostgreSQL keeps running after Patroni dies, and the API does
+            // not show whether there is a watchdog.
             fences: false,
             recovery_ms: (!target.pause).then(|| u32::try_from(lease_ms).unwrap_or(u32::MAX)),
         })
@@ -301,7 +305,8 @@ false => store::quorum(host, &self.store_sites, &self.store_health, site)?,
                     Err(reason) if !order.may_lose_data => return Err(Failure::Transient(reason)),
                     linked => linked.is_err(),
                 };
-                // A replica would take the order, too, but the primary would hear of it only in its next loop.
+                // Send the switchover to the primary. A replica would accept it too, but the primary would learn of it
+                // only in its next loop.
                 self.order(
                     host,
                     leader,

@@ -1,4 +1,5 @@
-//! Completes the status of Patroni before 3.2, which lacks the member's name, and may lack the state of its link.
+//! Completes the status of Patroni releases before 3.2, which lacks the member's name and may lack its replication
+//! state.
 
 use portolan_plugin::Host;
 use portolan_plugin::resource::{Failure, authority};
@@ -6,7 +7,7 @@ use portolan_plugin::resource::{Failure, authority};
 use crate::SKIPPED_FOR;
 use crate::api::{Cluster, Node};
 
-/// How long a member's name is kept. Seconds.
+/// How long a Patroni member's name is cached, in seconds.
 const NAME_KEPT: u32 = 600;
 
 pub(crate) fn complete(host: &dyn Host, nodes: &mut [Node]) -> Result<(), Failure> {
@@ -31,7 +32,8 @@ pub(crate) fn complete(host: &dyn Host, nodes: &mut [Node]) -> Result<(), Failur
     Ok(())
 }
 
-/// The name under which `/cluster` lists a node. Without its store, a member lets that request wait, so failures are kept too.
+/// The name under which `/cluster` lists a node. Failures are cached too, because that request hangs while the member
+/// cannot reach its DCS.
 fn name_of(host: &dyn Host, node: &Node) -> Result<Result<String, String>, Failure> {
     let [name_key, failure_key] = ["name", "no name"].map(|it| format!("{it} {}", node.url));
     if let Some(reason) = host.cached(&failure_key) {

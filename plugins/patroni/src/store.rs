@@ -1,10 +1,12 @@
-//! Whether a majority of Patroni's store outlives a site. Without one, no member becomes the primary.
+//! Checks whether Patroni's DCS keeps its quorum when a site is lost. Without a quorum, no member can become the
+//! primary.
 
 use portolan_plugin::Host;
 use portolan_plugin::http::{Method, Request};
 use portolan_plugin::resource::{Failure, Finding, Proof, authority, silence};
 
-/// `sites` and `health_urls` are those of the voters, in one order. There may be no URLs.
+/// Checks whether a majority of the DCS voters survives the loss of `lost_site`. `sites` and `health_urls` list the
+/// voters in the same order; `health_urls` may be empty.
 pub(crate) fn quorum(
     host: &dyn Host,
     sites: &[String],

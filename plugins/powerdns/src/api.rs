@@ -1,4 +1,4 @@
-//! The server's API: requests, replies, and the meaning of its errors.
+//! The client for the PowerDNS HTTP API: requests, replies and error handling.
 
 use portolan_plugin::{
     Host,
@@ -16,7 +16,7 @@ const CHANGED: u16 = 204;
 
 /// The API of one server.
 pub(crate) struct Api {
-    /// Such as `http://127.0.0.1:8081/api/v1/servers/localhost`.
+    /// The base URL of the API, such as `http://127.0.0.1:8081/api/v1/servers/localhost`.
     base: String,
 }
 
@@ -84,7 +84,7 @@ pub(crate) struct Write {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ttl: Option<u32>,
     pub(crate) records: Vec<Rr>,
-    /// If it is left out, the server keeps the existing comments.
+    /// The set's new comments. If omitted, the server keeps the existing comments.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) comments: Option<Vec<Comment>>,
 }
@@ -99,7 +99,7 @@ pub(crate) enum ChangeType {
 
 /// Why a `PATCH` failed.
 pub(crate) enum PatchError {
-    /// The server refused one of the entries and made none of them.
+    /// The server refused one of the entries and applied none of them.
     Refused(Error),
     /// Any other failure.
     Failed(Error),
@@ -117,7 +117,7 @@ impl Api {
         checked(&response, what)?.json(what)
     }
 
-    /// The records of all zones whose name or content fits a pattern, disabled ones too.
+    /// Searches all zones for records whose name or content matches a pattern, including disabled records.
     pub(crate) fn search(
         &self,
         host: &dyn Host,
@@ -131,7 +131,7 @@ impl Api {
         checked(&response, what)?.json(what)
     }
 
-    /// The record sets of the zone. Those of one name may lack their disabled records: see [`crate::names`].
+    /// The record sets of the zone, or of one name. A read of one name may lack disabled records: see [`crate::names`].
     pub(crate) fn read(
         &self,
         host: &dyn Host,
@@ -151,7 +151,7 @@ impl Api {
         }
         let response = self.request(Method::Get, url).send(host)?;
         let mut contents: Contents = checked(&response, &what)?.json(&what)?;
-        // The server takes this type by its number, but returns it under its own name (4.7).
+        // PowerDNS 4.7 accepts this type as `TYPE65400`, but returns it as `ADDR`.
         for rrset in contents.rrsets.iter_mut().filter(|it| it.rtype == "ADDR") {
             "TYPE65400".clone_into(&mut rrset.rtype);
         }
@@ -176,7 +176,7 @@ impl Api {
         let what = format!("changing the zone {zone}");
         match checked(&response, &what) {
             Ok(response) if response.status() == CHANGED => Ok(()),
-            // The answer does not come from the server, but from something in between.
+            // Any other success status must come from an intermediary, not from PowerDNS, so the outcome is unknown.
             Ok(response) => Err(PatchError::Failed(Error::UnknownOutcome(format!(
                 "{what}: status {} instead of {CHANGED}",
                 response.status()
@@ -240,7 +240,7 @@ mod tests {
     use super::zone_id;
 
     #[test]
-    fn a_zone_id_survives_a_path() {
+    fn zone_id_escapes_characters_that_would_break_the_path() {
         assert_eq!(zone_id("example.com"), "example.com.");
         assert_eq!(zone_id("0/25.2.0.192.in-addr.arpa"), "0=2F25.2.0.192.in-addr.arpa.");
     }

@@ -1,4 +1,5 @@
-//! The comments of a record set. Those of other accounts are the attribute `comments`, each as `ACCOUNT: TEXT`. Pure.
+//! Converts the comments of a PowerDNS record set. Comments of other accounts become the attribute `comments`, each as
+//! `ACCOUNT: TEXT`. Pure: no I/O.
 
 use portolan_plugin::attributes::AttributeValue;
 use portolan_plugin::dns::{Error, RecordSet};
@@ -6,14 +7,14 @@ use portolan_plugin::dns::{Error, RecordSet};
 use crate::api::Comment;
 
 pub(crate) const ATTRIBUTE: &str = "comments";
-/// The account of our own comment.
+/// The account name on the comment that Portolan writes.
 pub(crate) const ACCOUNT: &str = "portolan";
 
 fn entry(comment: &Comment) -> String {
     format!("{}: {}", comment.account, comment.content)
 }
 
-/// The same set with the comments that the server has for it.
+/// Adds the server's comments to a set: Portolan's own as its `comment`, and the others as an attribute.
 pub(crate) fn read(set: RecordSet, standing: &[Comment]) -> RecordSet {
     let ours = standing.iter().find(|it| it.account == ACCOUNT);
     let others = standing.iter().filter(|it| it.account != ACCOUNT).map(entry);
@@ -21,7 +22,7 @@ pub(crate) fn read(set: RecordSet, standing: &[Comment]) -> RecordSet {
         .with_shared_attribute(ATTRIBUTE, &AttributeValue::Texts(others.collect()))
 }
 
-/// Refuses an entry that would not read back.
+/// Refuses entries of the attribute `comments` that would not read back unchanged.
 pub(crate) fn check(wanted: &RecordSet) -> Result<(), Error> {
     let mut entries =
         wanted.shared_attribute(ATTRIBUTE).into_iter().flat_map(AttributeValue::into_texts);

@@ -1,17 +1,20 @@
-//! The daemon's imported line data, in the zone.
+//! Stores the daemon's imported line data (which client addresses belong to which line) in the zone.
 //!
-//! It is too large for each record that needs it, and the server compiles a record for each query. So the zone has it
-//! once, in Lua records that answer nothing, and a record reads two of them: the index, and the client's part.
+//! The line data is too large to repeat in every record that needs it, because the server compiles a Lua record for
+//! each query. So the zone holds the data once, in Lua records that answer no query. A record includes two of them: the
+//! index, and the part with the client's address.
 //!
 //! ```text
 //! _portolan-lines    LUA "portolan='4:0 46f0a:1'"
 //! 0._portolan-lines  LUA "portolan='4:default 4010001:CT-fj,CT 4010004:default'"
 //! ```
 //!
-//! Each entry has the first address of a range: `4` or `6`, and hexadecimal digits without the zeros at their end.
-//! After it come the number of the part, or the lines of the range, nearest first.
+//! Each entry starts with the first address of a range: `4` or `6` for the family, then hexadecimal digits without
+//! trailing zeros. After the colon comes the part's number in the index, or the range's lines, most specific first, in
+//! a part.
 //!
-//! To the daemon, the parts are the values of one set of the type `LINES`. Only a read of that name shows it.
+//! The daemon sees the parts of the line data as the values of one record set of the pseudo-type `LINES`. Only a read
+//! of that name returns it.
 
 use portolan_plugin::{
     dns::{Change, Error, RecordKey, RecordSet, RecordValue},
@@ -25,20 +28,21 @@ use crate::{
     rrset,
 };
 
-/// The type of the daemon's set.
+/// The pseudo record type under which the daemon reads and writes the line data.
 pub(crate) const LINES: &str = "LINES";
 const LABEL: &str = "_portolan-lines";
 const OPENING: &str = "LUA \"portolan='";
 const CLOSING: &str = "'\"";
-/// Nobody is answered with these records.
+/// The TTL of the line data records. It does not matter, because they answer no query.
 const TTL: u32 = 3_600;
 
-/// The name of the index, and of the daemon's set.
+/// The domain name of the line data's index record, which is also the name of the daemon's `LINES` set.
 pub(crate) fn name(zone: &str) -> String {
     format!("{LABEL}.{zone}")
 }
 
-/// Code that returns the first of the client's lines that `answers`, a Lua table, has.
+/// Lua code that looks up the client's lines, and returns the answer for the first one that is in the Lua table
+/// `answers`.
 pub(crate) fn lookup(answers: &str) -> String {
     format!(
         " local client=(bestwho:isIPv4() and '4' or '6')..bestwho:getRaw():gsub('.',function(byte) \
@@ -52,7 +56,8 @@ pub(crate) fn lookup(answers: &str) -> String {
     )
 }
 
-/// The set that the zone has. If the index does not fit the parts, the values count as not served.
+/// Reads the `LINES` set from the zone's records. If the index does not match the parts, the values are marked as
+/// disabled.
 pub(crate) fn read(rrsets: &[RrSet], zone: &str) -> Option<RecordSet> {
     let name = name(zone);
     let mut found: Vec<(String, &str)> = stored(rrsets, &name)
@@ -70,7 +75,7 @@ pub(crate) fn read(rrsets: &[RrSet], zone: &str) -> Option<RecordSet> {
     (!found.is_empty()).then(|| RecordSet::new(key, TTL, parts.iter().map(value).collect()))
 }
 
-/// The writes that make a change of the set. They must be sent together.
+/// The writes that apply a change of the `LINES` set. They must be sent in one request.
 pub(crate) fn writes(change: &Change, rrsets: &[RrSet], zone: &str) -> Result<Vec<Write>, Error> {
     let name = name(zone);
     let values = change.after.iter().flat_map(|set| &set.values);
@@ -95,7 +100,7 @@ pub(crate) fn writes(change: &Change, rrsets: &[RrSet], zone: &str) -> Result<Ve
     Ok(writes)
 }
 
-/// The name and the text of each record that holds these parts.
+/// The name and text of each record that stores these parts of the line data, including the index.
 fn records(name: &str, mut parts: Vec<&str>) -> Vec<(String, String)> {
     parts.sort_by_key(|part| first_address(part));
     let (mut records, mut index) = (Vec::new(), Vec::new());

@@ -1,4 +1,4 @@
-//! Addresses by line: one Lua record for all lines of a name and type.
+//! Implements DNS lines on PowerDNS, with one Lua record for all lines of a name and type.
 //!
 //! The server has no lines, but it can compute a record for each query (type LUA), for example from the
 //! client's address. Our Lua records start with a comment that lists the values of each line. The plugin
@@ -23,26 +23,26 @@ use crate::{
 
 /// The server's type for computed records.
 pub(crate) const LUA: &str = "LUA";
-/// The types that can be on lines: their contents need no quotation marks, and no other type is steered.
+/// The record types that can differ by line. Their contents need no quoting in Lua, and no other type is steered.
 pub(crate) const SPLIT_TYPES: [&str; 2] = ["A", "AAAA"];
 
 const OPENING: &str = ";--[[portolan: ";
 const CLOSING: &str = "]]";
-/// Marks a value that is disabled.
+/// The prefix that marks a disabled value in the Lua record's comment.
 const DISABLED: char = '-';
 
-/// The lines of the settings.
+/// The DNS lines that the binding's settings define, with their client networks.
 #[derive(Debug, Default)]
 pub(crate) struct Lines {
     /// Networks by line code.
     networks: BTreeMap<String, Vec<String>>,
     by_depth: Vec<Vec<Group>>,
-    /// The lines whose networks the zone has.
+    /// The lines whose networks come from the imported line data in the zone.
     imported: Vec<String>,
 }
 
 impl Lines {
-    /// Checks the lines of the settings.
+    /// Parses and validates the lines of the settings.
     pub(crate) fn new(lines: BTreeMap<String, Vec<String>>) -> Result<Self, Error> {
         let mut parsed = Vec::new();
         for (code, networks) in &lines {
@@ -94,7 +94,7 @@ impl Lines {
         std::iter::once(default).chain(others).chain(imported).collect()
     }
 
-    /// Rejects a desired set that cannot be on its line.
+    /// Rejects a desired set whose line is unknown, or whose type or comment is not supported on a line.
     pub(crate) fn check(&self, set: &RecordSet) -> Result<(), Error> {
         let (key, shown) = (&set.key, show(set));
         if key.line == DEFAULT_LINE {
@@ -125,7 +125,7 @@ impl Lines {
         };
         let remark: Vec<String> = sets.iter().map(remark).collect();
         let mut code = format!("{OPENING}{}{CLOSING}", remark.join("; "));
-        // The clients of a set without an enabled value get what they would get without it.
+        // Ignore sets without an enabled value, so that their clients fall back as if the set did not exist.
         let serves = |set: &&RecordSet| set.values.iter().any(|value| value.enabled);
         let sets: Vec<&RecordSet> = sets.iter().filter(serves).collect();
         let answer = |line: &str| sets.iter().copied().find(|set| set.key.line == line).map(served);
@@ -137,17 +137,18 @@ impl Lines {
             code.push_str(&format!(" if netmask({networks}) then return {answer} end"));
         };
         if let Some((outermost, nested)) = self.by_depth.split_first() {
-            // Clients on a line without a set must not get the answer of the network around theirs.
+            // Test the nested networks first, even those of a line without a set, so that their clients do not get the
+            // answer for the enclosing network.
             for group in nested.iter().rev().flatten() {
                 branch(group, nearest(&group.line).as_ref().unwrap_or(&default));
             }
-            // A set on a line that the settings no longer have is kept, and answers nobody.
+            // A set whose line is missing from the settings stays in the record's comment, but gets no branch.
             for set in &sets {
                 if let Some(group) = outermost.iter().find(|group| group.line == set.key.line) {
                     branch(group, &served(set));
                 }
             }
-            // The networks of the settings come before the imported ones, also those of a line without a set.
+            // Networks from the settings take precedence over imported ones, even if their line has no set.
             for group in outermost.iter().filter(|group| answer(&group.line).is_none()) {
                 match nearest(&group.line) {
                     Some(answer) => branch(group, &answer),
@@ -198,12 +199,12 @@ pub(crate) fn answered_type(content: &str) -> &str {
     content.split(' ').next().unwrap_or_default()
 }
 
-/// The common TTL of sets that one record serves: the shortest one.
+/// The TTL for a Lua record that serves these sets: the shortest of their TTLs.
 pub(crate) fn shared_ttl(sets: &[RecordSet]) -> u32 {
     sets.iter().map(|set| set.ttl).min().unwrap_or_default()
 }
 
-/// `CT 60 192.0.2.1 -192.0.2.2`.
+/// Formats a set for the Lua record's comment as line, TTL and values: `CT 60 192.0.2.1 -192.0.2.2`.
 fn remark(set: &RecordSet) -> String {
     let mut text = format!("{} {}", set.key.line, set.ttl);
     for value in &set.values {
@@ -257,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read() {
+    fn lua_record_round_trips() {
         let lines = lines(&["10.0.0.0/8", "2001:db8::/32"]);
         let mut default = set(DEFAULT_LINE, 300, &["192.0.2.8", "192.0.2.9"]);
         default.values[0].enabled = false;
@@ -275,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn other_networks_than_those_of_today_do_not_serve() {
+    fn record_with_outdated_networks_reads_as_disabled() {
         let sets = [set("CT", 60, &["192.0.2.1"])];
         let old = lines(&["10.0.0.0/8"]).render(&sets);
         let read = lines(&["10.0.0.0/9"]).read("www.example.com", &old);
@@ -291,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn the_code_of_others_is_not_ours() {
+    fn foreign_lua_records_are_not_read_as_sets() {
         let lines = lines(&["10.0.0.0/8"]);
         for content in [
             "A \"ifportup(443, {'192.0.2.1'})\"",
@@ -305,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_lines_say_what_is_wrong() {
+    fn invalid_lines_are_refused_with_a_reason() {
         for (code, network, reason) in [
             ("default", "10.0.0.0/8", "on no other line"),
             ("C T", "10.0.0.0/8", "letters, digits"),

@@ -1,20 +1,22 @@
-//! Reads single names of a large zone, so that a change does not cost a read of the whole.
+//! Reads single names of a large zone, so that a change does not require reading the whole zone.
 //!
-//! Before version 5.0, the server's filter by name leaves out disabled records (PowerDNS/pdns#11473), and writing such a
-//! set back would delete them. Its search has them. So a name is read with both, and the zone as a whole where the search
-//! cannot vouch for it. A search scans the server's database, so a small zone is always read as a whole.
+//! Before version 5.0, the server's filter by name leaves out disabled records (PowerDNS/pdns#11473), and writing such
+//! a set back would delete them. The search API does return them. So a name is read with both, and the whole zone is
+//! read if the search fails or may be incomplete. A search scans the server's database, so a small zone is always read
+//! whole.
 
 use portolan_plugin::{Host, dns::Error, names::without_dot};
 
 use crate::api::{Api, Found, Rr, RrSet};
 
-/// A zone with this many record sets is large.
+/// A zone with at least this many record sets counts as large, and is read name by name.
 const LARGE: usize = 1_000;
-/// For how long a zone counts as large after it was read as a whole. Seconds.
+/// How many seconds a zone is remembered as large after it was read whole.
 const LARGE_FOR: u32 = 86_400;
 /// Up to this many names are read one by one.
 const FEW: usize = 8;
-/// A search also finds the records that point to a name. With this many, it may have missed some.
+/// The result limit of a search, which also finds records that point to the name. A search that reaches the limit may
+/// be incomplete.
 const MOST_FOUND: usize = 2_000;
 
 fn cache_key(zone: &str) -> String {
@@ -46,7 +48,7 @@ pub(crate) fn read_names(
             return read_zone(api, host, zone);
         };
         let mut rrsets = api.read(host, zone, Some(name))?;
-        // The answer has the comments of all names.
+        // The filtered response still contains the comments of all names, so drop the other names.
         rrsets.retain(|rrset| without_dot(&rrset.name) == *name);
         add_disabled(&mut rrsets, found);
         all.extend(rrsets);
@@ -54,11 +56,12 @@ pub(crate) fn read_names(
     Ok(all)
 }
 
-/// All records at a name. None if the search fails, such as behind a proxy that does not pass it, or may be incomplete.
+/// Searches for all records at a name. `None` if the search may be incomplete, or if it fails, for example behind a
+/// proxy that blocks it.
 fn search(api: &Api, host: &dyn Host, zone: &str, name: &str) -> Option<Vec<Found>> {
-    // `*` stands for any text there, and `?` for one character.
+    // In a search pattern, `*` matches any text and `?` one character, so use `?` for a literal asterisk.
     let mut found = api.search(host, &name.replace('*', "?"), MOST_FOUND).ok()?;
-    // A backend that cannot search finds nothing, not even the zone's SOA.
+    // Tell an empty result from a backend that cannot search: such a backend does not even find the zone's SOA.
     let can_search = !found.is_empty() || !api.search(host, zone, 1).ok()?.is_empty();
     if !can_search || found.len() >= MOST_FOUND {
         return None;
@@ -73,7 +76,8 @@ fn add_disabled(rrsets: &mut Vec<RrSet>, found: Vec<Found>) {
         match rrsets.iter_mut().find(|rrset| rrset.rtype == record.rtype) {
             Some(rrset) if rrset.records.iter().any(|it| it.content == disabled.content) => {}
             Some(rrset) => {
-                // A set that has only comments has no TTL. Otherwise the shortest one counts, as in a whole zone.
+                // A set that has only comments has no TTL. Otherwise use the shortest TTL, as a read of the whole zone
+                // does.
                 rrset.ttl = match rrset.records.is_empty() {
                     true => record.ttl,
                     false => rrset.ttl.min(record.ttl),
@@ -118,7 +122,7 @@ mod tests {
             set("MX", 60, json!([record("5 mx.a.example.", true)])),
         ]);
         let mut rrsets: Vec<RrSet> = from_value(filtered).unwrap();
-        // The second time, the sets are as a newer server gives them.
+        // The second pass starts with the disabled records already present, as a newer server returns them.
         for _ in 0..2 {
             add_disabled(&mut rrsets, from_value(found.clone()).unwrap());
             assert_eq!(rrsets, from_value::<Vec<RrSet>>(expected.clone()).unwrap());

@@ -7,7 +7,7 @@ pub(crate) struct Network<'a> {
     line: &'a str,
     text: &'a str,
     is_ipv6: bool,
-    /// Its first and its last address. IPv4 addresses take the highest bits.
+    /// The network's first and last address. An IPv4 address is stored in the highest bits.
     first: u128,
     last: u128,
 }
@@ -30,8 +30,8 @@ impl<'a> Network<'a> {
     }
 }
 
-/// A line, and those but `default` that its clients fall back to, as far as its code tells: that of a country does not
-/// name its continent.
+/// A line followed by the lines that its clients fall back to, without `default`. It is derived from the code alone, so
+/// a country's continent is not included.
 pub(crate) fn lineage(line: &str) -> Vec<&str> {
     const CHINA: &str = "country-CN";
     const OVERSEAS: &str = "OverSea";
@@ -54,9 +54,10 @@ pub(crate) struct Group {
     pub(crate) networks: Vec<String>,
 }
 
-/// The groups by depth. A network is one deeper than the closest one around it, if that is on another line. So the
-/// deepest group that has an address is on the line of its longest prefix. A network that several lines have stays
-/// with the first. `networks` come line by line, and keep their order.
+/// Groups the networks by nesting depth and line. A network is one level deeper than its closest enclosing network, if
+/// that belongs to another line. The deepest group that contains an address therefore has the line of its longest
+/// prefix. A network listed for several lines belongs to the first. `networks` must be ordered by line, and keep their
+/// order.
 pub(crate) fn by_depth(networks: &[Network<'_>]) -> Vec<Vec<Group>> {
     let mut order: Vec<usize> = (0..networks.len()).collect();
     order.sort_unstable_by_key(|&index| {
@@ -94,7 +95,7 @@ pub(crate) fn by_depth(networks: &[Network<'_>]) -> Vec<Vec<Group>> {
 mod tests {
     use super::*;
 
-    /// Every way to give the networks from /29 to /31 of eight addresses to no line or one of three.
+    /// Tries every assignment of the /29 to /31 networks within eight addresses to one of three lines, or to none.
     #[test]
     fn the_deepest_group_is_on_the_line_of_the_longest_prefix() {
         let texts = ["0/29", "0/30", "4/30", "0/31", "2/31", "4/31", "6/31"]

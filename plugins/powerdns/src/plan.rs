@@ -21,13 +21,13 @@ pub(crate) struct Portion {
 }
 
 impl Portion {
-    /// Whether it writes any records.
+    /// Whether the portion writes records, rather than only deleting them.
     pub(crate) fn replaces(&self) -> bool {
         let mut writes = self.writes.iter();
         writes.any(|write| write.changetype == ChangeType::Replace)
     }
 
-    /// Its name and types, for messages.
+    /// The portion's domain name and record types, for messages.
     pub(crate) fn show(&self) -> String {
         let name = self.writes.first().map_or("", |write| &write.name);
         let types: Vec<&str> = self.writes.iter().map(|write| &*write.rtype).collect();
@@ -39,7 +39,7 @@ impl Portion {
     }
 }
 
-/// The portions that make these changes, and the changes that cannot be made.
+/// Plans the writes for these changes. Also returns the changes that cannot be made, by index, with their errors.
 pub(crate) fn portions(
     due: &[(usize, Change)],
     zone: &Zone,
@@ -84,7 +84,7 @@ pub(crate) fn on_a_line(set: &RecordSet) -> bool {
     set.key.line != DEFAULT_LINE
 }
 
-/// The write for a set that the server stores as a set.
+/// The write for a change to an ordinary record set, one that needs no Lua record.
 fn plain(change: &Change, zone: &Zone) -> Write {
     match &change.after {
         Some(after) => rrset::replace(after, zone.rrset(&change.key.name, &change.key.rtype)),
@@ -128,7 +128,8 @@ fn split(name: &str, changes: &[&(usize, Change)], zone: &Zone, lines: &Lines) -
     }
     let stands = zone.rrset(name, LUA);
     if !code.is_empty() {
-        // Records of others keep their TTL, or get a shorter one.
+        // All Lua records of a name share one TTL. Never raise it for other people's records: use the shorter of theirs
+        // and ours.
         let theirs = (!others.is_empty()).then_some(stands).flatten();
         let ours = (!computed.is_empty()).then(|| shared_ttl(&computed));
         let ttls = theirs.map(|rrset| rrset.ttl).into_iter().chain(ours);
@@ -161,7 +162,7 @@ pub(crate) fn in_order<'a>(portions: &[&'a Portion]) -> Vec<&'a Write> {
     of_kind(true).chain(of_kind(false)).collect()
 }
 
-/// Whether one of the two can exist only without the other. (A CNAME stands alone.)
+/// Whether the two portions conflict because they have the same name and only one of them is a CNAME.
 pub(crate) fn exclude_each_other(one: &Portion, other: &Portion) -> bool {
     let has_cname = |portion: &Portion| portion.writes.iter().any(|it| it.rtype == "CNAME");
     one.name() == other.name() && has_cname(one) != has_cname(other)

@@ -1,4 +1,4 @@
-//! The provider.
+//! The DNS provider for PowerDNS.
 
 use std::{collections::BTreeMap, sync::OnceLock};
 
@@ -25,7 +25,7 @@ use crate::{
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
-    /// The address of the server's web server: `http://127.0.0.1:8081`.
+    /// The base URL of the PowerDNS API, such as `http://127.0.0.1:8081`.
     pub url: String,
     /// The server's id in the API.
     #[serde(default = "localhost")]
@@ -46,11 +46,11 @@ fn localhost() -> String {
 pub struct PowerDns {
     api: Api,
     lines: Lines,
-    /// Made once, and not for each record set.
+    /// The provider's capabilities, built once rather than for each record set.
     caps: OnceLock<Caps>,
 }
 
-/// The features without lines.
+/// The provider's features if the settings define no lines.
 fn plain() -> Features {
     Features::DISABLE | Features::COMMENT | Features::ATOMIC_RRSET
 }
@@ -60,8 +60,8 @@ impl Provider for PowerDns {
 
     fn describe() -> Caps {
         Caps {
-            // No `atomic-zone`: the changes are sent in one PATCH, which the server makes completely or
-            // not at all. But if it refuses that, the good changes are made without the bad ones.
+            // The feature `atomic-zone` is omitted. The changes are sent in one atomic PATCH, but if the server refuses
+            // it, the valid changes are still applied without the invalid ones.
             features: plain() | Features::LINES,
             changes_per_call: 1_000,
             ..Caps::of(rrset::record_types())
@@ -120,7 +120,7 @@ impl Provider for PowerDns {
         name: Option<&str>,
         _: Option<&str>,
     ) -> Result<RecordPage, Error> {
-        // The imported networks are spread over many names.
+        // Read the whole zone for the imported line data, which is spread over many names.
         let rrsets = match name.filter(|name| *name != imported::name(zone)) {
             Some(name) => read_names(&self.api, host, zone, &[name])?,
             None => read_zone(&self.api, host, zone)?,
@@ -138,7 +138,7 @@ impl Provider for PowerDns {
             normalize_with(zone, wanted, self.caps.get_or_init(|| self.caps()), canonical)?;
         self.lines.check(&set)?;
         comments::check(&set)?;
-        // The server stores comments by name and type. They belong to the set on the default line.
+        // The server stores comments by name and type, not by line, so only the set on the default line has them.
         if plan::on_a_line(&set) {
             set.extras.clear();
         }
@@ -245,7 +245,7 @@ impl PowerDns {
             }
         }
         for portion in deletes {
-            // Its successor could not be written: the old answer is better than none.
+            // Keep a set whose replacement could not be written: the old answer is better than none.
             let successor = refused.iter().find(|refused| exclude_each_other(refused, portion));
             let result = match successor {
                 None => self.write_one(host, zone, portion),
@@ -269,7 +269,7 @@ impl PowerDns {
     }
 }
 
-/// The same failure for all of these changes.
+/// Assigns the same error to every change of these portions.
 fn all(portions: &[&Portion], error: &Error) -> Failures {
     let changes = portions.iter().flat_map(|portion| &portion.changes);
     changes.map(|index| (*index, error.clone())).collect()

@@ -16,9 +16,9 @@ pub(crate) fn record_types() -> impl Iterator<Item = &'static str> {
     types().chain(["ALIAS", GENERIC])
 }
 
-/// The set in our form, or `None` if the daemon does not handle it.
+/// Converts a PowerDNS record set to the SDK's form. `None` if it is empty or its type is not managed.
 pub(crate) fn read(rrset: &RrSet) -> Option<RecordSet> {
-    // A set without records can still have comments.
+    // The server also returns sets that have only comments and no records. Skip them.
     let is_managed = is_known(&rrset.rtype) && one_name(&rrset.rtype) == rrset.rtype;
     if !is_managed || rrset.records.is_empty() {
         return None;
@@ -51,7 +51,8 @@ pub(crate) fn replace(wanted: &RecordSet, current: Option<&RrSet>) -> Write {
     }
 }
 
-/// The write that leaves only the comments of a set whose addresses a Lua record gives. None if it has no comments.
+/// The write that removes a set's plain records but keeps its comments, for addresses that a Lua record now serves.
+/// `None` if the set has no comments.
 pub(crate) fn only_comments(wanted: &RecordSet, current: Option<&RrSet>) -> Option<Write> {
     let write = replace(wanted, current);
     // The server deletes comments with their last record, so unchanged comments are sent too.
@@ -99,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn dots_go_and_come_back() {
+    fn trailing_dots_are_removed_on_read_and_added_on_write() {
         let standing = rrset("MX", "10 Mail.example.com.", &[]);
         let set = read(&standing).unwrap();
         assert_eq!(set.key.name, "www.example.com");

@@ -1,4 +1,4 @@
-//! The current zone: the server's record sets, and the same in our form.
+//! The current contents of a zone: the server's record sets, and their conversion to the SDK's form.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::{
     rrset,
 };
 
-/// Name, type and line.
+/// The key of a record set: its name, type and line.
 type Key = (String, String, String);
 
 /// The zone, with its sets by key.
@@ -29,7 +29,7 @@ impl<'a> Zone<'a> {
         let mut zone = Self { rrsets, sets: BTreeMap::new() };
         zone.add(rrsets.iter().filter_map(rrset::read));
         let commented = Vec::from_iter(rrsets.iter().filter(|it| !it.comments.is_empty()));
-        // Last, because a computed record takes precedence over plain ones.
+        // Add the Lua records last, because they take precedence over plain records.
         for rrset in rrsets.iter().filter(|rrset| rrset.rtype == LUA) {
             let name = without_dot(&rrset.name);
             for record in rrset.records.iter().filter(|record| !record.disabled) {
@@ -69,7 +69,7 @@ impl<'a> Zone<'a> {
         sets.take_while(move |set| set.key.name == name && set.key.rtype == rtype)
     }
 
-    /// The set in the server's form.
+    /// The record set with this name and type, in the server's form.
     pub(crate) fn rrset(&self, name: &str, rtype: &str) -> Option<&'a RrSet> {
         let is_it = |rrset: &&RrSet| {
             let named = rrset.name.strip_suffix('.').unwrap_or(&rrset.name);
@@ -78,7 +78,7 @@ impl<'a> Zone<'a> {
         self.rrsets.iter().find(is_it)
     }
 
-    /// The computed records of a name that are not ours.
+    /// The Lua records of a name that this plugin did not write, or that are disabled.
     pub(crate) fn foreign_code(&self, name: &str, lines: &Lines) -> impl Iterator<Item = &'a Rr> {
         let rrset = self.rrset(name, LUA);
         let records = rrset.into_iter().flat_map(|rrset| &rrset.records);

@@ -26,7 +26,7 @@ async fn bench() -> Bench {
     bench_with_lines(&[]).await
 }
 
-/// The same, with a line for these networks.
+/// A test bench whose provider has the line `CT` for these networks.
 async fn bench_with_lines(networks: &[&str]) -> Bench {
     let server = Server::start(ZONE).await;
     let binding = binding(&server, networks);
@@ -68,7 +68,7 @@ fn api(server: &Server, method: Method, path: &str, body: Option<Value>) -> RawR
 }
 
 #[tokio::test]
-async fn a_record_set_comes_changes_and_goes() {
+async fn record_set_is_created_updated_and_deleted() {
     let bench = bench().await;
     let first = set("www.example.com", "A", 60, &["192.0.2.1"]);
     let second = set("www.example.com", "A", 30, &["192.0.2.2", "192.0.2.3"]);
@@ -127,7 +127,7 @@ async fn every_type_reads_back_as_normalize_says() {
 }
 
 #[tokio::test]
-async fn one_bad_record_set_does_not_keep_the_others_out() {
+async fn one_bad_record_set_does_not_block_the_others() {
     let bench = bench().await;
     let alias = set("alias.example.com", "CNAME", 60, &["www.example.com"]);
     assert_eq!(bench.apply(vec![create(alias.clone())]), [Ok(Outcome::Applied)]);
@@ -151,7 +151,7 @@ async fn one_bad_record_set_does_not_keep_the_others_out() {
 }
 
 #[tokio::test]
-async fn a_cname_gives_way_to_an_address_in_one_step_even_beside_a_bad_change() {
+async fn cname_is_replaced_atomically_even_beside_a_bad_change() {
     let bench = bench().await;
     let alias = set("a.example.com", "CNAME", 60, &["www.example.com"]);
     let other = set("b.example.com", "CNAME", 60, &["www.example.com"]);
@@ -168,12 +168,12 @@ async fn a_cname_gives_way_to_an_address_in_one_step_even_beside_a_bad_change() 
 }
 
 #[tokio::test]
-async fn a_cname_stays_where_its_successor_is_refused() {
+async fn cname_is_kept_if_its_replacement_is_refused() {
     let bench = bench().await;
     let alias = set("a.example.com", "CNAME", 60, &["www.example.com"]);
     bench.apply(vec![create(alias.clone())]);
 
-    // PowerDNS refuses an IPv4 address within an IPv6 address.
+    // PowerDNS refuses an IPv4-mapped IPv6 address.
     let changes =
         vec![create(set("a.example.com", "AAAA", 60, &["::ffff:192.0.2.1"])), delete(alias)];
     let results = bench.apply(changes);
@@ -254,7 +254,7 @@ async fn comments_stay_while_the_addresses_of_a_name_differ_by_line() {
 }
 
 #[tokio::test]
-async fn zones_that_are_copied_from_elsewhere_are_not_offered() {
+async fn secondary_zones_are_not_listed() {
     let bench = bench().await;
     let copied = json!({ "name": "copied.example.", "kind": "Slave", "masters": ["192.0.2.1"] });
     assert_eq!(api(&bench.vendor, Method::Post, "/zones", Some(copied)).status, 201);
@@ -281,7 +281,7 @@ async fn any_number_of_changes_takes_one_read_and_one_write() {
 }
 
 #[tokio::test]
-async fn what_concerns_the_whole_call_is_its_error() {
+async fn errors_of_the_account_or_zone_fail_the_whole_call() {
     let bench = bench().await;
     let change = || vec![create(set("www.example.com", "A", 60, &["192.0.2.1"]))];
 
@@ -395,7 +395,7 @@ async fn new_networks_of_a_line_are_written() {
 }
 
 #[tokio::test]
-async fn computed_records_of_others_stay() {
+async fn foreign_lua_records_are_preserved() {
     let bench = bench_with_lines(&[TELECOM]).await;
     let name = "www.example.com";
     let theirs = r#"TXT ";return {'theirs'}""#;
@@ -420,7 +420,7 @@ async fn computed_records_of_others_stay() {
 }
 
 #[tokio::test]
-async fn what_cannot_stand_on_a_line_says_why() {
+async fn unknown_line_or_unsupported_type_on_a_line_is_refused() {
     let bench = bench_with_lines(&[TELECOM]).await;
     let name = "www.example.com";
     let refused = |wanted: RecordSet| bench.normalize(wanted).unwrap_err();

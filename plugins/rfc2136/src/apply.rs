@@ -1,10 +1,9 @@
-//! Makes changes in one view.
+//! Applies changes to one view of a zone.
 //!
-//! All changes of a call are sent in one message, or in a few if there are many: each message is one
-//! write to the server's journal, one serial and one NOTIFY. If the server refuses a message, it does
-//! not say which change is at fault. The changes are then sent again in halves, down to a single set, so
-//! that only the bad one fails. A CNAME and the records that replace it, or that it replaces, stay
-//! together.
+//! All changes of a call are sent in one message, or in a few if there are many: each message causes one write to the
+//! server's journal, one new serial and one NOTIFY. If the server refuses a message, it does not say which change is at
+//! fault. The changes are then resent in halves, down to a single set, so that only the bad one fails. A CNAME and the
+//! records that replace it, or that it replaces, stay together.
 
 use portolan_plugin::{
     Host, Level,
@@ -119,7 +118,7 @@ impl Apply<'_> {
         let all: Vec<&Write> = writes.iter().collect();
         let names = by_name(&all);
         let chunks = names.chunks(NAMES_AT_ONCE).map(|names| names.concat());
-        // In reverse, because the next part is taken from the end.
+        // Reverse the parts, because the loop pops them from the end.
         let mut parts: Vec<Vec<&Write>> = chunks.rev().collect();
         let mut failed: Option<Error> = None;
         while let Some(part) = parts.pop() {
@@ -200,13 +199,14 @@ impl Apply<'_> {
             Standing::AsBefore if stood.iter().any(|other| other.code == CNAME) => {
                 conflict("is a CNAME, which stands alone")
             }
-            // The conflicting record was there only for a moment.
+            // The prerequisite failed but the name is unchanged now, so the conflicting record has already disappeared
+            // again.
             Standing::AsBefore => Ok(Outcome::Stale),
         }
     }
 }
 
-/// Splits a part in two, or returns `None` if it must stay whole.
+/// Splits a list of writes in two, or returns `None` if they must be sent together.
 fn split<'a>(part: &[&'a Write<'a>]) -> Option<[Vec<&'a Write<'a>>; 2]> {
     let names = by_name(part);
     if names.len() > 1 {

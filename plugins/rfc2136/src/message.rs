@@ -8,31 +8,31 @@ use portolan_plugin::{
 
 use crate::rdata;
 
-/// A query for a zone transfer.
+/// The query type for a zone transfer.
 pub(crate) const AXFR: u16 = 252;
 pub(crate) const ANY_TYPE: u16 = 255;
 const SOA: u16 = rdata::SOA;
 
 const INTERNET: u16 = 1;
-/// In a prerequisite "does not exist", in an update "delete this record".
+/// The class NONE (RFC 2136): "does not exist" in a prerequisite, and "delete this record" in an update.
 const NONE: u16 = 254;
-/// In a prerequisite "exists", in an update "delete all".
+/// The class ANY (RFC 2136): "exists" in a prerequisite, and "delete all" in an update.
 const ANY: u16 = 255;
 
 const HEADER: usize = 12;
-/// A pointer to the zone's name. It has the same position in every update, and names in the zone end
-/// with it.
+/// A compression pointer to the zone's name, which directly follows the header in every update. All names in the zone
+/// end with it.
 const ZONE_NAME: [u8; 2] = [0xc0, HEADER as u8];
 /// The longest message over TCP, minus the space for the longest signature.
 pub(crate) const MAX_MESSAGE: usize = u16::MAX as usize - 700;
 
-/// A record of an answer.
+/// A resource record in a DNS response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
     pub(crate) name: String,
     pub(crate) code: u16,
     pub(crate) ttl: u32,
-    /// The data without compression pointers. They are resolved only for SOA and the managed types.
+    /// The record's RDATA. Compression pointers are expanded for SOA and the managed types only.
     pub(crate) data: Vec<u8>,
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct Record {
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) rcode: u8,
-    /// Whether the answer comes from the zone itself. A referral to another zone does not.
+    /// Whether the answer is authoritative (the AA flag). A referral to another zone is not.
     pub(crate) authoritative: bool,
     pub(crate) records: Vec<Record>,
 }
@@ -77,7 +77,7 @@ impl Answer {
     }
 }
 
-/// A query, or `None` if the name is invalid.
+/// Builds a query message, or returns `None` if the name is invalid.
 pub(crate) fn query(name: &str, code: u16) -> Option<Vec<u8>> {
     let mut message = vec![0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0];
     message.extend(name::encode(name)?);
@@ -92,7 +92,7 @@ pub(crate) struct Update<'a> {
     zone_section: Vec<u8>,
     prerequisites: Section,
     updates: Section,
-    /// Whether a name or a set did not fit.
+    /// Whether a name or a record could not be encoded, which makes `finish` fail.
     broken: bool,
 }
 
@@ -119,8 +119,8 @@ impl<'a> Update<'a> {
         }
     }
 
-    /// Requires that the set consists of exactly these records. Call it once for each record. TTLs do
-    /// not count.
+    /// Adds a prerequisite that the set consists of exactly the records named this way. Call it once for each record.
+    /// TTLs are not compared.
     pub(crate) fn require(&mut self, name: &str, code: u16, data: &[u8]) {
         self.prerequisite(name, code, INTERNET, data);
     }
@@ -188,7 +188,7 @@ impl Section {
         ttl: u32,
         data: &[u8],
     ) -> Option<()> {
-        // The parts alone do not show that a name is too long as a whole.
+        // Encode the whole name first, because encoding it in parts would not detect that it is too long.
         name::encode(name)?;
         match relative(name, zone)? {
             APEX => {}

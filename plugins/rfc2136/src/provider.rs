@@ -1,4 +1,4 @@
-//! The provider.
+//! The DNS provider for servers that take dynamic updates.
 
 use std::sync::OnceLock;
 
@@ -18,9 +18,11 @@ use crate::{
     view::View,
 };
 
-/// An update can hold the old and the new values of any address set with this many.
+/// The maximum number of values in a set. One update message can hold the old and the new values of any address set of
+/// this size.
 const MAX_VALUES: u32 = 1_000;
-/// The most octets of one set's data: an update holds the old ones and the new ones.
+/// The maximum size of one set's records in octets, so that one update message can hold both the old and the new
+/// records.
 const MAX_DATA: usize = 30_000;
 /// The octets of a record in a message, without its data.
 const RECORD: usize = 16;
@@ -29,9 +31,9 @@ const RECORD: usize = 16;
 #[derive(Debug)]
 pub struct Rfc2136 {
     zones: Vec<String>,
-    /// The view of the line `default` comes first.
+    /// The server's views, one for each line. The view of the line `default` comes first.
     views: Vec<View>,
-    /// Made once, and not for each record set.
+    /// The provider's capabilities, built once rather than for each record set.
     caps: OnceLock<Caps>,
 }
 
@@ -40,10 +42,10 @@ impl Provider for Rfc2136 {
 
     fn describe() -> Caps {
         Caps {
-            // No `atomic-zone`: if the server refuses changes together, they are sent in parts.
+            // The feature `atomic-zone` is omitted, because a refused update is resent in parts.
             features: Features::LINES | Features::ATOMIC_RRSET,
             max_values: MAX_VALUES,
-            // In a large zone, PowerDNS can need more than the deadline of a call for 1,000.
+            // Keep calls small: in a large zone, PowerDNS can take longer than a call's deadline for 1,000 changes.
             changes_per_call: 250,
             ..Caps::of(record_types())
         }
@@ -87,8 +89,8 @@ impl Provider for Rfc2136 {
     ) -> Result<RecordPage, Error> {
         let mut sets = Vec::new();
         for view in &self.views {
-            // Not all servers answer a query for all types at once, and one query per type would usually
-            // cost more than the whole zone.
+            // Transfer the whole zone even for one name. Not all servers answer ANY queries, and one query per type
+            // would usually cost more than the transfer.
             let stood = view.zone(host, zone)?;
             let read = stood.into_iter().map(|stood| stood.set);
             sets.extend(read.filter(|set| name.is_none_or(|name| set.key.name == name)));

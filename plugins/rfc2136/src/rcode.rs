@@ -23,7 +23,7 @@ pub(crate) fn is_about_content(rcode: u8) -> bool {
     rcode != NOTAUTH && rcode != NOTIMP
 }
 
-/// The error for any other code. `what` describes the request.
+/// The error for a response code that means neither success nor an unmet prerequisite. `what` describes the request.
 pub(crate) fn error(what: &str, rcode: u8, effect: Effect) -> Error {
     let name = name(rcode);
     match rcode {

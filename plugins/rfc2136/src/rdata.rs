@@ -2,11 +2,11 @@
 
 use portolan_plugin::rdata::{GENERIC, types};
 
-/// A nameserver of a zone.
+/// The number of the record type NS.
 pub(crate) const NS: u16 = 2;
-/// A CNAME, which stands alone at its name.
+/// The number of the record type CNAME.
 pub(crate) const CNAME: u16 = 5;
-/// The first record of a zone.
+/// The number of the record type SOA.
 pub(crate) const SOA: u16 = 6;
 
 /// The managed types: all known ones, and all others by number.

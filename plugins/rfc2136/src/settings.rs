@@ -13,9 +13,9 @@ use serde::Deserialize;
 
 use crate::view::View;
 
-/// The credential of the line `default`.
+/// The name of the credential with the TSIG secret for the line `default`.
 const CREDENTIAL: &str = "tsig-key";
-/// The suffixes, after a hyphen, of the other credentials that the manifest declares.
+/// The suffixes of the other credentials that the manifest declares, such as `CT` in `tsig-key-CT`.
 const OTHERS: [&str; 13] =
     ["CT", "CU", "CMCC", "CNEdu", "OverSea", "1", "2", "3", "4", "5", "6", "7", "8"];
 
@@ -25,9 +25,9 @@ const OTHERS: [&str; 13] =
 pub struct Settings {
     /// The primary server, `host:port`.
     pub server: String,
-    /// The key's name.
+    /// The name of the TSIG key.
     pub key_name: String,
-    /// The key's algorithm.
+    /// The algorithm of the TSIG key.
     #[serde(default)]
     pub algorithm: Algorithm,
     /// The server's zones.
@@ -38,16 +38,16 @@ pub struct Settings {
     pub views: BTreeMap<String, ViewSettings>,
 }
 
-/// How to reach one more view.
+/// The server and TSIG key for one further view.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct ViewSettings {
-    /// The server, if it is not the binding's.
+    /// The view's server, if it differs from the binding's.
     #[serde(default)]
     pub server: Option<String>,
-    /// The key's name.
+    /// The name of the view's TSIG key.
     pub key_name: String,
-    /// The key's algorithm.
+    /// The algorithm of the view's TSIG key.
     #[serde(default)]
     pub algorithm: Algorithm,
     /// The name of the credential with the key's secret.
@@ -55,7 +55,7 @@ pub struct ViewSettings {
     pub credential: Option<String>,
 }
 
-/// A key's algorithm.
+/// The algorithm of a TSIG key.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 pub enum Algorithm {
     #[serde(rename = "hmac-sha1")]

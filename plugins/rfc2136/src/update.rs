@@ -1,11 +1,11 @@
-//! Builds the messages that make changes. Pure.
+//! Builds the DNS UPDATE messages for changes. Pure: no I/O.
 //!
 //! A message is carried out completely or not at all, and only if all of its prerequisites are met: each
 //! set to change must consist of exactly the records that were read, and each set to create must not
 //! exist. So a change is a true compare-and-set, except for TTLs, which prerequisites cannot check.
 //!
-//! A server silently ignores additions that would put a CNAME beside other records (RFC 2136, 3.4.2.2).
-//! More prerequisites turn that into an error.
+//! A server silently ignores additions that would put a CNAME beside other records (RFC 2136, 3.4.2.2). Extra
+//! prerequisites turn that case into an error.
 
 use portolan_plugin::{
     dns::Change,
@@ -19,7 +19,7 @@ use crate::{
     view::Stood,
 };
 
-/// Types that can exist beside the known ones: SOA, KEY, APL and IPSECKEY.
+/// The numbers of unmanaged types that also conflict with a new CNAME: SOA, KEY, APL and IPSECKEY.
 const OTHER_CODES: [u16; 4] = [rdata::SOA, 25, 42, 45];
 
 /// A placeholder nameserver, added and deleted within one update, so that no answer ever contains it.
@@ -32,7 +32,7 @@ pub(crate) struct Write<'a> {
     pub(crate) index: usize,
     pub(crate) change: &'a Change,
     pub(crate) code: u16,
-    /// The existing set, which is like `change.before`.
+    /// The existing set, which matches `change.before`.
     pub(crate) standing: Option<Stood>,
     /// The data of the desired set, or `None` to delete the set.
     pub(crate) wanted: Option<Vec<Vec<u8>>>,
@@ -63,9 +63,9 @@ pub(crate) fn message(zone: &str, writes: &[&Write]) -> Option<Vec<u8>> {
     }
     // Updates are carried out in order, so records are deleted before others replace them.
     for write in writes.iter().filter(|write| write.deletes()) {
-        // In a signed zone, signatures remain if sets are deleted one by one, and Knot adds no CNAME
-        // beside them. So a new CNAME clears the whole name. That deletes nothing else: the
-        // prerequisites name all types.
+        // Before a new CNAME, delete all types at the name. In a signed zone, deleting sets one by one leaves their
+        // signatures, and Knot adds no CNAME beside those. Nothing else is lost, because the prerequisites rule out all
+        // other types.
         let makes_room =
             |it: &&Write| it.code == CNAME && it.creates() && it.name() == write.name();
         let clears_name = writes.iter().any(makes_room);
@@ -133,7 +133,7 @@ fn require_room(update: &mut Update, write: &Write, writes: &[&Write]) {
     if leaving.is_empty() {
         return update.require_free(write.name());
     }
-    // No prerequisite means "nothing is left after these deletions", so each type is named.
+    // No prerequisite can say "nothing is left after these deletions", so require the absence of each other type.
     let others = types().filter_map(code).chain(OTHER_CODES);
     for code in others.filter(|code| *code != CNAME && !goes(*code)) {
         update.require_none(write.name(), code);

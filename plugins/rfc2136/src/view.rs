@@ -1,4 +1,4 @@
-//! A server as one key sees it.
+//! One view of a DNS server, selected by a TSIG key: reads its records and sends updates to it.
 
 use portolan_plugin::{
     Host,
@@ -24,13 +24,13 @@ pub(crate) struct View {
     pub(crate) tsig: Tsig,
 }
 
-/// An existing set.
+/// A record set that exists on the server, with its raw data.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Stood {
     pub(crate) set: RecordSet,
     pub(crate) code: u16,
-    /// The data of its records exactly as the server has it, including the case of host names: a
-    /// prerequisite in another spelling may fail.
+    /// The RDATA of the set's records exactly as the server has it, including the case of host names. A prerequisite
+    /// with another spelling may fail.
     pub(crate) data: Vec<Vec<u8>>,
 }
 
@@ -38,9 +38,9 @@ pub(crate) struct Stood {
 pub(crate) enum NotMade {
     /// A prerequisite is not met: the zone has changed.
     Unmet,
-    /// The server refuses something in the message, and made none of it.
+    /// The server refused something in the message, and applied none of it.
     Refused(Error),
-    /// Another message would fail, too.
+    /// The failure does not depend on the message's content, so another message would fail too.
     Failed(Error),
 }
 
@@ -66,8 +66,8 @@ impl View {
             }
             records.extend(answer.records);
         }
-        // The serial and the timers. The names before them can be compressed differently in each
-        // message.
+        // Compare the serial and timers of the opening and closing SOA. The names in the SOA are skipped, because each
+        // message can compress them differently.
         let numbers = |record: Option<&Record>| {
             record.and_then(|record| record.data.last_chunk::<20>().copied())
         };
@@ -75,7 +75,7 @@ impl View {
             return Err(Error::Transient(format!("{what}: it changed while it was read")));
         }
         records.retain(|record| is_within(&record.name, zone));
-        // Servers usually keep a set together, but no standard requires it.
+        // Sort the records: servers usually send a set's records together, but no standard requires it.
         records.sort_by(|one, other| (&one.name, one.code).cmp(&(&other.name, other.code)));
         let same_set =
             |one: &Record, other: &Record| one.name == other.name && one.code == other.code;
@@ -86,9 +86,9 @@ impl View {
     /// Reads the sets of one name and these types, with one query per type, because not all servers
     /// answer queries for all types at once.
     ///
-    /// An answer does not show whether it comes from a wildcard, and a server has no answer for names
-    /// below a delegation. So an update with prerequisites alone checks whether the records exist under
-    /// this very name. If anything is unclear, the whole zone is read.
+    /// A query's answer does not show whether it comes from a wildcard, and a server has no answer for names below a
+    /// delegation. So an update that has only prerequisites checks whether the records exist at exactly this name. If
+    /// anything is unclear, the whole zone is read.
     pub(crate) fn name(
         &self,
         host: &dyn Host,
@@ -109,8 +109,8 @@ impl View {
         }
     }
 
-    /// Reads by queries. Returns `None` if the answers may not show everything that the zone has under
-    /// the name.
+    /// Reads the sets of a name with ordinary queries. Returns `None` if the answers may not show everything that the
+    /// zone has at the name.
     fn plainly(
         &self,
         host: &dyn Host,
@@ -128,7 +128,8 @@ impl View {
             if !answer.authoritative || ![NOERROR, NXDOMAIN].contains(&answer.rcode) {
                 return Ok(None);
             }
-            // After a CNAME, the code describes its target.
+            // NXDOMAIN applies to this name only if the answer is empty. After a CNAME, it describes the CNAME's
+            // target.
             if answer.rcode == NXDOMAIN && answer.records.is_empty() {
                 return Ok(Some(Vec::new()));
             }
@@ -196,9 +197,9 @@ impl View {
         Answer::parse(&answer).ok_or_else(|| garbled(what, effect))
     }
 
-    /// Finds out what an unsigned refusal means. Some servers look for the zone before they check the
-    /// key, and do not have the zone. Others refuse an unknown key without saying so: those have the
-    /// zone for an unsigned query.
+    /// Determines whether an unsigned refusal means a missing zone or a bad key. Some servers look up the zone before
+    /// they check the key, and others refuse an unknown key without saying so. If an unsigned query finds the zone, the
+    /// key is at fault.
     fn zone_or_key(&self, host: &dyn Host, zone: &str, error: Error) -> Error {
         let Error::NotFound(text) = error else {
             return error;

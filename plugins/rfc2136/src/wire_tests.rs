@@ -30,7 +30,7 @@ fn names_are_read_as_they_were_written() {
 }
 
 #[test]
-fn pointers_are_followed_backwards_alone() {
+fn compression_pointers_are_followed_only_backwards() {
     let message = b"\x03com\x00\x03www\xc0\x00\xc0\x05";
     assert_eq!(name::decode(message, 5), Some((b"\x03www\x03com\x00".to_vec(), 11)));
     assert_eq!(name::decode(message, 11), Some((b"\x03www\x03com\x00".to_vec(), 13)));
@@ -52,7 +52,7 @@ fn names_that_the_daemon_cannot_write_are_left_out() {
     assert_eq!(records[0].name, "www.example.com");
 }
 
-/// A write that turns the set of these contents into the desired one.
+/// Builds the `Write` for a change, taking its `before` as the existing set.
 fn write(change: &Change) -> Write<'_> {
     let data = |set: &RecordSet| {
         let contents = set.values.iter().map(|value| &value.content);
@@ -79,7 +79,7 @@ fn shown(changes: &[Change]) -> (Vec<String>, Vec<String>) {
     let mut bytes = message(ZONE, &writes).unwrap();
     assert_eq!(bytes[2] >> 3 & 15, 5, "an update");
     let classes = [(1, "IN"), (254, "NONE"), (255, "ANY")];
-    // Reads the sections as answers, one after the other, with all classes replaced by IN.
+    // Parse the prerequisite section and then the update section, record by record.
     let counts =
         [u16::from_be_bytes([bytes[6], bytes[7]]), u16::from_be_bytes([bytes[8], bytes[9]])];
     bytes[6..10].copy_from_slice(&[0; 4]);
@@ -157,7 +157,7 @@ fn a_cname_never_comes_beside_other_records() {
 }
 
 #[test]
-fn nameservers_of_the_zone_itself_are_never_all_gone() {
+fn apex_nameservers_are_never_all_deleted_at_once() {
     let ns = |contents: &[&str]| set(ZONE, "NS", contents);
     let change = update(
         ns(&["ns1.example.com", "ns2.example.com"]),
@@ -186,7 +186,7 @@ fn nameservers_of_the_zone_itself_are_never_all_gone() {
 }
 
 #[test]
-fn what_depends_on_each_other_is_found() {
+fn writes_are_grouped_by_name_and_cname_swaps_are_detected() {
     let alias = || set("www.example.com", "CNAME", &["target.example.net"]);
     let changes = [
         delete(alias()),
@@ -201,7 +201,7 @@ fn what_depends_on_each_other_is_found() {
 }
 
 #[test]
-fn what_does_not_fit_in_a_message_is_not_written() {
+fn oversized_or_out_of_zone_update_builds_no_message() {
     let addresses: Vec<String> =
         (0..5_000).map(|n| format!("10.0.{}.{}", n / 250, n % 250)).collect();
     let addresses: Vec<&str> = addresses.iter().map(String::as_str).collect();
@@ -217,14 +217,14 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn nothing_that_a_server_sends_does_harm(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
+    fn parsing_arbitrary_bytes_does_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..400)) {
         let _ = Answer::parse(&bytes);
         let _ = name::decode(&bytes, 0).map(|(wire, _)| name::text(&wire));
     }
 
-    /// Nearly valid messages, which get further than random ones.
+    /// Parses nearly valid messages, which reach more of the parser than random bytes do.
     #[test]
-    fn a_damaged_answer_does_no_harm(at in 0..80_usize, octet in any::<u8>(), cut in 0..80_usize) {
+    fn parsing_a_damaged_answer_does_not_panic(at in 0..80_usize, octet in any::<u8>(), cut in 0..80_usize) {
         let mut message = query("www.example.com", 1).unwrap();
         message[7] = 2;
         message.extend(b"\xc0\x0c\x00\x0f\x00\x01\x00\x00\x00\x3c\x00\x09\x00\x0a\x04mail\xc0\x10");

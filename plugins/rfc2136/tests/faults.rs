@@ -42,7 +42,7 @@ fn a_write_may_have_been_made(bench: &Bench) {
     }
 }
 
-/// The changes after a lost message are not sent, so none of them can have been made.
+/// Checks that the changes after a message with a lost answer are not sent, and are reported as not tried.
 fn what_follows_a_lost_message_is_not_tried(bench: &Bench) {
     let name = |number: usize| format!("many-{number}.{ZONE}");
     let changes = (0..201).map(|number| create(set(&name(number), "A", &["192.0.2.1"])));
@@ -58,7 +58,7 @@ fn what_follows_a_lost_message_is_not_tried(bench: &Bench) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn on_bind() {
+async fn lost_answers_are_handled_on_bind() {
     let bench = bench::bind().await;
     reads_can_be_made_again(&bench);
     a_write_may_have_been_made(&bench);
@@ -66,7 +66,7 @@ async fn on_bind() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn on_knot() {
+async fn lost_answers_are_handled_on_knot() {
     let bench = bench::knot().await;
     reads_can_be_made_again(&bench);
     a_write_may_have_been_made(&bench);

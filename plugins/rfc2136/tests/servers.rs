@@ -14,7 +14,7 @@ use portolan_vendors::{Trouble, Vendor, When, bench::assert_same};
 
 use crate::bench::{self, Bench, ZONE, shown};
 
-/// One test for each server.
+/// Generates one test for each given function and each server: BIND, PowerDNS and Knot.
 macro_rules! on_each_server {
     ($($story:ident),* $(,)?) => {
         mod bind {
@@ -39,30 +39,30 @@ macro_rules! on_each_server {
 }
 
 on_each_server! {
-    a_record_set_comes_changes_and_goes,
+    record_set_is_created_updated_and_deleted,
     every_type_reads_back_as_it_was_normalized,
-    only_the_set_in_question_is_touched,
-    what_moved_meanwhile_is_stale,
+    change_leaves_other_record_sets_alone,
+    change_of_a_set_modified_by_others_is_stale,
     a_set_that_changes_after_it_was_read_is_never_overwritten,
-    many_changes_leave_in_one_message,
+    many_changes_are_sent_in_one_message,
     a_bad_change_does_not_block_the_others,
     a_large_zone_is_read_and_changed,
-    a_cname_never_clashes,
+    cname_beside_other_records_is_a_conflict,
     a_cname_and_an_address_swap_places,
-    a_wildcard_is_not_taken_for_what_it_answers,
-    what_lies_behind_a_delegation_is_read,
+    wildcard_answer_is_not_read_as_a_record_of_the_name,
+    delegation_and_glue_records_are_read,
     nameservers_of_the_zone_are_replaced,
     the_case_of_host_names_does_not_matter,
-    zones_are_those_that_the_server_has,
-    a_wrong_key_is_told,
-    a_zone_that_is_not_there_is_told,
+    zone_list_has_the_zones_of_the_server,
+    wrong_key_is_reported,
+    missing_zone_is_reported,
 }
 
 fn a(name: &str, contents: &[&str]) -> RecordSet {
     set(&format!("{name}.{ZONE}"), "A", contents)
 }
 
-fn a_record_set_comes_changes_and_goes(bench: Bench) {
+fn record_set_is_created_updated_and_deleted(bench: Bench) {
     let (one, two) = (a("www", &["192.0.2.1"]), a("www", &["192.0.2.1", "192.0.2.2"]));
     let slow = RecordSet { ttl: 7_200, ..two.clone() };
     assert_eq!(bench.apply(vec![create(one.clone())]), [Ok(Outcome::Applied)]);
@@ -117,7 +117,7 @@ fn every_type_reads_back_as_it_was_normalized(bench: Bench) {
     }
 }
 
-fn only_the_set_in_question_is_touched(bench: Bench) {
+fn change_leaves_other_record_sets_alone(bench: Bench) {
     bench.vendor.nsupdate(
         "default",
         "update add www.example.com. 60 AAAA 2001:db8::1\n\
@@ -138,7 +138,7 @@ fn only_the_set_in_question_is_touched(bench: Bench) {
     assert!(types.contains(&"SSHFP".to_owned()) && !types.contains(&"SOA".to_owned()));
 }
 
-fn what_moved_meanwhile_is_stale(bench: Bench) {
+fn change_of_a_set_modified_by_others_is_stale(bench: Bench) {
     let (ours, wanted) = (a("www", &["192.0.2.1"]), a("www", &["192.0.2.2"]));
     bench.apply(vec![create(ours.clone())]);
     bench.vendor.nsupdate("default", "update add www.example.com. 600 A 192.0.2.99");
@@ -158,8 +158,8 @@ fn apply_with_slip(
     bench.apply_on(&host, changes)
 }
 
-/// Between the read of an `apply` and its update, another writer can change the set. Here it does so at
-/// exactly that moment, because a host intercepts the read.
+/// Checks that `apply` does not overwrite a set that another writer changes between its read and its update. The test
+/// host injects the change at exactly that moment.
 fn a_set_that_changes_after_it_was_read_is_never_overwritten(bench: Bench) {
     let (ours, wanted) = (a("www", &["192.0.2.1"]), a("www", &["192.0.2.2"]));
     let other = a("new", &["192.0.2.1"]);
@@ -172,13 +172,13 @@ fn a_set_that_changes_after_it_was_read_is_never_overwritten(bench: Bench) {
     assert_eq!(shown(&bench, "www"), ["600 A 192.0.2.1", "600 A 192.0.2.99"]);
     assert_eq!(shown(&bench, "new"), ["600 A 192.0.2.99"]);
 
-    // Another writer that wrote the same is no conflict.
+    // It is no conflict if the other writer wrote the same records.
     let same = "update add same.example.com. 600 A 192.0.2.1";
     let results = apply_with_slip(&bench, same, vec![create(a("same", &["192.0.2.1"]))]);
     assert_eq!(results, [Ok(Outcome::Already)]);
 }
 
-fn many_changes_leave_in_one_message(bench: Bench) {
+fn many_changes_are_sent_in_one_message(bench: Bench) {
     let serial = || -> u32 {
         let records = bench.vendor.records("default");
         let soa = records.iter().find(|record| record.rtype == "SOA").unwrap();
@@ -226,7 +226,7 @@ fn a_large_zone_is_read_and_changed(bench: Bench) {
     assert!(results.iter().all(|result| *result == Ok(Outcome::Applied)));
 }
 
-fn a_cname_never_clashes(bench: Bench) {
+fn cname_beside_other_records_is_a_conflict(bench: Bench) {
     let alias = |name: &str| set(&format!("{name}.{ZONE}"), "CNAME", &["target.example.net"]);
     bench.vendor.nsupdate(
         "default",
@@ -260,7 +260,8 @@ fn a_cname_and_an_address_swap_places(bench: Bench) {
     assert_eq!(shown(&bench, "www"), ["600 CNAME target.example.net"]);
     assert_eq!(bench.writes(0).len(), 3);
 
-    // With an unmanaged record at the name, the address stays: otherwise nothing would be left.
+    // If another record at the name blocks the CNAME, the address is not deleted, because the name would be left
+    // without one.
     bench.apply(vec![delete(alias.clone()), create(address.clone())]);
     bench.vendor.nsupdate(
         "default",
@@ -271,7 +272,7 @@ fn a_cname_and_an_address_swap_places(bench: Bench) {
     assert!(shown(&bench, "www").contains(&"60 A 192.0.2.1".to_owned()));
 }
 
-fn a_wildcard_is_not_taken_for_what_it_answers(bench: Bench) {
+fn wildcard_answer_is_not_read_as_a_record_of_the_name(bench: Bench) {
     let everyone = a("*", &["192.0.2.1"]);
     bench.apply(vec![create(everyone.clone())]);
     assert_eq!(bench.read(Some("www.example.com")), []);
@@ -283,7 +284,7 @@ fn a_wildcard_is_not_taken_for_what_it_answers(bench: Bench) {
     assert_eq!(bench.apply(vec![delete(ours)]), [Ok(Outcome::Already)]);
 }
 
-fn what_lies_behind_a_delegation_is_read(bench: Bench) {
+fn delegation_and_glue_records_are_read(bench: Bench) {
     let delegation = set("sub.example.com", "NS", &["ns.sub.example.com"]);
     let glue = a("ns.sub", &["192.0.2.1"]);
     let made = bench.apply(vec![create(delegation.clone()), create(glue.clone())]);
@@ -321,7 +322,7 @@ fn the_case_of_host_names_does_not_matter(bench: Bench) {
     assert_eq!(bench.apply(vec![delete(new)]), [Ok(Outcome::Applied)]);
 }
 
-fn zones_are_those_that_the_server_has(bench: Bench) {
+fn zone_list_has_the_zones_of_the_server(bench: Bench) {
     let zones = |bench: &Bench| {
         let page = bench.provider.zones(&bench.host, None).unwrap();
         page.zones.into_iter().map(|zone| zone.name).collect::<Vec<_>>()
@@ -329,12 +330,12 @@ fn zones_are_those_that_the_server_has(bench: Bench) {
     assert_eq!(zones(&bench), [ZONE, "example.org"]);
 }
 
-fn a_wrong_key_is_told(bench: Bench) {
+fn wrong_key_is_reported(bench: Bench) {
     keys_are_told(bench, ["`default-key`", "`nobody`"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_server_says_of_a_key_is_passed_on() {
+async fn tsig_errors_of_the_server_are_passed_on() {
     for bench in [bench::bind().await, bench::knot().await] {
         let unknown = "BADKEY: the server does not know the key `nobody`";
         keys_are_told(bench, ["BADSIG", unknown]);
@@ -361,7 +362,7 @@ fn keys_are_told(bench: Bench, [of_secret, of_name]: [&str; 2]) {
     assert!(text.contains(of_name), "{text}");
 }
 
-fn a_zone_that_is_not_there_is_told(bench: Bench) {
+fn missing_zone_is_reported(bench: Bench) {
     let read = bench.provider.read(&bench.host, "example.net", None, None);
     assert!(matches!(read, Err(Error::NotFound(_))), "{read:?}");
     let change = create(set("www.example.net", "A", &["192.0.2.1"]));
@@ -370,7 +371,7 @@ fn a_zone_that_is_not_there_is_told(bench: Bench) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_policy_refuses_does_not_block_the_others() {
+async fn change_refused_by_the_update_policy_does_not_block_others() {
     let bench = bench::bind().await;
     let mut changes: Vec<_> =
         (0..10).map(|number| create(a(&format!("free-{number}"), &["192.0.2.1"]))).collect();
@@ -425,7 +426,7 @@ async fn a_view_is_a_line() {
 
 /// A view whose key is wrong does not affect the others.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_view_that_fails_fails_alone() {
+async fn failing_view_does_not_affect_other_views() {
     let bench = bench::bind().await;
     let binding = bench.vendor.binding().with_credential("tsig-key-CT", "d3Jvbmc=");
     let bench = bench.with(&binding);
@@ -436,7 +437,7 @@ async fn a_view_that_fails_fails_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_says_what_it_can_do() {
+async fn capabilities_include_lines_only_with_several_views() {
     let caps = Rfc2136::describe();
     assert!(caps.record_types.contains(&"TXT".to_owned()));
     assert_eq!(caps.settle_ms, 0);
@@ -448,7 +449,7 @@ async fn it_says_what_it_can_do() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_that_is_gone_is_told() {
+async fn unreachable_server_gives_a_transient_error() {
     let bench = bench::knot().await;
     let mut binding = bench.vendor.binding();
     let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
@@ -461,7 +462,7 @@ async fn a_server_that_is_gone_is_told() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_bind_checks_itself_is_no_wrong_credential() {
+async fn refusal_by_bind_checks_is_not_an_auth_error() {
     let bench = bench::bind().await;
     let locked = bench.vendor.locked().trim_end_matches(".example.com");
     for name in ["under_score", locked] {

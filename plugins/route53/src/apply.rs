@@ -80,7 +80,7 @@ impl<'a> Apply<'a> {
         concerned(changes, NAMES_READ_SINGLY, &read, |set| set.name.as_str().into())
     }
 
-    /// What to write for these changes. Records the results of those that need no write.
+    /// Plans the writes for these changes, and records the results of the changes that need no write.
     fn plan(&mut self, numbers: &[usize], standing: &[RrSet]) -> Vec<Unit> {
         let changes: Vec<(usize, &Change)> =
             numbers.iter().map(|&number| (number, &self.changes[number])).collect();
@@ -122,7 +122,8 @@ impl<'a> Apply<'a> {
         result
     }
 
-    /// Stops sending requests. A change that was not sent was certainly not made.
+    /// Stops sending requests. Later changes fail with a definite error, because a change that was not sent was
+    /// certainly not made.
     fn stop(&mut self, error: &Error) {
         self.stopped = Some(match error {
             Error::UnknownOutcome(text) => {
@@ -147,7 +148,7 @@ impl<'a> Apply<'a> {
         self.warn(unit.changes.len(), &error);
         let mut refused: Vec<usize> = Vec::new();
         for number in one_by_one(&unit.changes, &self.changes) {
-            // Its successor could not be written: the old answer is better than none.
+            // Keep a set whose replacement could not be written: the old answer is better than none.
             let change = &self.changes[number];
             let successor = refused
                 .iter()
@@ -185,8 +186,8 @@ impl<'a> Apply<'a> {
         }
     }
 
-    /// Records the result of a refused change. Someone else may have made it meanwhile, or it may be out
-    /// of date.
+    /// Records the result of a refused change. It rereads the zone first, because another writer may have made the
+    /// change or made it stale.
     fn judge(&mut self, number: usize, error: Error) {
         let Some(standing) = self.read_again(number) else {
             return;

@@ -1,4 +1,4 @@
-//! The API: signed calls, their replies, and the meaning of its errors.
+//! The client for Route 53's API: signs calls, parses replies and interprets errors.
 
 use portolan_plugin::{
     Endpoint, HmacChain, Host,
@@ -16,10 +16,10 @@ use crate::{
 pub(crate) const HOST: &str = "route53.amazonaws.com";
 const SERVICE: &str = "route53";
 const VERSION: &str = "2013-04-01";
-/// The namespace of request bodies.
+/// The XML namespace of request bodies.
 pub(crate) const NAMESPACE: &str = "https://route53.amazonaws.com/doc/2013-04-01/";
 
-/// The API at one endpoint.
+/// A client for the API at one endpoint.
 pub(crate) struct Client {
     endpoint: Endpoint,
     region: String,
@@ -28,9 +28,9 @@ pub(crate) struct Client {
 /// Why a change failed.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// The service refused one of the changes and made none of the request.
+    /// The service refused one of the changes and applied none of the request.
     Refused(Error),
-    /// Anything else.
+    /// Any other error.
     Other(Error),
 }
 
@@ -49,7 +49,7 @@ impl From<Failure> for Error {
 }
 
 impl Client {
-    /// The API according to the settings.
+    /// Creates a client for the configured endpoint and region.
     pub(crate) fn new(endpoint: Option<String>, region: String) -> Result<Self, Error> {
         if region.is_empty() {
             return Err(Error::Invalid(
@@ -156,7 +156,8 @@ struct Refusal<'a> {
 }
 
 impl<'a> Refusal<'a> {
-    /// A refused batch can have its own element, with a message for each bad change.
+    /// Parses an error reply. A refused batch can come as an `InvalidChangeBatch` element, with a message for each bad
+    /// change.
     fn of(reply: &'a Element) -> Option<Self> {
         let request_id = reply.text_of("RequestId").unwrap_or_default();
         if reply.name == "InvalidChangeBatch" {
@@ -182,11 +183,11 @@ impl<'a> Refusal<'a> {
                 return Failure::Refused(refused(message, text));
             }
             "NoSuchHostedZone" => Error::NotFound(text),
-            // The service answers both with status 400.
+            // These come with status 400 rather than 429, so they are recognised by their code.
             "Throttling" | "ThrottlingException" | "PriorRequestNotComplete" => {
                 response.throttled(text)
             }
-            // The clocks differ by more than five minutes.
+            // The daemon's clock differs from the service's by more than five minutes.
             "SignatureDoesNotMatch" | "RequestExpired" if message.contains("xpired") => {
                 Error::Auth(format!("{text}; check the daemon's clock"))
             }
@@ -208,7 +209,8 @@ impl<'a> Refusal<'a> {
     }
 }
 
-/// A single code covers everything that can be wrong with a change.
+/// Classifies a refused change by its message, because Route 53 uses a single code for everything that can be wrong
+/// with a change.
 fn refused(message: &str, text: String) -> Error {
     let has = |words: &str| message.contains(words);
     if has("already exist") || has("onflict") || has("other RRSets exist") || has("protect") {

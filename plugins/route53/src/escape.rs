@@ -1,5 +1,5 @@
-//! Escaped characters. The service writes an octet as a backslash and three *octal* digits, where RFC
-//! 1035 uses decimal ones.
+//! Converts escaped characters. Route 53 writes an octet as a backslash and three *octal* digits, where RFC 1035 uses
+//! decimal ones.
 
 use portolan_plugin::names::without_dot;
 
@@ -16,12 +16,12 @@ pub(crate) fn name_from_service(name: &str) -> String {
     without_dot(&plain)
 }
 
-/// The quoted strings of a value, with decimal escapes.
+/// Converts the escapes in a value's quoted strings from Route 53's octal form to decimal.
 pub(crate) fn strings_from_service(value: &str) -> String {
     rewrite(value, 8, |octet| format!("\\{octet:03}"))
 }
 
-/// The quoted strings of a value, with octal escapes.
+/// Converts the escapes in a value's quoted strings from decimal to Route 53's octal form.
 pub(crate) fn strings_to_service(value: &str) -> String {
     rewrite(value, 10, |octet| format!("\\{octet:03o}"))
 }
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_lose_the_codes_that_they_do_not_need() {
+    fn unnecessary_escapes_in_names_are_decoded() {
         for (theirs, ours) in [
             (r"\052.example.com.", "*.example.com"),
             ("WWW.example.com.", "www.example.com"),
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn strings_change_their_codes_and_nothing_else() {
+    fn only_numeric_escapes_in_strings_are_converted() {
         for (theirs, ours) in [
             (r#""plain""#, r#""plain""#),
             (r#""\303\251 \"q\" \\""#, r#""\195\169 \"q\" \\""#),

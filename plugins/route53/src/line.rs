@@ -1,4 +1,4 @@
-//! Line codes, and the places that they stand for.
+//! Translates between line codes and Route 53's geolocations.
 //!
 //! The service distinguishes clients by continent, country or state, never by network, so it has no
 //! `CT`, `CU`, `CMCC` or `CNEdu`. `OverSea`, everywhere outside mainland China, is not a single place
@@ -8,10 +8,10 @@ use portolan_plugin::sets::DEFAULT_LINE;
 
 use crate::xml::Element;
 
-/// The country code for all clients that no other place covers.
+/// The country code of the default geolocation, which serves all clients that no other location covers.
 const ANYWHERE: &str = "*";
 
-/// A place, in the terms of the service's elements.
+/// A Route 53 geolocation: a continent, a country, or a subdivision of a country.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Place<'a> {
     pub(crate) continent: Option<&'a str>,
@@ -20,7 +20,7 @@ pub(crate) struct Place<'a> {
 }
 
 impl<'a> Place<'a> {
-    /// The place in an element, whose children have names that begin with `prefix`.
+    /// Reads a geolocation from an XML element whose children's names begin with `prefix`.
     pub(crate) fn of(element: &'a Element, prefix: &str) -> Self {
         let code = |part: &str| element.text_of(&format!("{prefix}{part}Code"));
         Self {
@@ -30,7 +30,7 @@ impl<'a> Place<'a> {
         }
     }
 
-    /// The place of a line, if the code stands for one.
+    /// The geolocation for a line code, if the code stands for one.
     pub(crate) fn of_line(code: &'a str) -> Option<Self> {
         let mut place = Place { continent: None, country: None, subdivision: None };
         let is_code = |code: &str| {
@@ -55,7 +55,7 @@ impl<'a> Place<'a> {
         (is_code(country) && subdivision.is_none_or(is_code)).then_some(place)
     }
 
-    /// The line code of the place, or `None` if it is not a place.
+    /// The line code for this geolocation, or `None` if its fields are not a valid combination.
     pub(crate) fn line(&self) -> Option<String> {
         match (self.continent, self.country, self.subdivision) {
             (None, Some(ANYWHERE), None) => Some(DEFAULT_LINE.to_owned()),
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_and_places_are_each_others_reverse() {
+    fn line_codes_round_trip_through_geolocations() {
         for code in ["default", "continent-AS", "country-CN", "country-US-WA"] {
             let place = Place::of_line(code).unwrap();
             assert_eq!(place.line().as_deref(), Some(code));

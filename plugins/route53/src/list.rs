@@ -8,13 +8,13 @@ use crate::{
 
 /// The most record sets per page of ListResourceRecordSets.
 const SET_PAGE: &str = "300";
-/// The most items per page of the other lists.
+/// The most items per page when listing hosted zones or geolocations.
 pub(crate) const PAGE: &str = "100";
 
-/// The start of a page of record sets.
+/// The position at which a page of record sets starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Start {
-    /// In the service's spelling.
+    /// The domain name at which the page starts, in the service's spelling.
     name: String,
     rtype: Option<String>,
     identifier: Option<String>,
@@ -28,7 +28,7 @@ impl Start {
         query
     }
 
-    /// The start as one string: names and types contain no spaces.
+    /// Encodes the position as one space-separated string for a cursor. Names and types contain no spaces.
     pub(crate) fn text(&self) -> String {
         let rtype = self.rtype.as_deref().unwrap_or_default();
         match &self.identifier {
@@ -50,7 +50,7 @@ impl Route53 {
         let query = [("dnsname", with_dot(zone)), ("maxitems", PAGE.to_owned())];
         let reply =
             self.client.get(host, "hostedzonesbyname", &query, "ListHostedZonesByName", &what)?;
-        // The list continues with the names that follow in order.
+        // Filter by name, because the reply continues with the zones that sort after the requested one.
         let mut zones = self.hosted_zones(&reply, &what)?;
         zones.retain(|(_, name)| name == zone);
         if zones.len() > 1 {

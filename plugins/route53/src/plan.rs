@@ -1,8 +1,8 @@
-//! What to write for the desired changes, and in which portions. Pure.
+//! Plans the writes for changes, and groups them into requests. Pure: no I/O.
 //!
-//! To replace a set, one transaction deletes exactly what was read and creates the desired set. No
-//! moment is without an answer, and if someone else was faster, the service refuses the deletion.
-//! `UPSERT` would silently overwrite their change.
+//! To replace a set, one transaction deletes exactly what was read and creates the desired set. The name is never
+//! without an answer, and if another writer changed the set meanwhile, the service refuses the deletion. `UPSERT` would
+//! silently overwrite that change.
 
 use portolan_plugin::{
     dns::{Change, Error, Outcome, RecordSet},
@@ -35,12 +35,12 @@ impl Unit {
     }
 }
 
-/// What to do for changes.
+/// The plan for a list of changes: immediate results, and the writes to send.
 #[derive(Debug, Default)]
 pub(crate) struct Plan {
     /// The results of changes that need no write, by index.
     pub(crate) settled: Vec<(usize, Result<Outcome, Error>)>,
-    /// What to write for the others.
+    /// The writes for the changes that need them, grouped by name.
     pub(crate) units: Vec<Unit>,
 }
 
@@ -126,8 +126,8 @@ fn writes(group: &[Due], zone: &[RrSet]) -> (Vec<RrSet>, Vec<RrSet>) {
     let wanted: Vec<(&RecordSet, Option<&RrSet>)> =
         group.iter().filter_map(|due| Some((due.change.after.as_ref()?, due.current))).collect();
 
-    // The service has either one simple set or sets by place. Sets by place stay that way, even if
-    // `default` alone remains.
+    // A name and type has either one simple set or geolocation sets. Geolocation sets stay so, even if only `default`
+    // remains.
     let is_geo = |set: &RrSet| matches!(set.routing, Routing::Geo { .. });
     let by_place = staying.iter().any(|set| is_geo(set))
         || wanted
@@ -135,7 +135,7 @@ fn writes(group: &[Due], zone: &[RrSet]) -> (Vec<RrSet>, Vec<RrSet>) {
             .any(|(after, current)| current.is_some_and(is_geo) || after.key.line != DEFAULT_LINE);
     let mut creates = Vec::new();
     if by_place {
-        // The simple set continues to answer all other clients.
+        // Convert the simple set to the default geolocation, so that it keeps serving all other clients.
         for simple in staying.iter().filter(|set| set.routing == Routing::Simple) {
             deletes.push((*simple).clone());
             creates.push(RrSet { routing: Routing::by_place(DEFAULT_LINE), ..(*simple).clone() });
@@ -196,7 +196,7 @@ pub(crate) fn one_by_one(numbers: &[usize], changes: &[Change]) -> Vec<usize> {
     of_kind(false).chain(of_kind(true)).collect()
 }
 
-/// Whether one of the two sets can exist only without the other. (A CNAME stands alone.)
+/// Whether the two changes conflict because they have the same name and only one of them is a CNAME.
 pub(crate) fn exclude_each_other(one: &Change, other: &Change) -> bool {
     one.key.name == other.key.name && (one.key.rtype == "CNAME") != (other.key.rtype == "CNAME")
 }
@@ -243,13 +243,13 @@ mod tests {
     }
 
     #[test]
-    fn a_set_is_replaced_by_what_was_read_and_what_is_wanted() {
+    fn update_deletes_the_set_as_read_and_creates_the_desired_one() {
         let change = update(on("default", &["192.0.2.1"]), on("default", &["192.0.2.2"]));
         assert_eq!(planned(&[change], &[simple("192.0.2.1")]), ["-192.0.2.1", "+192.0.2.2"]);
     }
 
     #[test]
-    fn the_first_place_turns_a_simple_set_into_the_one_for_everyone_else() {
+    fn first_geolocation_turns_a_simple_set_into_the_default_location() {
         let china = on("country-CN", &["192.0.2.9"]);
         assert_eq!(
             planned(&[create(china.clone())], &[simple("192.0.2.1")]),
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_by_place_stays_so_under_its_own_identifier() {
+    fn geolocation_sets_keep_their_routing_and_identifier() {
         let zone =
             [placed("default", "rest", "192.0.2.1"), placed("country-CN", "cn", "192.0.2.9")];
         let change = update(on("default", &["192.0.2.1"]), on("default", &["192.0.2.2"]));

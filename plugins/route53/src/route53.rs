@@ -1,4 +1,4 @@
-//! The provider.
+//! The DNS provider for Amazon Route 53.
 
 use std::sync::LazyLock;
 
@@ -52,7 +52,7 @@ pub struct Route53 {
     pub(crate) hosted_zone_ids: Vec<String>,
 }
 
-/// Made once, and not for each record set.
+/// The provider's capabilities, built once rather than for each record set.
 static CAPS: LazyLock<Caps> = LazyLock::new(Route53::describe);
 
 impl Provider for Route53 {
@@ -60,8 +60,8 @@ impl Provider for Route53 {
 
     fn describe() -> Caps {
         Caps {
-            // No `atomic-zone`: the changes are sent in transactions, but if the service refuses one,
-            // the good changes are made without the bad ones.
+            // The feature `atomic-zone` is omitted. The changes are sent in transactions, but if the service refuses
+            // one, the valid changes are still applied without the invalid ones.
             features: Features::LINES | Features::ATOMIC_RRSET,
             max_values: MAX_VALUES,
             changes_per_call: 1_000,
@@ -211,7 +211,7 @@ impl Provider for Route53 {
 }
 
 impl Route53 {
-    /// Makes a batch of changes: all or none.
+    /// Applies a batch of changes atomically.
     pub(crate) fn change(
         &self,
         host: &dyn Host,
@@ -230,7 +230,7 @@ impl Route53 {
     }
 }
 
-/// The line for a place in the service's list.
+/// The DNS line for an entry in the service's list of geolocations.
 fn line(details: &Element) -> Option<DnsLine> {
     let names = ["ContinentName", "CountryName", "SubdivisionName"];
     let names: Vec<&str> = names.iter().filter_map(|name| details.text_of(name)).collect();

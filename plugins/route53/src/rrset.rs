@@ -26,26 +26,25 @@ pub(crate) const RECORD_TYPES: [&str; 15] = [
 pub(crate) enum Routing {
     /// There is only one set.
     Simple,
-    /// By the client's place, which is a line here.
+    /// Geolocation routing. The client's location corresponds to a line.
     Geo { line: String, id: String },
-    /// By something that is not managed: weights, latency, failover, or a list of networks.
+    /// A routing policy that the plugin does not manage: weighted, latency, failover or IP-based.
     Other,
 }
 
 /// A resource record set of the service, read or to be written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RrSet {
-    /// In the daemon's spelling.
+    /// The set's domain name, in the daemon's spelling.
     pub(crate) name: String,
     pub(crate) rtype: String,
     pub(crate) routing: Routing,
     pub(crate) ttl: u32,
-    /// In the service's spelling: a deletion must repeat the exact values.
+    /// The set's values in the service's spelling, because a deletion must repeat them exactly.
     pub(crate) values: Vec<String>,
-    /// Whether the set consists only of these values. An alias does not, nor does a set with a health
-    /// check.
+    /// Whether the set has plain values only: no alias target, health check or traffic policy.
     pub(crate) is_plain: bool,
-    /// The identifier and the alias target that it was read with.
+    /// The `SetIdentifier` and the alias target of a set that was read from the service.
     pub(crate) id: Option<String>,
     pub(crate) alias: Option<String>,
 }
@@ -67,7 +66,7 @@ impl RrSet {
                 "SetIdentifier" => id = Some(child.text.clone()),
                 "GeoLocation" => place = Place::of(child, "").line(),
                 "AliasTarget" | "HealthCheckId" | "TrafficPolicyInstanceId" => is_plain = false,
-                // Unknown settings could not be written back.
+                // Treat a set with unknown elements as unmanaged, because they could not be written back.
                 _ => is_other = true,
             }
         }
@@ -123,7 +122,8 @@ impl RrSet {
         }
     }
 
-    /// Whether the set is managed.
+    /// Whether the plugin can manage this set: plain values, simple or geolocation routing, and a supported type and
+    /// name.
     pub(crate) fn is_managed(&self) -> bool {
         self.is_plain
             && self.routing != Routing::Other
@@ -140,7 +140,7 @@ impl RrSet {
             && key.set_id.is_empty()
     }
 
-    /// The set in our form, or `None` if it is not managed.
+    /// Converts the set to the SDK's form. `None` if it is not managed.
     pub(crate) fn set(&self) -> Option<RecordSet> {
         if !self.is_managed() {
             return None;
@@ -149,7 +149,7 @@ impl RrSet {
         let values = self.values.iter().map(value).collect();
         let key = RecordKey::new(self.name.clone(), self.rtype.clone(), self.line()?);
         Some(RecordSet {
-            // Keeps the identifier, whoever chose it.
+            // Keep the `SetIdentifier` in `extras`, even if another tool chose it.
             extras: match &self.routing {
                 Routing::Geo { id, .. } => id.clone(),
                 Routing::Simple | Routing::Other => String::new(),
@@ -158,7 +158,8 @@ impl RrSet {
         })
     }
 
-    /// The set as a read shows it. Clients get one that is not managed, too.
+    /// Converts the set for the result of `read`. Unmanaged sets are included as restricted, because clients do get
+    /// answers from them.
     pub(crate) fn shown(&self) -> Option<RecordSet> {
         if self.is_plain && self.routing != Routing::Other
             || !RECORD_TYPES.contains(&self.rtype.as_str())
@@ -181,7 +182,7 @@ impl RrSet {
         Some(set.restricted(Some(Restriction::Alias(reason))))
     }
 
-    /// The number of characters in its values, which counts towards the limit of a request.
+    /// The number of characters in the set's values, which counts towards the limit of a request.
     pub(crate) fn characters(&self) -> usize {
         let lengths = self.values.iter().map(|value| value.chars().count());
         lengths.sum()
@@ -250,7 +251,7 @@ mod tests {
     const VALUE: &str = "<TTL>60</TTL><ResourceRecords><ResourceRecord><Value>192.0.2.1</Value></ResourceRecord></ResourceRecords>";
 
     #[test]
-    fn simple_sets_and_those_of_places_are_sets_on_lines() {
+    fn simple_and_geolocation_sets_map_to_lines() {
         let simple = read(&format!("<Type>A</Type>{VALUE}")).set().unwrap();
         assert_eq!(
             (simple.key.name.as_str(), simple.key.line.as_str()),
@@ -272,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn what_carries_more_than_is_managed_is_left_out() {
+    fn sets_with_unmanaged_features_are_left_out() {
         let id = "<SetIdentifier>x</SetIdentifier>";
         let geo = "<GeoLocation><CountryCode>CN</CountryCode></GeoLocation>";
         for inside in [
@@ -291,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn contents_survive_the_way_there_and_back() {
+    fn record_contents_round_trip() {
         for (rtype, ours, theirs) in [
             ("A", "192.0.2.1", "192.0.2.1"),
             ("CNAME", "a.example.net", "a.example.net."),

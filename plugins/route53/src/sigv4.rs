@@ -10,21 +10,21 @@ use portolan_plugin::{
     signing::{self, Moment, hex, in_order, sha256_hex, sha256_hex_with},
 };
 
-/// The signature's name.
+/// The name of the signature algorithm.
 pub const ALGORITHM: &str = "AWS4-HMAC-SHA256";
-/// The prefix of the secret in the first step.
+/// The prefix that is put before the secret key in the first HMAC step.
 pub const PREFIX: &str = "AWS4";
-/// The end of every scope.
+/// The last component of every credential scope.
 const TERMINATOR: &str = "aws4_request";
 
-/// What a signature is valid for.
+/// The credential scope of a signature: its time, region and service.
 #[derive(Clone, Copy, Debug)]
 pub struct Scope<'a> {
     /// When the request is signed.
     pub moment: Moment,
-    /// Such as `us-east-1`.
+    /// The AWS region, such as `us-east-1`.
     pub region: &'a str,
-    /// Such as `route53`.
+    /// The AWS service, such as `route53`.
     pub service: &'a str,
 }
 
@@ -48,9 +48,9 @@ impl Scope<'_> {
 pub struct Unsigned<'a> {
     method: &'a str,
     path: &'a str,
-    /// Encoded, in the order of the signature.
+    /// The query parameters, URL-encoded and sorted as the signature needs them.
     query: Vec<(String, String)>,
-    /// In the order of the signature.
+    /// The headers to sign, sorted as the signature needs them.
     headers: Vec<(&'a str, String)>,
     body_hash: String,
 }
@@ -86,7 +86,7 @@ impl<'a> Unsigned<'a> {
 
     /// The request in canonical form.
     pub fn canonical_request(&self) -> String {
-        // The signature needs the path encoded once more than it is sent.
+        // The canonical request URL-encodes the path a second time.
         let segments: Vec<String> = self.path.split('/').map(encode).collect();
         let mut headers = String::new();
         for (name, value) in &self.headers {
@@ -157,9 +157,10 @@ mod tests {
         )
     }
 
-    /// `get-vanilla`, `get-vanilla-query-order-key-case` and `post-vanilla` of that suite.
+    /// Checks the vectors `get-vanilla`, `get-vanilla-query-order-key-case` and `post-vanilla` of AWS's test suite for
+    /// Signature Version 4.
     #[test]
-    fn the_published_vectors_come_out() {
+    fn signatures_match_the_published_vectors() {
         assert_eq!(
             signed("GET", &[]),
             published("5fa00fa31553b73ebf1942676e86291e8372ff2a2260956d9b8aae1d763fbf31")

@@ -1,4 +1,4 @@
-//! The parts of XML that the service's replies use: elements, text, and the five named characters.
+//! A minimal XML parser for Route 53's replies: elements, text, and the five predefined entities.
 
 /// The maximum depth of elements. The service's replies are less than ten levels deep.
 const MAX_DEPTH: usize = 20;
@@ -44,7 +44,7 @@ fn skip_remark(rest: &str) -> Option<&str> {
     Some(inside.split_once(end)?.1)
 }
 
-/// Parses the element at the beginning, and returns it with what follows.
+/// Parses the element at the start of the text, and returns it with the remaining text.
 fn element(rest: &str, depth: usize) -> Option<(Element, &str)> {
     let (tag, mut rest) = tag(rest.strip_prefix('<')?)?;
     let (tag, is_empty) = match tag.strip_suffix('/') {
@@ -81,7 +81,7 @@ fn element(rest: &str, depth: usize) -> Option<(Element, &str)> {
     }
 }
 
-/// Everything up to the next `>` that is not in quotation marks, and what follows it.
+/// Splits the text at the next `>` that is not in quotation marks, into the tag's content and the rest.
 fn tag(rest: &str) -> Option<(&str, &str)> {
     let mut quote = None;
     for (at, character) in rest.char_indices() {
@@ -95,7 +95,7 @@ fn tag(rest: &str) -> Option<(&str, &str)> {
     None
 }
 
-/// Appends a text with named characters replaced.
+/// Appends `text` to `into` with its entities and character references decoded.
 fn unescape(text: &str, into: &mut String) -> Option<()> {
     let mut rest = text;
     while let Some((before, after)) = rest.split_once('&') {
@@ -122,7 +122,7 @@ fn unescape(text: &str, into: &mut String) -> Option<()> {
     Some(())
 }
 
-/// Escapes a text so that it can be between two tags.
+/// Escapes a text for use as the content of an XML element.
 pub(crate) fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_or_crooked_is_nothing() {
+    fn truncated_or_malformed_xml_is_refused() {
         let document = "<a><b>x &amp; y</b><c d=\"e\"/></a>";
         assert!(parse(document).is_some());
         for end in 0..document.len() {
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_escaped_comes_back() {
+    fn escaped_text_round_trips() {
         let text = "a<b>&\"'é";
         let document = format!("<a>{}</a>", escape(text));
         assert_eq!(parse(&document).unwrap().text, text);

@@ -1,4 +1,4 @@
-//! The provider against moto: errors and failures.
+//! Tests the provider's error handling against moto, the AWS mock server.
 
 use portolan_plugin::{
     Provider,
@@ -15,7 +15,7 @@ use serde_json::json;
 use crate::bench::{WWW, ZONE, bench};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_bad_change_does_not_keep_the_others_out() {
+async fn one_bad_change_does_not_block_the_others() {
     let bench = bench().await;
     let alias = json!({ "Name": "alias.example.com", "Type": "CNAME", "TTL": 60, "ResourceRecords": ["www.example.com."] });
     bench.vendor.insert(ZONE, alias).await;
@@ -44,7 +44,7 @@ async fn one_bad_change_does_not_keep_the_others_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cname_and_what_takes_its_place_change_together() {
+async fn cname_and_its_replacement_change_in_one_transaction() {
     let bench = bench().await;
     let alias = set(WWW, "CNAME", "default", &["www.example.net"]);
     bench.apply(vec![create(alias.clone())]);
@@ -54,7 +54,7 @@ async fn a_cname_and_what_takes_its_place_change_together() {
     assert_eq!(bench.writes(since).len(), 1);
     assert!(same(&bench.only(WWW), &www(&["192.0.2.1"])));
 
-    // And back: if the successor is refused, the old set stays.
+    // In the other direction, the address set stays if the CNAME that replaces it is refused.
     bench
         .vendor
         .insert(
@@ -73,7 +73,7 @@ async fn a_cname_and_what_takes_its_place_change_together() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn someone_else_who_is_faster_is_not_overwritten() {
+async fn concurrent_change_is_not_overwritten() {
     let bench = bench().await;
     let apply_meddled = |content: &str, changes| {
         let host = bench.before(When::Writes, 0, || {
@@ -90,7 +90,7 @@ async fn someone_else_who_is_faster_is_not_overwritten() {
     assert_eq!(results, [Ok(Outcome::Stale), Ok(Outcome::Applied)]);
     assert!(same(&bench.only(WWW), &www(&["192.0.2.7"])));
 
-    // Another writer that wrote the same is no error.
+    // It is no error if the other writer wrote the same records.
     let change = update(bench.only(WWW), www(&["192.0.2.8"]));
     let results = apply_meddled("192.0.2.8", vec![change]);
     assert_eq!(results, [Ok(Outcome::Already)]);
@@ -148,7 +148,7 @@ async fn a_lost_answer_leaves_the_outcome_of_a_write_unknown() {
         assert!(matches!(apply, Err(Error::Transient(_))), "{trouble:?}: {apply:?}");
     }
 
-    // The changes after it were not sent, so they were certainly not made.
+    // The changes after a request with a lost answer are not sent, so they were certainly not made.
     let wanted = |n: u32| create(address(&format!("m{n}.example.com"), "192.0.2.1"));
     assert!(bench.vendor.trouble(When::Writes, Trouble::Silence));
     let results = bench.apply((0..1_200).map(wanted).collect());
@@ -157,9 +157,9 @@ async fn a_lost_answer_leaves_the_outcome_of_a_write_unknown() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refusal_in_the_service_s_own_words_is_understood() {
+async fn refusals_in_the_real_service_format_are_understood() {
     let bench = bench().await;
-    // The form without `ErrorResponse`, which moto does not use.
+    // This error format has no `ErrorResponse` element. moto never produces it.
     let refusal = "<?xml version=\"1.0\"?><InvalidChangeBatch xmlns=\"https://route53.amazonaws.com/doc/2013-04-01/\"><Messages><Message>Protected by someone: resource record set protection</Message></Messages><RequestId>R</RequestId></InvalidChangeBatch>";
     bench.vendor.front.next(When::Writes, Fault::Refuse(Answer::new(400, "text/xml", refusal)));
     let results = bench.apply(vec![create(www(&["192.0.2.1"]))]);

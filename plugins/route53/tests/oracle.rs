@@ -1,5 +1,5 @@
-//! AWS's own SDK as the oracle for signatures: for generated requests, what it signed and what the
-//! plugin would sign must be the same, octet by octet.
+//! Checks signatures against AWS's own SDK: for generated requests, the SDK and the plugin must sign exactly the same
+//! bytes.
 
 use portolan_plugin::signing::Moment;
 use portolan_route53::sigv4::{PREFIX, Scope, Unsigned};

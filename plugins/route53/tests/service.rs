@@ -1,4 +1,4 @@
-//! The provider against moto: what it reads and writes.
+//! Tests the provider's reads and writes against moto, the AWS mock server.
 
 use portolan_plugin::{
     Provider,
@@ -17,7 +17,7 @@ use serde_json::json;
 use crate::bench::{WWW, ZONE, bench};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_record_set_comes_changes_and_goes() {
+async fn record_set_is_created_updated_and_deleted() {
     let bench = bench().await;
     let first = www(&["192.0.2.1"]);
     let text = set(WWW, "TXT", "default", &["\"stays\""]);
@@ -83,7 +83,7 @@ async fn every_type_reads_back_as_normalize_says() {
     assert_eq!(bench.writes(since).len(), 1);
     for name in ["*.w.example.com", "t.example.com", ZONE] {
         let of_name = standing.iter().filter(|set| set.key.name == name).count();
-        // Besides the zone's own NS set.
+        // The apex also has the zone's own NS set.
         let of_name = of_name + usize::from(name == ZONE);
         assert_eq!(bench.read(Some(name)).len(), of_name, "{name}");
     }
@@ -94,14 +94,13 @@ async fn every_type_reads_back_as_normalize_says() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lines_are_places_and_the_rest_of_the_world_is_default() {
+async fn lines_map_to_geolocations_and_default_covers_the_rest() {
     let bench = bench().await;
     let everyone = www(&["192.0.2.1"]);
     bench.apply(vec![create(everyone.clone())]);
     assert_eq!(bench.vendor.sets_of("www.example.com.").await[0].get("SetIdentifier"), None);
 
-    // The first set by place turns the simple set into the one for all other clients, in the same
-    // transaction.
+    // The first geolocation set turns the simple set into the default location, in the same transaction.
     let china = set(WWW, "A", "country-CN", &["192.0.2.2"]);
     let since = bench.now();
     assert_eq!(bench.apply(vec![create(china.clone())]), [Ok(Outcome::Applied)]);
@@ -132,7 +131,7 @@ async fn lines_are_places_and_the_rest_of_the_world_is_default() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_identifier_that_someone_gave_a_set_stays() {
+async fn existing_set_identifier_is_kept() {
     let bench = bench().await;
     assert!(bench.vendor.insert_with_extras(WWW, "192.0.2.1").await);
     let kept = bench.vendor.extras(WWW).await;
@@ -143,7 +142,7 @@ async fn the_identifier_that_someone_gave_a_set_stays() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_managed_is_shown_as_such_and_not_touched() {
+async fn unmanaged_sets_are_restricted_and_not_changed() {
     let bench = bench().await;
     let geo = |code: &str| json!({ "CountryCode": code });
     let alias = json!({ "HostedZoneId": "Z2", "DNSName": "lb.example.net.", "EvaluateTargetHealth": false });
@@ -177,7 +176,7 @@ async fn what_is_not_managed_is_shown_as_such_and_not_touched() {
     );
     assert_eq!(bench.vendor.sets(ZONE).await, before);
 
-    // A managed place can exist beside an unmanaged one, and another type beside anything.
+    // A managed geolocation set can be created beside an unmanaged one, and a set of another type beside any set.
     let results = bench.apply(vec![
         create(address("g.example.com", "192.0.2.9")),
         create(set("w.example.com", "TXT", "default", &["\"x\""])),
@@ -197,7 +196,7 @@ async fn a_large_zone_is_read_over_all_its_pages() {
             json!({ "Name": format!("n{n}.example.com"), "Type": "A", "TTL": 60, "ResourceRecords": [address] })
         })
         .collect();
-    // The first page ends among the sets of one name, which come before all `n…`.
+    // Make the first page end in the middle of one name's sets, which sort before all `n…`.
     many.extend((0..300).map(|n| {
         let code =
             format!("{}{}", char::from(b'A' + (n / 26) as u8), char::from(b'A' + (n % 26) as u8));
@@ -223,7 +222,7 @@ async fn a_large_zone_is_read_over_all_its_pages() {
     keys.sort();
     keys.dedup();
     assert_eq!(keys.len(), sets.len(), "each once");
-    // The zone is looked up once.
+    // One request looks up the zone, and six read its pages.
     assert_eq!(bench.now(), 1 + 6);
     assert_eq!(bench.read(Some("a.example.com")).len(), 300);
 
@@ -297,7 +296,7 @@ async fn zones_and_lines_are_listed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_two_zones_of_one_name_the_settings_name_one() {
+async fn hosted_zone_ids_chooses_between_zones_of_one_name() {
     let bench = bench().await;
     let ids = bench.vendor.create_zones(&[ZONE], false).await;
     let read = bench.provider.read(&bench.host, ZONE, None, None);
@@ -314,7 +313,7 @@ async fn of_two_zones_of_one_name_the_settings_name_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_concerns_the_whole_call_is_its_error() {
+async fn errors_of_the_account_or_zone_fail_the_whole_call() {
     let bench = bench().await;
     let apply = |host: &TestHost| {
         let changes = vec![create(www(&["192.0.2.1"]))];
@@ -343,7 +342,7 @@ async fn what_concerns_the_whole_call_is_its_error() {
 }
 
 #[test]
-fn what_the_service_cannot_hold_is_refused() {
+fn unsupported_sets_are_refused() {
     let provider: Route53 = settings("{}").unwrap();
     let nobody = TestHost::on_loopback();
     let normalize = |set: RecordSet| {

@@ -1,4 +1,5 @@
-//! What a service stores with a record besides its data, and how it serves the record.
+//! Record attributes, which a service stores besides a record's data, and facts about how the service serves the
+//! record.
 //!
 //! A provider declares its attributes in the manifest, and is exported with `export_provider!(Acme, attributes)`. It adds
 //! them to what it reads with [`Record::with_attributes`] or [`RecordSet::with_attribute`], and writes those that
@@ -15,13 +16,14 @@ pub use crate::bindings::attributed::exports::portolan::dns::provider::{
 use crate::dns::RecordSet;
 use crate::records::Record;
 
-/// Begins each entry. An attribute has the fields content, name, kind and texts. A fact has an empty content.
+/// The separator that begins each entry in `extras`. An attribute entry has the fields content, name, kind and texts. A
+/// fact is an entry with an empty content.
 const ENTRY: char = '\u{1e}';
-/// Ends each field.
+/// The separator that ends each field of an entry in `extras`.
 const FIELD: char = '\u{1f}';
 
 impl AttributeValue {
-    /// Whether a record with this value has the attribute.
+    /// Whether this value counts as set: true, a non-empty text or a non-empty list.
     pub fn is_set(&self) -> bool {
         match self {
             Self::Boolean(is_on) => *is_on,
@@ -30,17 +32,18 @@ impl AttributeValue {
         }
     }
 
-    /// The text; empty for another type.
+    /// The value of a `Text` attribute, or an empty string for any other variant.
     pub fn into_text(self) -> String {
         if let Self::Text(text) = self { text } else { String::new() }
     }
 
-    /// The texts; none for another type.
+    /// The values of a `Texts` attribute, or an empty list for any other variant.
     pub fn into_texts(self) -> Vec<String> {
         if let Self::Texts(texts) = self { texts } else { Vec::new() }
     }
 
-    /// Whether a record with the value `standing` needs no change to have this desired value.
+    /// Whether a record whose attribute is currently `standing` already has this desired value. Lists are compared
+    /// without regard to order.
     pub fn is_met_by(&self, standing: Option<&Self>) -> bool {
         match (self, standing) {
             (Self::Texts(one), Some(Self::Texts(other))) => {
@@ -59,7 +62,8 @@ impl From<Option<String>> for AttributeValue {
 }
 
 impl Record {
-    /// The same record with these attributes, and with its lock as a fact. Its content must not change afterwards.
+    /// Adds these attributes to the record, and its lock as a fact. The record's content must not change afterwards,
+    /// because attributes are keyed by it.
     #[must_use]
     pub fn with_attributes(mut self, attributes: &[(&str, AttributeValue)]) -> Self {
         for (name, value) in attributes.iter().filter(|(_, value)| value.is_set()) {
@@ -78,7 +82,8 @@ impl Record {
 }
 
 impl RecordSet {
-    /// The value of an attribute for one content. In a desired set, none means that it stays as it is.
+    /// The value of an attribute for the record with this content. In a desired set, `None` means that the attribute
+    /// stays unchanged.
     pub fn attribute(&self, content: &str, name: &str) -> Option<AttributeValue> {
         find(&self.extras, content, name)
     }
@@ -88,14 +93,15 @@ impl RecordSet {
         entries(&self.extras).find(|it| !it.0.is_empty() && it.1 == name).map(|it| it.2)
     }
 
-    /// The same set, in which one content has this attribute.
+    /// Sets an attribute on the record with this content.
     #[must_use]
     pub fn with_attribute(mut self, content: &str, name: &str, value: &AttributeValue) -> Self {
         push(&mut self.extras, content, name, value);
         self
     }
 
-    /// The same set that was read, in which all values have this attribute if it is set.
+    /// For a set that was read from the service: gives all of its values this attribute, unless the attribute's value
+    /// is false or empty.
     #[must_use]
     pub fn with_shared_attribute(mut self, name: &str, value: &AttributeValue) -> Self {
         for it in self.values.iter().filter(|_| value.is_set()) {
@@ -104,12 +110,12 @@ impl RecordSet {
         self
     }
 
-    /// Whether this set has the attributes that a desired one names.
+    /// Whether this set already has every attribute value that the desired set specifies.
     pub fn has_attributes_of(&self, wanted: &Self) -> bool {
         are_met(wanted, None, &self.extras)
     }
 
-    /// How the service serves it.
+    /// The facts about how the service serves this set: proxy, effective TTL and restriction.
     pub fn facts(&self) -> Facts {
         let text = |name| find(&self.extras, "", name).map(AttributeValue::into_text);
         Facts {
@@ -121,19 +127,19 @@ impl RecordSet {
         }
     }
 
-    /// The same set, whose clients get addresses of the service.
+    /// Marks the set as proxied: clients get the service's own addresses instead of the set's values.
     #[must_use]
     pub fn behind_proxy(self) -> Self {
         self.with_fact("proxied", String::new())
     }
 
-    /// The same set, which resolvers keep for so many seconds whatever its TTL says.
+    /// Records the TTL that resolvers really get for this set, in seconds, where it differs from the stored TTL.
     #[must_use]
     pub fn with_resolver_ttl(self, seconds: u32) -> Self {
         self.with_fact("ttl", seconds.to_string())
     }
 
-    /// The same set, which the daemon cannot change if there is a restriction.
+    /// Marks the set as one that the daemon cannot change, if `restriction` is given.
     #[must_use]
     pub fn restricted(self, restriction: Option<Restriction>) -> Self {
         match restriction {
@@ -151,14 +157,15 @@ impl RecordSet {
     }
 }
 
-/// Whether `extras` have the attributes of a desired set, or those of one of its contents.
+/// Whether `extras` has the attribute values of a desired set. With `only`, just the attributes of that content are
+/// compared.
 pub(crate) fn are_met(wanted: &RecordSet, only: Option<&str>, extras: &str) -> bool {
     entries(&wanted.extras)
         .filter(|it| !it.0.is_empty() && only.is_none_or(|only| only == it.0))
         .all(|(content, name, value)| value.is_met_by(find(extras, content, name).as_ref()))
 }
 
-/// The plugin's own part of `extras`, and the entries.
+/// Splits `extras` into the plugin's own text and the encoded attribute entries.
 pub(crate) fn split(extras: &str) -> (&str, &str) {
     extras.split_at_checked(extras.find(ENTRY).unwrap_or(extras.len())).unwrap_or_default()
 }
@@ -207,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn values_read_back_for_their_content_alone() {
+    fn attributes_round_trip_and_apply_only_to_their_content() {
         use AttributeValue::{Boolean, Text, Texts};
         for value in [
             Boolean(false),
@@ -224,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_cannot_pose_as_a_fact() {
+    fn attribute_text_cannot_forge_a_fact() {
         let proxied = set().behind_proxy();
         assert!(proxied.facts().proxied);
         assert!(

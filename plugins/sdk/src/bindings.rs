@@ -49,7 +49,8 @@ pub mod records {
     });
 }
 
-/// The world of providers with attributes. It shares the types that version 0.2.0 has, too.
+/// Bindings for version 0.3.0 of the provider interface, which has attributes. They reuse the types that are unchanged
+/// since 0.2.0.
 pub mod attributed {
     wit_bindgen::generate!({
         path: "wit/dns-0.3.0",

@@ -21,12 +21,12 @@ pub fn canonical(rtype: &str, content: &str) -> Result<String, String> {
     common::canonical(rtype, content, &as_written)
 }
 
-/// A canonical content whose host names have the trailing dot that many APIs want.
+/// Adds the trailing dot that many APIs require to the host names in a canonical content.
 pub fn with_dots(rtype: &str, content: &str) -> String {
     common::with_dots(rtype, content)
 }
 
-/// A content whose host name, which a service may return in Unicode, is in A-label form.
+/// Converts the host name in a content to A-label form, because a service may return it in Unicode.
 pub fn with_a_labels(rtype: &str, content: &str) -> String {
     if !matches!(rtype, "CNAME" | "MX" | "NS" | "PTR" | "SRV") {
         return content.to_owned();
@@ -96,7 +96,7 @@ pub fn txt_from_plain(value: &str) -> String {
     txt_content(&quoted.flatten().unwrap_or_else(|| value.as_bytes().to_vec()))
 }
 
-/// A canonical TXT content as plain text, or why that is impossible. The boundaries between its strings
+/// Converts a canonical TXT content to plain text, or says why that is impossible. The boundaries between its strings
 /// are lost.
 pub fn txt_to_plain(content: &str) -> Result<String, String> {
     let text = String::from_utf8(txt_octets(content)?)
@@ -110,8 +110,8 @@ pub fn txt_to_plain(content: &str) -> Result<String, String> {
     Ok(text)
 }
 
-/// A canonical content for a service that has a separate field for the preference of an MX record and
-/// takes TXT values as plain text: the preference and the rest, or why the service cannot hold it.
+/// Converts a canonical content for a service that has a separate field for the MX preference and takes TXT values as
+/// plain text. Returns the preference and the rest, or why the service cannot store the content.
 pub fn to_plain(rtype: &str, content: &str) -> Result<(Option<u16>, String), String> {
     match rtype {
         "MX" => content
@@ -123,7 +123,8 @@ pub fn to_plain(rtype: &str, content: &str) -> Result<(Option<u16>, String), Str
     }
 }
 
-/// The canonical content of a value that such a service returns. A malformed value stays as it is.
+/// The inverse of `to_plain`: the canonical content of a value from a service with a separate MX preference and plain
+/// TXT values. A malformed value stays as it is.
 pub fn from_plain(rtype: &str, preference: Option<impl Display>, value: &str) -> String {
     let written = match (rtype, preference) {
         ("MX", Some(preference)) => format!("{preference} {value}"),
@@ -133,7 +134,7 @@ pub fn from_plain(rtype: &str, preference: Option<impl Display>, value: &str) ->
     canonical(rtype, &with_a_labels(rtype, &written)).unwrap_or(written)
 }
 
-/// How a canonical content reads back from such a service: TXT values lose the boundaries between their
+/// The content that results from writing with `to_plain` and reading back: TXT values lose the boundaries between their
 /// strings.
 pub fn through_plain(rtype: &str, content: &str) -> Result<String, String> {
     let (_, value) = to_plain(rtype, content)?;
@@ -205,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn dots_return_only_to_host_names() {
+    fn with_dots_changes_only_host_names() {
         assert_eq!(with_dots("MX", "10 mail.example.com"), "10 mail.example.com.");
         assert_eq!(with_dots("MX", "0 ."), "0 .");
         assert_eq!(with_dots("A", "192.0.2.1"), "192.0.2.1");
@@ -213,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_txt_values_are_text_of_one_piece() {
+    fn plain_txt_values_join_their_strings() {
         assert_eq!(txt_to_plain("\"a b\" \"c\"").as_deref(), Ok("a bc"));
         assert_eq!(txt_from_plain("a bc"), "\"a bc\"");
         assert_eq!(txt_from_plain("\"in quotes\""), "\"in quotes\"");
@@ -224,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_preference_has_a_field_of_its_own_where_values_are_plain() {
+    fn plain_form_splits_off_the_mx_preference() {
         let host = "mail.example.com";
         let content = format!("10 {host}");
         assert_eq!(to_plain("MX", &content), Ok((Some(10), host.to_owned())));

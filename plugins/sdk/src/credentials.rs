@@ -6,7 +6,7 @@ pub use crate::bindings::portolan::plugin::credentials::{
 use crate::dns;
 
 impl Part {
-    /// The value of the credential of this name.
+    /// A part that the host replaces with the value of the named credential.
     pub fn secret(name: &str, encoding: Encoding) -> Self {
         Self::Secret(Secret { name: name.to_owned(), encoding })
     }
@@ -19,7 +19,8 @@ impl From<&str> for Part {
 }
 
 impl HmacChain {
-    /// HMAC-SHA256 over these messages, one after the other. The credential is the key of the first.
+    /// A chain of HMAC-SHA256 over these messages. The credential is the key of the first step, and each result is the
+    /// key of the next.
     pub fn sha256(credential: &str, steps: Vec<Vec<u8>>) -> Self {
         let step =
             |message| HmacStep { message: vec![Part::Bytes(message)], encoding: Encoding::Raw };
@@ -30,7 +31,7 @@ impl HmacChain {
         }
     }
 
-    /// The same chain, with a text before its key.
+    /// Puts a text before the key of the chain's first step, such as `AWS4`.
     #[must_use]
     pub fn prefixed(mut self, prefix: &str) -> Self {
         self.key.insert(0, prefix.into());

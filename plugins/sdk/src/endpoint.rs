@@ -8,14 +8,14 @@ use crate::dns::Error;
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EndpointSettings {
-    /// `None` for the public API; see [`Endpoint::of`].
+    /// The URL of the API, or `None` for the public API; see [`Endpoint::of`].
     pub endpoint: Option<String>,
 }
 
-/// A scheme, a host and an optional port.
+/// The address of an API: a scheme, a host and an optional port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
-    /// Without a trailing slash: `https://api.example.com`.
+    /// The scheme, host and port, without a trailing slash: `https://api.example.com`.
     pub origin: String,
     /// The `host` header that the daemon sends: `api.example.com`.
     pub authority: String,

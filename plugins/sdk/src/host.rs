@@ -1,4 +1,4 @@
-//! What a plugin can use outside the sandbox.
+//! The host functions through which a plugin reaches anything outside the sandbox.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ pub use log::Level;
 
 /// The host of a plugin: the only way out of the sandbox.
 ///
-/// It is a trait, so that a plugin's logic runs natively in tests, against a host in memory.
+/// `Host` is a trait, so that tests can run a plugin's logic natively against an in-memory host.
 pub trait Host {
     /// Sends one HTTP request and waits for the whole response. Prefer [`crate::http::Request::send`].
     fn send(&self, request: &http::Request) -> Result<http::Response, http::Error>;
@@ -36,7 +36,7 @@ pub trait Host {
         Err(no_md5())
     }
 
-    /// Like [`Host::hmac`], with MD5. It has the same default as [`Host::md5`].
+    /// Like [`Host::hmac`], with MD5. The default is an error, as for [`Host::md5`].
     fn hmac_md5(&self, key: &[Part], steps: &[HmacStep]) -> Result<Vec<u8>, CredentialError> {
         let _ = (key, steps);
         Err(no_md5())
@@ -50,16 +50,16 @@ pub trait Host {
         data: &[u8],
     ) -> Result<Vec<u8>, CredentialError>;
 
-    /// Whether the binding has this credential, or this token that has not expired.
+    /// Whether the binding has a credential, or an unexpired token, of this name.
     fn holds(&self, credential: &str) -> bool;
 
     /// Drops a token that the service no longer accepts.
     fn forget(&self, token: &str);
 
-    /// What an earlier call has put into the cache, if it is still there.
+    /// The value that an earlier call cached under this key, if it is still there.
     fn cached(&self, key: &str) -> Option<String>;
 
-    /// Keeps up to 4 KiB for later calls.
+    /// Caches a value of up to 4 KiB for later calls of this binding, for `ttl_seconds`.
     fn cache(&self, key: &str, value: &str, ttl_seconds: u32);
 
     /// What [`Provider::find_zone`](crate::Provider::find_zone) has returned for the zone of this call, if the host
@@ -68,7 +68,7 @@ pub trait Host {
         None
     }
 
-    /// The time of day.
+    /// The current wall-clock time.
     fn now(&self) -> Clock;
 
     /// Pauses, in whole milliseconds. The call's deadline keeps running.
@@ -91,7 +91,7 @@ pub struct Daemon {
     pub(crate) zone_handle: Option<String>,
 }
 
-/// The methods that are the same in all worlds.
+/// Implements the `Host` methods that are the same in all WIT worlds.
 macro_rules! shared_methods {
     () => {
         fn send(&self, request: &http::Request) -> Result<http::Response, http::Error> {
@@ -175,7 +175,8 @@ impl Host for Daemon {
     }
 }
 
-/// The daemon in a world without DNS messages. With [`Daemon`], a component would import them even if it sends none.
+/// The daemon as the host in a WIT world without DNS messages. With [`Daemon`], a component would import the DNS
+/// functions even if it never calls them.
 pub(crate) struct HttpDaemon;
 
 impl Host for HttpDaemon {

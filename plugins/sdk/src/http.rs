@@ -22,9 +22,9 @@ const EXCERPT: usize = 300;
 /// Whether a request changes anything at the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// It does not. After a failure it can simply be sent again.
+    /// The request changes nothing. After a failure it can simply be sent again.
     Read,
-    /// It does. If the response is lost, nobody knows whether the change was made.
+    /// The request changes something. If the response is lost, it is unknown whether the change was made.
     Write,
 }
 
@@ -38,8 +38,8 @@ impl Effect {
     }
 }
 
-/// A part of a reply that the API always returns for this request, or an error: a missing list is not an
-/// empty one. `what` names the request in the error message.
+/// Unwraps a part of a reply that the API always returns, and fails if it is missing, so that a missing list is not
+/// taken for an empty one. `what` names the request in the error message.
 pub fn present<T>(part: Option<T>, effect: Effect, what: &str) -> Result<T, Error> {
     part.ok_or_else(|| effect.lost(format!("{what}: the reply lacks a required part")))
 }
@@ -108,18 +108,19 @@ impl Request {
         Self::received(host.send(&self.raw), self.effect)
     }
 
-    /// The same for a [`RecordsProvider`](crate::RecordsProvider).
+    /// Like `send`, but with the error type of a [`RecordsProvider`](crate::RecordsProvider).
     pub fn fetch(&self, host: &dyn Host) -> Result<Response, Failure> {
         let raw = host.send(&self.raw).map_err(Failure::NoResponse)?;
         Ok(Response { raw, effect: self.effect })
     }
 
-    /// The same with the host's own error, as a [`SiteResource`](crate::resource::SiteResource) passes it on.
+    /// Like `send`, but returns the host's own error, which a [`SiteResource`](crate::resource::SiteResource) passes
+    /// on.
     pub fn exchange(&self, host: &dyn Host) -> Result<Response, SendError> {
         Ok(Response { raw: host.send(&self.raw)?, effect: self.effect })
     }
 
-    /// Sends a request that the host puts together.
+    /// Sends a request made of parts, into which the host inserts credentials.
     pub fn send_parts(
         host: &dyn Host,
         request: &PartsRequest,
@@ -140,7 +141,7 @@ impl Request {
     }
 }
 
-/// A response.
+/// An HTTP response, together with the effect of its request.
 #[derive(Clone, Debug)]
 pub struct Response {
     raw: RawResponse,
@@ -178,7 +179,7 @@ impl Response {
         })
     }
 
-    /// How long the server asks to wait, if it says so in seconds.
+    /// The `Retry-After` header in milliseconds, if it is given as a number of seconds.
     pub fn retry_after_ms(&self) -> Option<u32> {
         let seconds: u32 = self.header("retry-after")?.trim().parse().ok()?;
         Some(seconds.saturating_mul(1000))
@@ -280,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn encoding_leaves_only_the_unreserved() {
+    fn encoding_keeps_only_unreserved_characters() {
         assert_eq!(encode("a-Z_0.~"), "a-Z_0.~");
         assert_eq!(encode("a b+c*d/e=é%"), "a%20b%2Bc%2Ad%2Fe%3D%C3%A9%25");
     }

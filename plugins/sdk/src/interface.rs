@@ -71,7 +71,8 @@ impl RecordSet {
 }
 
 impl Change {
-    /// The same change, with its desired set, if any, as `normal` says that it will read back.
+    /// Applies `normal` to the change's desired set, if it has one, so that the set has the form in which it will read
+    /// back.
     pub fn normalized(
         self,
         normal: impl FnOnce(RecordSet) -> Result<RecordSet, Error>,
@@ -80,7 +81,7 @@ impl Change {
         Ok(Self { after, ..self })
     }
 
-    /// How messages name its set; see [`show`].
+    /// Describes the change's record set for messages; see [`show`].
     pub fn show(&self) -> String {
         let set = self.after.as_ref().or(self.before.as_ref());
         set.map(show).unwrap_or_default()

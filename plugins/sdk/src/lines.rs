@@ -1,4 +1,4 @@
-//! Line codes.
+//! Translates DNS line codes between Portolan and a service.
 
 use crate::{
     dns::{DnsLine, Error},
@@ -50,8 +50,8 @@ impl Codes {
     }
 }
 
-/// An account's custom lines, or none if the service refuses to list them: an edition or an access key without them
-/// can still use the other lines.
+/// Passes on the result of listing an account's custom lines, but turns a refusal into an empty list. An edition or
+/// access key without custom lines can still use the other lines.
 pub fn custom<T>(listed: Result<Vec<T>, Error>) -> Result<Vec<T>, Error> {
     match listed {
         Err(Error::Auth(_) | Error::Invalid(_) | Error::NotFound(_)) => Ok(Vec::new()),

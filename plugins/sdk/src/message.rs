@@ -1,4 +1,4 @@
-//! DNS messages, and the errors that their failures become, as [`crate::http`] does for requests.
+//! Sends DNS messages and converts their failures to provider errors, as [`crate::http`] does for HTTP requests.
 
 pub use crate::bindings::portolan::plugin::dns_message::{
     Algorithm, Error as MessageError, Refusal, Request, Tsig,
@@ -27,7 +27,8 @@ fn failed(error: MessageError, effect: Effect) -> Error {
         MessageError::Invalid(text) => Error::Invalid(text),
         MessageError::KeyRefused(text) => Error::Auth(text),
         MessageError::NotSent(text) => Error::Transient(text),
-        // An unsigned refusal of a read can mean only that the zone is not available.
+        // Trust an unsigned refusal only for a read, where it can at worst make the zone look unavailable. For a write,
+        // the outcome is unknown.
         MessageError::UnsignedRefusal(refusal) => match (effect, refusal.code) {
             (Effect::Read, NOTAUTH) => Error::NotFound(refusal.message),
             (Effect::Read, REFUSED) => Error::Auth(refusal.message),

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn relative_and_absolute_are_each_others_reverse() {
+    fn relative_and_absolute_names_round_trip() {
         for name in ["example.com", "www.example.com", "*.example.com", "_a._tcp.example.com"] {
             let seen = relative(name, "example.com").unwrap();
             assert_eq!(absolute(seen, "example.com"), name);

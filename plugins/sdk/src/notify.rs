@@ -1,4 +1,4 @@
-//! Notifiers: the trait, its types, and what most of them do with a response.
+//! The trait and types of notifier plugins, and helpers for sending a notification.
 
 use std::marker::PhantomData;
 
@@ -51,10 +51,10 @@ pub trait Notifier: Sized {
     /// Makes the notifier for one call, or says what is wrong with the settings.
     fn new(settings: Self::Settings) -> Result<Self, Failure>;
 
-    /// What the service takes.
+    /// The service's limits, such as its maximum text size and its rate of messages.
     fn describe(&self) -> Service;
 
-    /// Sends a notification, once: the daemon retries.
+    /// Makes one attempt to send a notification. Do not retry here: the daemon does.
     fn deliver(&self, host: &dyn Host, notification: &Notification) -> Result<(), Failure>;
 }
 
@@ -76,7 +76,7 @@ pub fn post_json(host: &dyn Host, url: Vec<Part>, body: &Value) -> Result<Respon
     Ok(Request::send_parts(host, &request, Effect::Write)?)
 }
 
-/// The text, or its beginning and `…`, in at most this many bytes.
+/// Truncates a text to at most `max_bytes` bytes, and ends it with `…` if it was cut.
 ///
 /// ```
 /// assert_eq!(portolan_plugin::notify::shortened("上海不可达", 11), "上海…");
@@ -89,7 +89,8 @@ pub fn shortened(text: &str, max_bytes: usize) -> String {
     format!("{}…", &text[..end])
 }
 
-/// With this, `?` works on what [`crate::http`] returns, and [`Response::error`] gives the failure for a status.
+/// Lets a notifier use `?` on the errors of [`crate::http`], and turn an HTTP status into a failure with
+/// [`Response::error`].
 impl From<dns::Error> for Failure {
     fn from(error: dns::Error) -> Self {
         use dns::Error;
@@ -133,7 +134,7 @@ impl<N: Notifier + 'static> Guest for Exported<N> {
 #[macro_export]
 macro_rules! export_notifier {
     ($notifier:ty) => {
-        // Native builds are for tests, where the names of the exports would not link.
+        // Export only for WebAssembly: native builds are for tests, and there the export names would not link.
         #[cfg(target_arch = "wasm32")]
         const _: () = {
             type Exported = $crate::notify::Exported<$notifier>;

@@ -23,12 +23,12 @@ pub trait Grant {
     /// The URL of the token endpoint.
     fn url(&self) -> String;
 
-    /// The form that is posted to it, percent-encoded.
+    /// The percent-encoded form that is posted to the token endpoint.
     fn form(&self, host: &dyn Host) -> Result<Vec<Part>, Error>;
 }
 
-/// Sends a request with the token. It logs in first if the host has none, and once more if the service no longer
-/// accepts the one that it has.
+/// Sends a request with the access token. Logs in first if the host has no token, and logs in again and retries if the
+/// service answers 401.
 pub fn send(host: &dyn Host, grant: &dyn Grant, request: Request) -> Result<Response, Error> {
     let request = request.header("authorization", format!("Bearer {{{{{TOKEN}}}}}"));
     if host.holds(TOKEN) {
@@ -50,7 +50,7 @@ fn log_in(host: &dyn Host, grant: &dyn Grant) -> Result<(), Error> {
         headers: vec![("content-type".to_owned(), vec![form.into()])],
         body: grant.form(host)?,
     };
-    // A login changes no zone, so its failure leaves no outcome unknown.
+    // Send the login as a read: it changes no zone, so a lost response is no unknown outcome.
     let response = Request::send_parts(host, &request, Effect::Read)?;
     let what = format!("logging in at {url}");
     if response.is_success() {
@@ -66,7 +66,8 @@ fn log_in(host: &dyn Host, grant: &dyn Grant) -> Result<(), Error> {
         error if reply["error"] == "temporarily_unavailable" => {
             Error::Transient(error.text().to_owned())
         }
-        // A wrong credential gets the status 400 (RFC 6749, 5.2), and a missing account is no missing zone.
+        // Report these as authentication errors: a wrong credential gets status 400 (RFC 6749, 5.2), and a 404 here
+        // means a missing account, not a missing zone.
         Error::Invalid(text) | Error::NotFound(text) => Error::Auth(text),
         error => error,
     })
@@ -80,7 +81,7 @@ pub fn jwt(host: &dyn Host, credential: &str, claims: &Value) -> Result<String, 
     Ok(format!("{signed}.{}", base64url(&signature)))
 }
 
-/// Without padding (RFC 7515, 2).
+/// Encodes bytes in base64url without padding (RFC 7515, 2).
 fn base64url(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let mut text = String::new();
@@ -98,8 +99,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn base64url_of_the_rfcs() {
-        // RFC 4648, 10, and RFC 7515, C.
+    fn base64url_matches_the_rfc_examples() {
+        // The test vectors are from RFC 4648, section 10, and RFC 7515, appendix C.
         let texts = ["", "f", "fo", "foo", "foob"].map(|it| base64url(it.as_bytes()));
         assert_eq!(texts, ["", "Zg", "Zm8", "Zm9v", "Zm9vYg"]);
         assert_eq!(base64url(&[3, 236, 255, 224, 193]), "A-z_4ME");

@@ -16,9 +16,9 @@ pub fn start<T: FromStr>(cursor: Option<&str>, first: T) -> Result<T, Error> {
 /// A page to read.
 #[derive(Clone, Copy, Debug)]
 pub struct Page {
-    /// Counted from 1.
+    /// The page's number, counted from 1.
     pub number: usize,
-    /// The number of items on all pages before it.
+    /// The number of items on all earlier pages.
     pub offset: usize,
 }
 
@@ -60,12 +60,13 @@ pub fn all<T: Item>(
     Ok(items)
 }
 
-/// The error for pages of a zone that do not fit together.
+/// The error for a paged list that changed while its pages were read.
 pub fn changed_meanwhile(what: &str) -> Error {
     Error::Transient(format!("{what}: the zone was changed meanwhile"))
 }
 
-/// `order` is a function pointer, because each sort with another closure adds two KB to a component.
+/// Sorts references. `order` is a function pointer rather than a closure, because each distinct closure would add two
+/// KB of sort code to a component.
 pub(crate) fn sort<T>(items: &mut [&T], order: fn(&T, &T) -> Ordering) {
     items.sort_unstable_by(|one, other| order(one, other));
 }
@@ -90,13 +91,13 @@ mod tests {
     }
 
     #[test]
-    fn all_pages_together_are_the_zone() {
+    fn items_of_all_pages_are_collected() {
         assert_eq!(read(&[(3, &["2", "1"]), (3, &["3"])]), Ok(3));
         assert_eq!(read(&[(0, &[])]), Ok(0));
     }
 
     #[test]
-    fn a_zone_that_changes_between_pages_is_not_taken_for_smaller() {
+    fn list_that_changes_between_pages_is_an_error() {
         for pages in [
             // An item was deleted, so another moved to the page that was already read.
             &[(3, &["1", "2"][..]), (2, &[])][..],
@@ -110,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_goes_on_where_its_cursor_says() {
+    fn cursor_sets_the_start_of_a_list() {
         assert_eq!(start(None, 1), Ok(1));
         assert_eq!(start(Some("7"), 1), Ok(7));
         assert!(matches!(start(Some("x"), 1), Err(Error::Invalid(text)) if text.contains("`x`")));

@@ -57,7 +57,7 @@ impl<P: Policy + 'static> Guest for ExportedPolicy<P> {
 #[macro_export]
 macro_rules! export_policy {
     ($policy:ty) => {
-        // Native builds are for tests, where the names of the exports would not link.
+        // Export only for WebAssembly: native builds are for tests, and there the export names would not link.
         #[cfg(target_arch = "wasm32")]
         const _: () = {
             type Exported = $crate::ExportedPolicy<$policy>;

@@ -25,11 +25,11 @@ pub trait Provider: Sized {
     /// The provider's capabilities, whatever its settings.
     fn describe() -> Caps;
 
-    /// Makes the provider for one call, or says what is wrong with the settings. The interface's
-    /// `describe` uses it, too, so it has no host.
+    /// Makes the provider for one call, or says what is wrong with the settings. It gets no host, because the
+    /// interface's `describe`, which must not send requests, also calls it.
     fn new(settings: Self::Settings) -> Result<Self, Error>;
 
-    /// The capabilities with these settings. Implement it if settings take some away.
+    /// The provider's capabilities with these settings. Implement this if some settings remove capabilities.
     fn caps(&self) -> Caps {
         Self::describe()
     }
@@ -66,20 +66,21 @@ pub trait Provider: Sized {
         cursor: Option<&str>,
     ) -> Result<RecordPage, Error>;
 
-    /// How one desired set will read back, as far as that is known without asking the service, or why
-    /// the service cannot hold it.
+    /// Returns a desired set as it will read back after it is written, as far as that is known without asking the
+    /// service. The error says why the service cannot store it.
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
         sets::normalize(zone, wanted, &self.caps())
     }
 
-    /// How each desired set will read back. Keep the default if [`Provider::normal`] is enough.
+    /// Returns each desired set as it will read back after it is written. Keep the default if [`Provider::normal`] is
+    /// enough.
     fn normalize(&self, host: &dyn Host, zone: &str, wanted: Vec<RecordSet>) -> Each<RecordSet> {
         let _ = host;
         let normal = |set| self.normal(zone, set);
         Ok(wanted.into_iter().map(normal).collect())
     }
 
-    /// Makes the changes.
+    /// Applies the changes to the zone, and returns one result per change, in order.
     fn apply(&self, host: &dyn Host, zone: &str, changes: Vec<Change>) -> Each<Outcome>;
 
     /// The state of the jobs that `apply` has returned. Keep the default if no change is ever pending.
@@ -91,8 +92,7 @@ pub trait Provider: Sized {
 
 /// Makes a provider from its settings in JSON.
 pub fn settings<P: Provider>(json: &str) -> Result<P, Error> {
-    // Parsing JSON from each kind of input adds some KB to the component. Replies are parsed from bytes,
-    // so settings are, too.
+    // Parse the settings from bytes, like replies, because each kind of JSON input adds some KB to the component.
     let settings = serde_json::from_slice(json.as_bytes())
         .map_err(|error| Error::Invalid(format!("the binding's settings: {error}")))?;
     P::new(settings)
@@ -166,7 +166,7 @@ macro_rules! export_provider {
         const _: fn(&str) -> Result<$provider, $crate::dns::Error> = $crate::settings;
     };
     ($provider:ty) => {
-        // Native builds are for tests, where the names of the exports would not link.
+        // Export only for WebAssembly: native builds are for tests, and there the export names would not link.
         #[cfg(target_arch = "wasm32")]
         const _: () = {
             type Exported = $crate::Exported<$provider>;

@@ -36,17 +36,17 @@ use crate::{
 pub struct Record {
     /// The service's id for the record.
     pub id: String,
-    /// The set that it belongs to.
+    /// The key of the record set that the record belongs to.
     pub key: RecordKey,
-    /// Seconds.
+    /// The record's TTL, in seconds.
     pub ttl: u32,
     /// The content in canonical form, the weight, and whether the value is served.
     pub value: RecordValue,
     /// Why the record cannot be changed, as the end of a sentence that begins with the record: `is
     /// locked; unlock it in the console`.
     pub locked: Option<String>,
-    /// What else the service stores with the record and the daemon does not manage, on one line; empty
-    /// for nothing.
+    /// Other data that the service stores with the record and the daemon does not manage, on one line. Empty if there
+    /// is none.
     pub extras: String,
 }
 
@@ -58,8 +58,8 @@ impl Item for Record {
 
 /// What a provider can do with the single records of its service.
 pub trait Records: Provider {
-    /// Set it if the service's error codes do not tell a duplicate, a clash with a CNAME or a deleted record from
-    /// other bad input. After a refusal, [`apply`] then reads the name again to find out.
+    /// Set this if the service's error codes do not distinguish a duplicate, a conflict with a CNAME or a deleted
+    /// record from other bad input. After a refusal, [`apply`] then rereads the name to find the cause.
     const VAGUE_REFUSALS: bool = false;
 
     /// All records of the zone or of one name, of any type, or an error if some cannot be read.
@@ -74,8 +74,8 @@ pub trait Records: Provider {
     /// Writes this content and weight, and the set's TTL, to the record `standing`, or adds a record if
     /// there is none.
     ///
-    /// A new record is enabled or disabled as `value.enabled` says. An existing record already is, and
-    /// keeps that state along with everything else that the service stores with it.
+    /// A new record must be enabled or disabled as `value.enabled` says. An existing record is already in that state,
+    /// and must keep it along with everything else that the service stores with it.
     fn write(
         &self,
         host: &dyn Host,
@@ -110,8 +110,8 @@ pub trait Records: Provider {
     }
 }
 
-/// The record sets of the zone or of one name, on one page: such services page by record, in an order
-/// that may split sets.
+/// Reads the record sets of the zone or of one name. The result is a single page, because such services page by record,
+/// which may split a set across pages.
 pub fn read<R: Records>(
     service: &R,
     host: &dyn Host,
@@ -157,8 +157,8 @@ pub fn listed(
     Ok(records)
 }
 
-/// The relative name by which the service can filter the records for [`listed`]. There is none for an
-/// internationalized name: a filter in the wrong form would make its records look deleted.
+/// The relative name to use as the service's filter in [`listed`]. `None` for an internationalized name, because a
+/// filter in the wrong form would make its records look deleted.
 pub fn name_filter<'a>(zone: &str, name: Option<&'a str>) -> Result<Option<&'a str>, Error> {
     let relative = name.map(|name| relative_name(name, zone)).transpose()?;
     Ok(relative.filter(|name| !is_international(name)))
@@ -173,7 +173,7 @@ pub fn sets<T: AsRef<str>>(records: Vec<Record>, types: &[T]) -> Vec<RecordSet> 
     records.chunk_by(|one, other| one.key == other.key).filter_map(set).collect()
 }
 
-/// The records of one key, by id.
+/// The records that have this key, sorted by id.
 pub fn of_key<'a>(records: &'a [Record], key: &RecordKey) -> Vec<&'a Record> {
     let mut found: Vec<&Record> = Vec::new();
     for record in records.iter().filter(|record| record.key == *key) {
@@ -197,14 +197,14 @@ pub fn set(records: &[&Record]) -> Option<RecordSet> {
         attributes.push_str(entries);
     }
     extras.push_str(&attributes);
-    // Some services store the same value twice.
+    // Deduplicate the values, because some services store the same value twice.
     let mut values: Vec<RecordValue> = Vec::with_capacity(records.len());
     for record in records {
         if !values.contains(&record.value) {
             values.push(record.value.clone());
         }
     }
-    // The records of a set can have different TTLs. After a change they all have the same.
+    // The records of a set can have different TTLs, so report the shortest. A change gives them all the same TTL.
     let ttl = records.iter().map(|record| record.ttl).min()?;
     Some(RecordSet {
         handle: ids.join(","),

@@ -39,7 +39,7 @@ pub trait RecordsProvider: Sized {
         cursor: Option<&str>,
     ) -> Result<Page, Failure>;
 
-    /// Why the service cannot store a desired record, if that is so.
+    /// Why the service cannot store a desired record, or `None` if it can.
     fn objection(record: &DnsRecord) -> Option<String> {
         let _ = record;
         None
@@ -109,7 +109,7 @@ fn bound<P: RecordsProvider>() -> Result<P, Failure> {
 #[macro_export]
 macro_rules! export_records {
     ($provider:ty) => {
-        // Native builds are for tests, where the names of the exports would not link.
+        // Export only for WebAssembly: native builds are for tests, and there the export names would not link.
         #[cfg(target_arch = "wasm32")]
         const _: () = {
             type Exported = $crate::ExportedRecords<$provider>;

@@ -39,7 +39,8 @@ pub mod bindings {
     });
 }
 
-/// A site resource, which is read from its settings. `wit/site-0.1.0/resource.wit` defines what each function promises.
+/// A site resource plugin. The implementing type is deserialised from the resource's settings.
+/// `wit/site-0.1.0/resource.wit` defines what each function promises.
 pub trait SiteResource: DeserializeOwned {
     /// Lists all instances, as they are now.
     fn observe(&self, host: &dyn Host) -> Result<Vec<Instance>, Failure>;
@@ -47,12 +48,13 @@ pub trait SiteResource: DeserializeOwned {
     /// Checks what a scenario depends on, and changes nothing.
     fn readiness(&self, host: &dyn Host, scenario: &Scenario) -> Result<Assessment, Failure>;
 
-    /// Makes the target the only active instance. The daemon repeats the call until it observes that.
+    /// Makes the order's target the only active instance. The daemon repeats the call until it observes the target as
+    /// active.
     fn move_to(&self, host: &dyn Host, order: &Order) -> Result<Outcome, Failure>;
 }
 
 impl Instance {
-    /// One that does not answer, and why.
+    /// An instance whose state is unknown, usually because it does not answer. `note` gives the reason.
     pub fn unknown(name: &str, address: Option<&str>, note: String) -> Self {
         let (name, address) = (name.to_owned(), address.map(str::to_owned));
         Self { name, address, site: None, role: Role::Unknown, healthy: false, lag: None, note }
@@ -60,12 +62,13 @@ impl Instance {
 }
 
 impl Finding {
-    /// A finding.
+    /// A finding about `topic`, with its state and the reason for that state.
     pub fn new(topic: &str, state: Proof, reason: impl Into<String>) -> Self {
         Self { topic: topic.to_owned(), state, reason: reason.into() }
     }
 
-    /// One that is proven with the text of `Ok`, or has failed with that of `Err`.
+    /// A finding from the result of a check: proven for `Ok` and failed for `Err`, with the result's text as the
+    /// reason.
     pub fn of(topic: &str, checked: Result<String, String>) -> Self {
         match checked {
             Ok(reason) => Self::new(topic, Proof::Proven, reason),
@@ -98,7 +101,8 @@ pub fn host_of(url: &str) -> &str {
     .unwrap_or_default()
 }
 
-/// Separates a server that does not answer, which is a finding, from a request that must not be sent, which fails the call.
+/// Classifies a send error. If the server did not answer, returns the reason for use in a finding. If the request
+/// itself was not allowed, fails the call.
 ///
 /// # Errors
 /// If the request was denied, or is malformed.
@@ -111,8 +115,8 @@ pub fn silence(error: SendError) -> Result<String, Failure> {
     }
 }
 
-/// With this, `?` works on what [`crate::http`] returns, and [`Response::error`](crate::http::Response::error) gives the
-/// failure for a status.
+/// Lets a site resource use `?` on the errors of [`crate::http`], and turn an HTTP status into a failure with
+/// [`Response::error`](crate::http::Response::error).
 impl From<dns::Error> for Failure {
     fn from(error: dns::Error) -> Self {
         use dns::Error;
@@ -155,7 +159,7 @@ impl<R: SiteResource + 'static> Guest for Exported<R> {
 #[macro_export]
 macro_rules! export_resource {
     ($resource:ty) => {
-        // Native builds are for tests, where the names of the exports would not link.
+        // Export only for WebAssembly: native builds are for tests, and there the export names would not link.
         #[cfg(target_arch = "wasm32")]
         const _: () = {
             type Exported = $crate::resource::Exported<$resource>;

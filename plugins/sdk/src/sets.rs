@@ -16,17 +16,17 @@ pub const DEFAULT_LINE: &str = "default";
 /// The highest TTL of DNS, in seconds (RFC 2181, 8).
 pub const MAX_TTL: u32 = i32::MAX as u32;
 
-/// A desired set with canonical contents and without duplicates, or why a provider with these `caps`
-/// cannot hold it. The TTL stays as it is, because its limits are the provider's own.
+/// Returns a desired set with canonical contents and without duplicates, or why a provider with these `caps` cannot
+/// store it. The TTL is unchanged, because each provider has its own limits.
 pub fn normalize(zone: &str, wanted: RecordSet, caps: &Caps) -> Result<RecordSet, Error> {
     normalize_with(zone, wanted, caps, canonical)
 }
 
-/// A function that spells contents: [`content::canonical`](crate::content::canonical) or the one of
-/// [`content::all`](crate::content::all).
+/// A function that gives a content its canonical spelling: [`content::canonical`](crate::content::canonical) or its
+/// counterpart in [`content::all`](crate::content::all).
 pub type Canonical = fn(&str, &str) -> Result<String, String>;
 
-/// Like [`normalize`], with a function for more types.
+/// Like [`normalize`], with the given function for canonical contents, which can cover more record types.
 pub fn normalize_with(
     zone: &str,
     wanted: RecordSet,
@@ -72,8 +72,8 @@ pub fn normalize_with(
     }
 }
 
-/// A canonical set with each content as it will read back, without duplicates. `read_back` gets a type
-/// and a content; its error says why the service cannot hold the content.
+/// Replaces each content of a canonical set with the form in which it will read back, and removes duplicates.
+/// `read_back` gets a type and a content; its error says why the service cannot store the content.
 pub fn respell(set: RecordSet, read_back: Canonical) -> Result<RecordSet, Error> {
     let mut values: Vec<RecordValue> = Vec::with_capacity(set.values.len());
     for value in &set.values {
@@ -118,14 +118,14 @@ pub fn holds<T: AsRef<str>>(record_types: &[T], rtype: &str) -> bool {
     record_types.iter().any(|known| known.as_ref() == wanted)
 }
 
-/// The current state of a zone, compared with a change.
+/// How the current record set compares with a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// It is already like `after`.
+    /// The set already matches the change's `after`.
     AsWanted,
-    /// It is like `before`: the change can be made.
+    /// The set matches the change's `before`, so the change can be made.
     AsBefore,
-    /// It is like neither: someone else changed it.
+    /// The set matches neither `before` nor `after`: another writer has changed it.
     Moved,
 }
 
@@ -171,12 +171,12 @@ pub fn same(one: &RecordSet, other: &RecordSet) -> bool {
         && one.values.iter().all(|value| other.values.contains(value))
 }
 
-/// The ranks of changes, in the order in which they are made: first what is written, then what is
-/// deleted. A CNAME cannot exist beside other records, so it is deleted right before they are written,
-/// and they right before it is.
+/// The ranks in which changes are applied, lowest first: writes, then deletions. Where a CNAME and other records
+/// replace each other, the old set is deleted right before the new one is written.
 pub const RANKS: RangeInclusive<u8> = 0..=3;
 
-/// The rank of `change` among all `changes`.
+/// The position of `change` in the order of applying `changes`: 0 for a write, 1 and 2 for the deletion and the write
+/// of a CNAME replacement, and 3 for any other deletion.
 pub fn rank(change: &Change, changes: &[Change]) -> u8 {
     let is_cname = |change: &Change| change.key.rtype == "CNAME";
     let gives_way = changes.iter().any(|other| {
@@ -198,7 +198,7 @@ pub fn names_of<'a>(changes: impl IntoIterator<Item = &'a Change>) -> Vec<&'a st
     let mut names: Vec<&str> = Vec::new();
     for change in changes {
         let name = change.key.name.as_str();
-        // Neither a sort nor a set: each would add ten KB to the component.
+        // Insert in order instead of using a sort or a set, either of which would add ten KB to the component.
         if let Err(place) = names.binary_search(&name) {
             names.insert(place, name);
         }
@@ -206,11 +206,11 @@ pub fn names_of<'a>(changes: impl IntoIterator<Item = &'a Change>) -> Vec<&'a st
     names
 }
 
-/// Reads what exists under one name, or in the whole zone.
+/// A callback that reads the items at one name, or in the whole zone for `None`.
 pub type Read<'a, T> = dyn Fn(Option<&str>) -> Result<Vec<T>, Error> + 'a;
 
-/// What exists under the names of the changes, from `read`. Up to `singly` names are read one by one;
-/// for more, the whole zone is read. `name` returns the name of an item.
+/// Reads the existing items at the names of the changes. Up to `singly` names are read one by one; for more, the whole
+/// zone is read. `name` returns the name of an item.
 pub fn concerned<'a, T>(
     changes: impl IntoIterator<Item = &'a Change>,
     singly: usize,

@@ -17,7 +17,8 @@ pub use v4::V4;
 use crate::credentials::{Encoding, Hash, Part};
 use crate::{CredentialError, Host, http::encode};
 
-/// The few pairs of a request, ordered by name and value. A general sort would add more to a component.
+/// Sorts the few pairs of a request by name and value. It uses insertion, because a general sort would add more code to
+/// a component.
 pub fn in_order<K: Ord>(pairs: impl IntoIterator<Item = (K, String)>) -> Vec<(K, String)> {
     let mut ordered = Vec::new();
     for pair in pairs {
@@ -46,8 +47,8 @@ pub fn sha256_hex(data: &[u8]) -> String {
     hex(&Sha256::digest(data))
 }
 
-/// The same for a canonical request that may have a header whose whole value is `{{credential}}`, such as a session
-/// token. The daemon then computes the hash with that value, so the credential needs the use `digest`.
+/// The SHA-256 in hexadecimal of a canonical request that may have a header whose whole value is `{{credential}}`, such
+/// as a session token. The daemon then computes the hash with the real value, so the credential needs the use `digest`.
 ///
 /// # Errors
 /// If the daemon refuses that.
@@ -88,13 +89,13 @@ impl Moment {
     /// The moment this many seconds after the start of 1970.
     pub fn at(seconds: u64) -> Self {
         let (days, second) = (seconds / 86_400, seconds % 86_400);
-        // Years start in March, so that a leap day is the last of its year. 719,468 days lie between 1
-        // March of year 0 and 1970, and 146,097 in each era of 400 years.
+        // Count years from March, so that a leap day is the last day of its year. There are 719,468 days from 1 March
+        // of year 0 to 1970, and 146,097 in each era of 400 years.
         let shifted = days + 719_468;
         let (era, of_era) = (shifted / 146_097, shifted % 146_097);
         let year_of_era = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;
         let of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-        // The five months from March on have 153 days.
+        // From March on, month lengths repeat every five months, or 153 days.
         let month_from_march = (5 * of_year + 2) / 153;
         let day = of_year - (153 * month_from_march + 2) / 5 + 1;
         let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
@@ -108,25 +109,25 @@ impl Moment {
         }
     }
 
-    /// `2023-10-26T10:22:32Z`.
+    /// Formats the moment in the extended form of ISO 8601: `2023-10-26T10:22:32Z`.
     pub fn extended(self) -> String {
         let Self { hour, minute, second, .. } = self;
         format!("{}T{hour:02}:{minute:02}:{second:02}Z", self.date())
     }
 
-    /// `20231026T102232Z`.
+    /// Formats the moment in the basic form of ISO 8601: `20231026T102232Z`.
     pub fn basic(self) -> String {
         let Self { hour, minute, second, .. } = self;
         format!("{}T{hour:02}{minute:02}{second:02}Z", self.basic_date())
     }
 
-    /// `2023-10-26`.
+    /// Formats the date as `2023-10-26`.
     pub fn date(self) -> String {
         let Self { year, month, day, .. } = self;
         format!("{year:04}-{month:02}-{day:02}")
     }
 
-    /// `20231026`.
+    /// Formats the date as `20231026`.
     pub fn basic_date(self) -> String {
         let Self { year, month, day, .. } = self;
         format!("{year:04}{month:02}{day:02}")
@@ -138,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments_know_the_calendar() {
+    fn moments_handle_leap_years() {
         for (seconds, extended) in [
             (0, "1970-01-01T00:00:00Z"),
             (951_782_399, "2000-02-28T23:59:59Z"),

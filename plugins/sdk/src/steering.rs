@@ -41,7 +41,7 @@ pub trait SteeringPolicy: Sized {
     /// Makes the policy for one call, or says what is wrong with the settings. The interface's `validate` uses it, too.
     fn new(settings: Self::Settings) -> Result<Self, Error>;
 
-    /// Proposes the owners of all lines.
+    /// Proposes which sites serve each line of the service.
     fn steer(&self, snapshot: &Snapshot) -> Result<Proposal, Error>;
 }
 
@@ -70,7 +70,7 @@ impl<P: SteeringPolicy + 'static> Guest for ExportedSteering<P> {
 #[macro_export]
 macro_rules! export_steering {
     ($policy:ty) => {
-        // Native builds are for tests, where the names of the exports would not link.
+        // Export only for WebAssembly: native builds are for tests, and there the export names would not link.
         #[cfg(target_arch = "wasm32")]
         const _: () = {
             type Exported = $crate::steering::ExportedSteering<$policy>;

@@ -11,23 +11,25 @@ use std::{
 use serde_json::Value;
 use wasmparser::{ComponentExternalKind, Parser, Payload};
 
-/// The largest component that ships, in bytes.
+/// The size limit for a shipped component, in bytes.
 const MAX_BYTES: usize = 385_000;
-/// The same for providers that handle all record types.
+/// The size limit in bytes for providers that handle all record types.
 const MAX_BYTES_ALL_TYPES: usize = 490_000;
 const ALL_TYPES: [&str; 6] = ["powerdns", "cloudflare", "google", "hetzner", "rfc2136", "route53"];
-/// The same for providers that sign with a variant of Signature Version 4, and have weights and editions.
+/// The size limit in bytes for providers that sign with a variant of Signature Version 4, and have weights and
+/// editions.
 const MAX_BYTES_WEIGHTS: usize = 410_000;
 const WEIGHTS: [&str; 3] = ["alidns", "volcengine", "jdcloud"];
-/// What the code for attributes and facts adds.
+/// The extra bytes allowed for a component that has the code for attributes and facts.
 const BYTES_FOR_ATTRIBUTES: usize = 35_000;
-/// What each code in a manifest's `lines` adds. A component holds its manifest twice, as a section and as data.
+/// The extra bytes allowed for each code in a manifest's `lines`. A component holds its manifest twice, as a section
+/// and as data.
 const BYTES_PER_LINE: usize = 64;
 /// What every plugin may import: the parts of WASI that Rust's standard library uses. The daemon
 /// provides empty implementations.
 const STANDARD_LIBRARY: [&str; 2] = ["wasi:cli/", "wasi:io/"];
 
-/// What all plugins of a kind have in common.
+/// The world, exported interface and allowed imports of one kind of plugin.
 struct Kind {
     world: &'static str,
     interface: &'static str,
@@ -102,7 +104,7 @@ const SHIPPED: &[(&str, &Kind, &[&str])] = &[
     ("shed-load", &STEERING, &[]),
 ];
 
-/// What a component shows from outside.
+/// The size, imports, exports and manifests of a built component.
 struct Component {
     bytes: usize,
     imports: Vec<String>,
@@ -111,7 +113,7 @@ struct Component {
 }
 
 #[test]
-fn every_component_is_small_modest_and_carries_its_manifest() {
+fn every_component_keeps_its_size_and_import_limits_and_has_a_manifest() {
     let directory = build();
     for &(name, kind, hosts) in SHIPPED {
         let file = format!("portolan_{}.wasm", name.replace('-', "_"));
@@ -155,7 +157,7 @@ fn build() -> PathBuf {
     let output = Command::new(env!("CARGO"))
         .args(["build", "--quiet", "--target=wasm32-wasip2", "--profile=plugin"])
         .args(packages)
-        // As in the `Makefile`.
+        // Use the same environment as the `Makefile`, so that both share one build.
         .env("CARGO_BUILD_BUILD_DIR", env!("PORTOLAN_TARGET_DIR"))
         .env("RUSTC_WORKSPACE_WRAPPER", "")
         .output()

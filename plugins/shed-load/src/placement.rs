@@ -1,9 +1,10 @@
-//! Where the clients of each line are, and the two moves that improve on that.
+//! Tracks which sites serve the clients of each line, and improves that by shedding and returning load.
 //!
-//! Each line has a hundred parts. With `spread` they move one by one, and otherwise all together. Starting from the
-//! present owners, parts *return* to the sites of the built-in rule as far as those stay below the margin, and are *shed*
-//! from sites over their limit to the first candidate with room. No move takes a site over its limit. So shedding lowers
-//! the total overload, and a return lowers the number of displaced parts without raising it: the moves come to an end.
+//! Each line's demand is divided into a hundred parts. With `spread` they move one by one, and otherwise all together.
+//! Starting from the current owners, parts *return* to the sites of the built-in rule as long as those stay below the
+//! margin. Parts are *shed* from sites over their limit to the first candidate with room. No move takes a site over its
+//! limit. The process ends, because shedding lowers the total overload, and a return lowers the number of displaced
+//! parts without raising the overload.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -14,29 +15,29 @@ use crate::shed_load::Settings;
 
 const PARTS: u32 = 100;
 
-/// Figures in millionths. With whole numbers, a move and its reversal cancel out exactly.
+/// A load or capacity in millionths. With integers, a move and its reversal cancel out exactly.
 type Units = i128;
 
 fn units(figure: f64) -> Units {
     (figure * 1e6).round() as Units
 }
 
-/// What a site carries, and may carry. Without a capacity it may carry anything.
+/// A site's current load and its limits. A site without a capacity has no limits.
 struct Gauge {
     carried: Units,
     limit: Option<Units>,
     return_limit: Option<Units>,
 }
 
-/// A line, and the parts that each of its candidates has.
+/// A line, and how many hundredths of its demand each candidate site serves.
 pub(crate) struct PlacedLine<'s> {
     pub(crate) line: &'s Line,
-    /// The site that has last shed some of it.
+    /// The site that last shed some of this line's demand.
     pub(crate) shed_by: Option<&'s str>,
-    /// The demand of one part.
+    /// The demand of one part, which is a hundredth of the line's demand.
     part: Units,
     parts: Vec<u32>,
-    /// By the built-in rule.
+    /// How many parts the built-in rule gives each candidate site.
     usual: Vec<u32>,
 }
 
@@ -146,7 +147,7 @@ impl<'s> Placement<'s> {
         })
     }
 
-    /// The smallest move that ends a site's overload. If there is none, the largest move.
+    /// The smallest move that ends a site's overload or, if no single move does, the largest move.
     fn next_shedding(&self, site: &str) -> Option<Move> {
         let excess = Some(self.excess(site)).filter(|it| *it > 0)?;
         let moves = self.lines.iter().enumerate().filter_map(|(line, placed)| {
@@ -157,7 +158,7 @@ impl<'s> Placement<'s> {
             let needed =
                 ((excess + placed.part - 1) / placed.part).min(placed.parts[from].into()) as u32;
             let most = needed.next_multiple_of(self.step);
-            // The site itself is over its limit, so it has no room.
+            // The source site need not be excluded as a target: it is over its limit, so it has no room.
             (0..placed.parts.len()).find_map(|to| {
                 let parts = self.room(placed, to, most, |it| it.limit);
                 (parts > 0).then_some(Move { line, from, to, parts })
@@ -186,7 +187,7 @@ impl<'s> Placement<'s> {
 }
 
 impl<'s> PlacedLine<'s> {
-    /// The line at those of its owners that are candidates, or else where the built-in rule has it.
+    /// Places the line at those of its current owners that are still candidates, or else as the built-in rule says.
     fn new(line: &'s Line, spread: bool) -> Option<Self> {
         let usual = parts_of(line, &line.built_in)?;
         let present = parts_of(line, &line.owners).filter(|it| spread || it.contains(&PARTS));
@@ -209,7 +210,7 @@ impl<'s> PlacedLine<'s> {
         lacking.map(|it| self.site(it))
     }
 
-    /// Its sites, by code.
+    /// The sites that serve the line, with their weights, sorted by site code.
     pub(crate) fn owners(&self) -> Vec<Share> {
         if self.parts == self.usual {
             return self.line.built_in.clone();
@@ -224,7 +225,8 @@ impl<'s> PlacedLine<'s> {
     }
 }
 
-/// The parts of each candidate by these shares. None if they name no candidate.
+/// Divides the line's hundred parts among its candidates in proportion to `shares`. `None` if the shares name no
+/// candidate.
 fn parts_of(line: &Line, shares: &[Share]) -> Option<Vec<u32>> {
     let weight = |site: &str| shares.iter().find(|it| it.site == site).map_or(0, |it| it.weight);
     let weights = Vec::from_iter(line.candidates.iter().map(|it| weight(&it.site)));

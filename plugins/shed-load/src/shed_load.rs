@@ -1,20 +1,20 @@
-//! The policy: its settings, and the words for what it has decided.
+//! The load-shedding policy: its settings, and the reasons and warnings in its proposals.
 
 use portolan_plugin::steering::{Assignment, Error, Proposal, Snapshot, SteeringPolicy};
 use serde::Deserialize;
 
 use crate::placement::{PlacedLine, Placement};
 
-/// The interface allows no more.
+/// The maximum number of warnings in a proposal, as set by the policy interface.
 const MOST_WARNINGS: usize = 16;
 
 /// The settings, as `manifest.json` describes them.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Settings {
-    /// How much of its capacity a site carries at most.
+    /// The most load that a site may carry, in percent of its capacity.
     pub max_percent: u8,
-    /// Clients return only as far as their site stays this much below that limit.
+    /// Clients return to a site only while its load stays this many percentage points below `max_percent`.
     pub margin_percent: u8,
 }
 

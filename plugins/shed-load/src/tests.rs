@@ -1,4 +1,4 @@
-//! Examples, and what holds for generated services.
+//! Example tests and property tests of the load-shedding policy.
 
 use portolan_plugin::steering::{
     Candidate, Claim, Family, Health, Line, Proposal, Share, Site, Snapshot, SteeringPolicy as _,
@@ -15,7 +15,8 @@ fn alone(site: &str) -> Vec<Share> {
     vec![Share { site, weight: 100 }]
 }
 
-/// Each line has its demand, and its candidates as letters. It is at the first of them.
+/// Builds a service's snapshot. Each line is given as its demand and its candidate sites, one letter each, and starts
+/// at its first candidate.
 fn service(spread: bool, capacities: &[u32], lines: &[(u32, &str)]) -> Snapshot {
     let sites = SITES.iter().zip(capacities).map(|(code, capacity)| Site {
         code: (*code).to_owned(),
@@ -49,7 +50,7 @@ fn service(spread: bool, capacities: &[u32], lines: &[(u32, &str)]) -> Snapshot 
     }
 }
 
-/// Has the policy propose, and makes its moves.
+/// Runs the policy, and applies its proposal to the snapshot.
 fn steer(snapshot: &mut Snapshot) -> Proposal {
     let policy = ShedLoad::new(Settings::default()).unwrap();
     let proposal = policy.steer(snapshot).unwrap();
@@ -59,7 +60,7 @@ fn steer(snapshot: &mut Snapshot) -> Proposal {
     proposal
 }
 
-/// The owners after a call, such as `a100 a75+b25`.
+/// Runs the policy, and returns each line's sites and weights as text, such as `a100 a75+b25`.
 fn steered(snapshot: &mut Snapshot) -> String {
     steer(snapshot);
     let text = |line: &Line| {
@@ -101,7 +102,7 @@ fn with_spread_only_the_excess_moves_to_the_candidates_in_their_order() {
 }
 
 #[test]
-fn other_load_counts_a_pinned_line_stays_and_what_cannot_move_is_told() {
+fn other_load_counts_pinned_lines_stay_and_overload_is_warned_of() {
     let mut shop = service(false, &[1_000, 300], &[(100, "ab"), (200, "ab"), (400, "ab")]);
     (shop.sites[0].load, shop.lines[0].pinned) = (Some(350.0), true);
     assert_eq!(steered(&mut shop), "a100 b100 a100");

@@ -40,7 +40,7 @@ struct Reply {
 
 #[derive(Default, Deserialize)]
 struct Parameters {
-    /// In seconds.
+    /// How long to wait before retrying, in seconds.
     retry_after: Option<u32>,
     migrate_to_chat_id: Option<i64>,
 }
@@ -56,7 +56,7 @@ impl Notifier for Telegram {
     fn describe(&self) -> Service {
         Service {
             grouped: true,
-            // At most 18 of the 20 that a bot may send to a group in a minute.
+            // This pace sends at most 18 messages a minute. Telegram allows a bot 20 per group.
             pace: Some(Pace { burst: 3, interval_ms: 4_000, scope: self.settings.chat_id.clone() }),
             max_text_bytes: Some(MAX_TEXT_BYTES),
         }
@@ -67,7 +67,8 @@ impl Notifier for Telegram {
         let mut body = json!({
             "chat_id": self.settings.chat_id,
             "text": text,
-            // Telegram finds mentions, commands and links even in plain text, but not in a preformatted block.
+            // Send the text as a preformatted block, because Telegram turns mentions, commands and URLs into links even
+            // in plain text.
             "entities": [{"type": "pre", "offset": 0, "length": text.encode_utf16().count()}],
             "link_preview_options": {"is_disabled": true},
         });
@@ -76,7 +77,7 @@ impl Notifier for Telegram {
         }
         let url = vec![
             Part::Text(format!("{}/bot", self.endpoint.origin)),
-            // Its colon is sent as it is.
+            // Do not encode the token: its colon must be sent as it is.
             Part::secret("token", Encoding::Raw),
             "/sendMessage".into(),
         ];
@@ -88,7 +89,7 @@ fn outcome(response: &Response) -> Result<(), Failure> {
     let reply: Reply = match response.json("Telegram") {
         Ok(reply) => reply,
         Err(error) if response.is_success() => return Err(error.into()),
-        // The page of a proxy.
+        // An error response that is not JSON probably comes from a proxy.
         Err(_) => return Err(response.error("Telegram", &response.text()).into()),
     };
     if reply.ok && response.is_success() {

@@ -1,4 +1,4 @@
-//! The API: signed calls, and the meaning of its errors.
+//! The client for Volcengine's DNS API: signs calls and interprets errors.
 
 use portolan_plugin::{
     Endpoint, Host,
@@ -14,7 +14,8 @@ use crate::reply::Reply;
 
 const VERSION: &str = "2018-08-01";
 
-/// The service is global, and signs for this region.
+/// The parameters of Volcengine's request signature. The DNS service is global, but requests are signed for the region
+/// `cn-beijing`.
 const SIGNATURE: V4<'static> = V4 {
     algorithm: "HMAC-SHA256",
     prefix: "",
@@ -24,7 +25,7 @@ const SIGNATURE: V4<'static> = V4 {
     service: "dns",
 };
 
-/// The API at one endpoint.
+/// A client for the API at one endpoint.
 pub(crate) struct Client(pub(crate) Endpoint);
 
 #[derive(Deserialize)]
@@ -129,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_counts_whatever_its_status() {
+    fn error_in_the_body_counts_whatever_the_status() {
         let write = |status, code| answered("CreateRecord", status, code);
         let expired = write(400, "InvalidSecretToken");
         assert!(matches!(expired, Error::Auth(text) if text.contains("R-1")));

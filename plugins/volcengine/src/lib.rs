@@ -1,7 +1,7 @@
 //! Portolan plugin for Volcengine TrafficRoute DNS (API `dns`, 2018-08-01).
 //!
-//! The service manages single records, of which the SDK makes record sets. `client` signs the API's requests and
-//! interprets its errors; `reply` has what it returns.
+//! The service manages single records, which the SDK groups into record sets. `client` signs the API's requests and
+//! interprets its errors; `reply` has the response types.
 
 mod client;
 mod reply;

@@ -1,4 +1,4 @@
-//! What the API returns. An empty list may be null.
+//! The response types of Volcengine's DNS API. An empty list may be null.
 
 use portolan_plugin::{
     content::from_plain,
@@ -12,8 +12,8 @@ use serde::Deserialize;
 
 pub(crate) const LINES: Codes = Codes(["default", "telecom", "unicom", "mobile", "edu", "oversea"]);
 
-/// The result of any action. Each fills in its own part. It is one type, because the code to parse a type adds some KB
-/// to the component.
+/// The result of any API action. Each action fills in only its own fields. One type serves all, because each type's
+/// parser adds some KB to the component.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Reply {
@@ -38,14 +38,14 @@ pub(crate) struct Zone {
 }
 
 impl Zone {
-    /// The edition is the highest level of lines that the zone can use.
+    /// Converts a listed zone. Its `edition` is the highest level of lines that the zone can use.
     pub(crate) fn hosted(self) -> HostedZone {
         let (edition, min_ttl) = match self.trade_code.as_deref() {
             Some("ultimate_exclusive_inner") => (5, 1),
             Some("ultimate_inner") => (4, 1),
             Some("enterprise_inner") => (3, 60),
             Some("professional_inner") => (2, 300),
-            // Every edition allows what the free one does.
+            // For other editions, assume the free edition's limits, which are valid in all editions.
             _ => (1, 600),
         };
         HostedZone { name: self.zone_name, id: self.id.to_string(), edition, min_ttl }
@@ -70,7 +70,7 @@ pub(crate) struct ServiceRecord {
 }
 
 impl ServiceRecord {
-    /// The record with the weight that is stored, whether or not it counts.
+    /// Converts the record to the SDK's form, with its stored weight even if load balancing is off.
     pub(crate) fn into_record(self, zone: &str) -> Record {
         Record {
             id: self.id,
@@ -98,7 +98,7 @@ pub(crate) struct ServiceSet {
     #[serde(rename = "Type")]
     rtype: String,
     line: String,
-    /// Whether load balancing is on. Only then do weights count.
+    /// Whether load balancing is on for the set. Weights have an effect only then.
     #[serde(default)]
     pub(crate) weight_enabled: bool,
 }
@@ -115,7 +115,7 @@ impl Item for ServiceSet {
     }
 }
 
-/// One of the service's lines, or one of the account's own.
+/// A built-in DNS line of the service, or a custom line of the account.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Line {

@@ -1,4 +1,4 @@
-//! The provider.
+//! The DNS provider for Volcengine.
 
 use std::sync::LazyLock;
 
@@ -29,15 +29,16 @@ const HOST: &str = "dns.volcengineapi.com";
 const TYPES: [&str; 8] = ["A", "AAAA", "CAA", "CNAME", "MX", "NS", "SRV", "TXT"];
 /// The most records per page of a whole zone.
 const ZONE_PAGE: usize = 500;
-/// The size of all other pages. According to reports, the service refuses 500 with a filter.
+/// The page size for all lists except a whole zone's records. According to reports, the service refuses 500 with a
+/// filter.
 const PAGE: usize = 100;
-/// In seconds; a guess.
+/// The highest TTL, in seconds. This value is a guess.
 const MAX_TTL: u32 = 86_400;
 
 /// An account of Volcengine.
 pub struct Volcengine(Client);
 
-/// Made once, and not for each record set.
+/// The provider's capabilities, built once rather than for each record set.
 static CAPS: LazyLock<Caps> = LazyLock::new(Volcengine::describe);
 
 impl Provider for Volcengine {
@@ -46,7 +47,7 @@ impl Provider for Volcengine {
     fn describe() -> Caps {
         Caps {
             features: Features::LINES | Features::DISABLE | Features::WEIGHTS,
-            // A change takes several requests, and the service allows ten a second.
+            // Keep calls small: a change takes several requests, and the service allows ten a second.
             changes_per_call: 20,
             ..Caps::of(TYPES)
         }
@@ -90,7 +91,8 @@ impl Provider for Volcengine {
 
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
         let mut set = sets::normalize(zone, wanted, &CAPS)?;
-        // A single value has nothing to share its clients with, so a failover to one site needs no load balancing.
+        // Drop the weight of a single value, where it has no effect, so that a failover to one site needs no load
+        // balancing.
         if let [only] = set.values.as_mut_slice() {
             only.weight = None;
         }
@@ -107,7 +109,8 @@ impl Provider for Volcengine {
 }
 
 impl Records for Volcengine {
-    /// The code for a clash with a CNAME is not known.
+    /// Refusals need a reread to be classified, because the service's error code for a conflict with a CNAME is
+    /// unknown.
     const VAGUE_REFUSALS: bool = true;
 
     fn records(
@@ -136,7 +139,7 @@ impl Records for Volcengine {
         })
     }
 
-    /// An update leaves what it does not name: the remark, and a weight that does not count.
+    /// Adds or updates a record. An update keeps the fields that it omits: an unchanged remark, and an unused weight.
     fn write(
         &self,
         host: &dyn Host,
@@ -162,7 +165,7 @@ impl Records for Volcengine {
             .with("Remark", &remark)
             .with("Weight", &value.weight);
         if let Some(record) = standing {
-            // A record loses its weight in `finish`.
+            // Skip an update that would only remove the weight: `finish` does that by turning load balancing off.
             if value.weight.is_none()
                 && remark.is_none()
                 && (&record.value.content, record.ttl) == (content, set.ttl)
@@ -281,7 +284,8 @@ impl Volcengine {
     }
 }
 
-/// The parameters that select the items with a name, if there is one. By default a filter matches parts of names.
+/// The parameters that select the items with exactly this name, if one is given. By default a filter also matches parts
+/// of names.
 fn exactly(field: &'static str, name: Option<&str>) -> Body {
     match name {
         Some(name) => Body::default().with(field, name).with("SearchMode", "exact"),

@@ -18,10 +18,10 @@ const BUSY: i64 = -1;
 const TOO_FREQUENT: i64 = 45_009;
 const TOO_CONCURRENT: i64 = 45_033;
 const UNKNOWN_ROBOT: i64 = 93_000;
-/// WeCom names no time to wait. It counts messages by the minute.
+/// How long to wait after WeCom's rate limit is hit. WeCom gives no wait time, but counts messages per minute.
 const WINDOW_MS: u32 = 60_000;
 
-/// The robot of one group.
+/// The notifier for the robot of one WeCom group.
 struct Wecom {
     endpoint: Endpoint,
     settings: Settings,
@@ -35,7 +35,7 @@ struct Settings {
     endpoint: Option<String>,
 }
 
-/// Errors, too, come with the status 200.
+/// WeCom's reply. Errors also come with HTTP status 200, so `errcode` decides.
 #[derive(Deserialize)]
 struct Reply {
     errcode: i64,
@@ -54,14 +54,14 @@ impl Notifier for Wecom {
     fn describe(&self) -> Service {
         Service {
             grouped: true,
-            // At most 15 of the 20 that a robot may send in a minute.
+            // This pace sends at most 15 messages a minute. WeCom allows a robot 20.
             pace: Some(Pace { burst: 5, interval_ms: 6_000, scope: String::new() }),
             max_text_bytes: Some(MAX_TEXT_BYTES),
         }
     }
 
     fn deliver(&self, host: &dyn Host, notification: &Notification) -> Result<(), Failure> {
-        // `<@userid>` is a mention even in plain text, and has no escape.
+        // Break up `<@`, because `<@userid>` is a mention even in plain text and cannot be escaped.
         let content = notification.text.replace("<@", "< @");
         let mut text = json!({"content": shortened(&content, MAX_TEXT_BYTES as usize)});
         for (field, people) in [

@@ -1,4 +1,4 @@
-//! How a domain says what state it is in.
+//! The trait through which each domain of the daemon reports its troubles and warnings.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -11,29 +11,30 @@ const TIME_LIMIT: Duration = Duration::from_secs(3);
 
 /// A part of the daemon that can be in trouble.
 pub(crate) trait ConditionSource {
-    /// What it is about, in the plural: the subject of the trouble that says that it cannot be read.
+    /// The name of this source, in the plural. If the source cannot be read, this is the subject of the trouble "… are
+    /// not known".
     const SUBJECT: &'static str;
 
-    /// What the status shows of it, besides its troubles.
+    /// The data that the status shows for this source, besides its troubles.
     type View;
 
-    /// Why it cannot be read.
+    /// Why the source cannot be read.
     type Error: Display;
 
-    /// Its conditions, as `member`, which is this one, sees them.
+    /// Reads the source's view, troubles and warnings. `member` is the id of the local member.
     async fn conditions(&self, member: MemberId) -> Result<(Self::View, Conditions), Self::Error>;
 }
 
-/// What is wrong, and what may go wrong.
+/// The troubles and warnings of one or more sources.
 #[derive(Debug, Default)]
 pub(crate) struct Conditions {
     pub(crate) troubles: Vec<Trouble>,
-    /// What is in force, but may not be meant.
+    /// Warnings about settings that are in effect but may be unintended.
     pub(crate) warnings: Vec<Message>,
 }
 
 impl Conditions {
-    /// Reads a source. If it fails or takes too long there is no view, and that is a trouble itself.
+    /// Reads a source. If the read fails or times out, returns no view and one trouble that reports the failure.
     pub(crate) async fn of<S: ConditionSource>(
         source: &S,
         member: MemberId,
@@ -56,7 +57,7 @@ impl Conditions {
         (None, Self::from_iter([unknown]))
     }
 
-    /// Adds the conditions of another source, and passes its view on.
+    /// Merges in the troubles and warnings of another source, and returns that source's view.
     pub(crate) fn add<V>(&mut self, (view, other): (V, Self)) -> V {
         self.troubles.extend(other.troubles);
         self.warnings.extend(other.warnings);

@@ -1,11 +1,11 @@
-//! Why a request about webhooks, or a round of messages to them, failed.
+//! Errors of webhook requests and of sending notifications to webhooks.
 
 use portolan_alerts::{SendError, WebhookError};
 use portolan_consensus::documents::{DocumentError, LostRace};
 use portolan_steering::SteeringError;
 use portolan_types::{ErrorKind, ToMessage};
 
-/// Why a request about webhooks, or a round of messages to them, failed.
+/// Why a webhook request, or a round of sending notifications, failed.
 #[derive(Debug, thiserror::Error, ToMessage)]
 pub enum WebhooksError {
     /// A field of the webhook is wrong.
@@ -15,11 +15,11 @@ pub enum WebhooksError {
     #[error("no webhook is called {value}; `portolan webhook list` shows them", value = .0.escape_debug())]
     #[message("status-no-webhook-called-get-api", name)]
     NotFound(String),
-    /// The cluster key does not open the webhook with this name.
+    /// The named webhook cannot be decrypted with this group's cluster key.
     #[error("the webhook {0} was not sealed with this group's key; give it again")]
     #[message("status-webhook-not-sealed-group-key", name)]
     OtherKey(String),
-    /// This member cannot seal or open webhooks yet.
+    /// This member has no cluster key yet, so it cannot encrypt or decrypt webhooks.
     #[error(
         "this member has not been given the cluster key yet, which seals credentials; ask another member, or try \
          again when it has joined"

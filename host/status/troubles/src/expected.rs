@@ -1,4 +1,4 @@
-//! The outages that are no trouble, because their site is evacuated.
+//! Suppresses troubles for outages that are expected because their site is evacuated.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ pub(crate) fn evacuated_members(sites: &SitesStatus) -> BTreeSet<MemberId> {
     }
 }
 
-/// Removes the outages of these members. Faults of their disks, certificates and plugins stay.
+/// Removes the outage troubles of the given members. Troubles with their disks, certificates and plugins stay.
 pub(crate) fn silence_members(troubles: &mut Vec<Trouble>, members: &BTreeSet<MemberId>) {
     use TroubleKind::{MemberBehind, MemberNotReady, MemberSilent};
     troubles.retain(|it| {
@@ -27,8 +27,8 @@ pub(crate) fn silence_members(troubles: &mut Vec<Trouble>, members: &BTreeSet<Me
     });
 }
 
-/// Removes the outages of the evacuated members, and returns those members. Without a quorum there are none: the
-/// group needs them back.
+/// Removes the outage troubles of the evacuated members, and returns those members. Without a quorum it removes
+/// nothing, because the group needs them back.
 pub(crate) fn silence_group(
     troubles: &mut Vec<Trouble>,
     sites: &SitesStatus,
@@ -42,7 +42,8 @@ pub(crate) fn silence_group(
     members
 }
 
-/// Removes the notices of the drained nodes at the evacuated site. The site has one notice, and its return resumes them.
+/// Removes the "drained" notices of nodes at the evacuated site. The site has its own notice, and the nodes resume when
+/// the site returns.
 pub(crate) fn silence_nodes(
     troubles: &mut Vec<Trouble>,
     sites: &SitesStatus,

@@ -1,15 +1,15 @@
-//! The number of troubles by kind, and the members whose outage is none, for Prometheus.
+//! Prometheus gauges for the number of troubles of each kind, and for members whose outage is expected.
 
 use portolan_types::{MemberId, Trouble, TroubleKind};
 use prometheus::{IntGaugeVec, Opts, Registry};
 
 use crate::status::Status;
 
-/// `portolan_trouble`, with a series for each kind from the start.
+/// The gauge `portolan_trouble`. Every trouble kind has a series from the start, even at zero.
 pub(crate) struct TroubleGauges(IntGaugeVec);
 
 impl TroubleGauges {
-    /// Registers the family.
+    /// Registers the metric family `portolan_trouble`.
     pub(crate) fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let help = "Troubles by kind. A member counts its own, and the leader counts all.";
         let gauges = IntGaugeVec::new(Opts::new("portolan_trouble", help), &["kind"])?;
@@ -28,7 +28,7 @@ impl TroubleGauges {
     }
 }
 
-/// What lets alert rules tell that a target which is down is a member at an evacuated site.
+/// Gauges that let alert rules recognise that an unreachable scrape target is a member at an evacuated site.
 pub(crate) struct MemberGauges {
     info: IntGaugeVec,
     evacuated: IntGaugeVec,
@@ -49,7 +49,7 @@ impl MemberGauges {
         })
     }
 
-    /// `status` is given while this member leads.
+    /// Updates the gauges. `status` is `Some` only while this member is the leader.
     pub(crate) fn set(&self, own: MemberId, status: Option<&Status>) {
         self.info.with_label_values(&[own.to_string()]).set(1);
         self.evacuated.reset();

@@ -1,4 +1,4 @@
-//! The status of the whole system: what is in trouble, and who is told.
+//! The status of the whole system: collects troubles and reports them through the API, metrics and webhooks.
 //!
 //! Each domain reports its conditions through one trait (`conditions`, implemented in `domains`). The
 //! [`StatusMonitor`] collects them for `GET /api/v1/status`, the metrics and the webhooks, so all three agree.

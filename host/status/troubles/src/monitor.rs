@@ -35,16 +35,18 @@ use crate::{expected, site_alarms};
 
 /// How often a member looks for troubles.
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);
-/// The leader asks every node when it looks, so with many nodes it looks less often, down to this interval.
+/// The longest interval between checks for troubles. Each check by the leader queries every node, so the interval grows
+/// with the number of nodes.
 const LONGEST_WATCH_INTERVAL: Duration = Duration::from_secs(15);
-/// How many nodes it asks in an average second, between these two intervals.
+/// The average rate at which the leader queries nodes for troubles. It sets the watch interval, within that interval's
+/// bounds.
 const NODES_PER_SECOND: usize = 200;
 /// How often the leader checks whether a webhook has a message due.
 const NOTIFY_INTERVAL: Duration = Duration::from_secs(2);
-/// The name under which the status lists the work for webhooks. Alert rules may match on it, so it stays.
+/// The name of the webhook worker in the status. Do not change it: alert rules may match on it.
 const WORKER: &str = "steering/webhooks";
 
-/// The question to the leader for the lag of a cluster's replicas.
+/// The topic of the peer request that asks the leader for the lag of a cluster's replicas.
 const LAGS: &str = "shards/lags";
 
 /// The parts of the daemon that can be in trouble.
@@ -52,15 +54,15 @@ pub struct Domains {
     /// This daemon's member of the Raft group.
     pub member: Member,
     pub plugins: Arc<PluginTrust>,
-    /// Its automatic backups.
+    /// This member's automatic backups.
     pub backups: Arc<Backups>,
-    /// The lines of clients, if it answers DNS queries.
+    /// The mapping from client addresses to lines, if this member answers DNS queries.
     pub lines: Option<LinesView>,
     /// DNS steering.
     pub steering: Arc<Steering>,
     /// Sharded clusters.
     pub shards: Arc<Shards>,
-    /// Whole sites.
+    /// Evacuations, risks and resources of whole sites.
     pub sites: Arc<Sites>,
     /// This member's data directory.
     pub data: PathBuf,
@@ -68,8 +70,8 @@ pub struct Domains {
     pub api_certificate: ApiCertificate,
 }
 
-/// The status of the whole system. Any member has it, also without a leader: it asks the other members for their
-/// reports, and waits only briefly for each.
+/// Provides the status of the whole system. It works on any member, even without a leader: it asks the other members
+/// for their reports and waits only briefly for each.
 pub struct StatusMonitor {
     domains: Domains,
     gauges: TroubleGauges,
@@ -77,7 +79,8 @@ pub struct StatusMonitor {
     notifier: Notifier,
     recorder: Recorder,
     onsets: Mutex<Onsets>,
-    /// The troubles that have lasted. None until this member leads and has read all domains.
+    /// The troubles that have persisted long enough to be sent to webhooks. `None` until this member leads and has read
+    /// all domains.
     lasting: Mutex<Option<Arc<[Trouble]>>>,
 }
 
@@ -123,7 +126,7 @@ impl StatusMonitor {
         status
     }
 
-    /// Gives each trouble its start. Returns the present time.
+    /// Sets the start time of each trouble. Returns the current time in milliseconds.
     async fn date(&self, troubles: &mut [Trouble]) -> u64 {
         let (timeline, now_ms) = (Timeline::of(&self.domains.member).await.ok(), now_ms());
         let recorded = |it: &Trouble| timeline.as_ref()?.since_ms(it.kind, &it.subject);
@@ -131,7 +134,8 @@ impl StatusMonitor {
         now_ms
     }
 
-    /// Since when nobody observes, as far as this member knows; none while a leader does.
+    /// Since when no leader has been recording the timeline, as far as this member knows. `None` while a leader records
+    /// it.
     pub fn unobserved_ms(&self) -> Option<u64> {
         self.recorder.unobserved_ms(&self.domains.member)
     }
@@ -150,7 +154,7 @@ impl StatusMonitor {
         }
     }
 
-    /// The Raft group alone.
+    /// The status of the Raft group, without the other domains.
     pub async fn group(&self) -> GroupStatus {
         let (own, reports) = tokio::join!(Report::own(&self.domains), self.reports());
         GroupStatus::new(&own, &reports)
@@ -161,8 +165,8 @@ impl StatusMonitor {
         report::ask_others(&self.domains.member).await
     }
 
-    /// Until `stop`, gives other members its report, updates the gauges and, while this member leads, writes the
-    /// timeline and notifies webhooks.
+    /// Runs until `stop`: answers other members' requests for this member's report and updates the gauges. While this
+    /// member leads, it also writes the timeline and notifies webhooks.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let member = &self.domains.member;
         let monitor = Arc::downgrade(&self);
@@ -194,7 +198,7 @@ impl StatusMonitor {
                 interval = watch_interval(status.node_count());
                 self.gauges.set(&status.troubles);
                 self.member_gauges.set(id, Some(&status));
-                // A part that could not be read may still be in trouble.
+                // Update only from a complete status: a domain that could not be read may still be in trouble.
                 if status.is_complete() {
                     *self.lasting.lock() = Some(onsets::lasting(&status.troubles, now_ms()).into());
                 }
@@ -207,8 +211,8 @@ impl StatusMonitor {
         }
     }
 
-    /// What a follower counts. One that is evacuated and cut off cannot know whether the others have a quorum, so it
-    /// leaves the report of its outage to them.
+    /// The troubles that a follower counts in its gauges. An evacuated follower omits its own outage: when cut off, it
+    /// cannot know whether the others have a quorum, so they report the outage.
     async fn own_troubles(&self) -> Vec<Trouble> {
         let mut troubles = group::own(&Report::own(&self.domains).await);
         if let (Some(sites), _) =
@@ -220,12 +224,12 @@ impl StatusMonitor {
         troubles
     }
 
-    /// What webhooks may have to hear of.
+    /// Collects the troubles and incidents that may have to be sent to webhooks.
     async fn findings(&self) -> Result<Findings, SteeringError> {
         let lasting = self.lasting.lock().clone();
         let confirmed = self.domains.steering.troubles().await?;
         let sites = site_alarms::read(&self.domains.sites).await;
-        // Last, so that each of those troubles which belongs to an incident is known to.
+        // Read the incidents last, so that they cover every trouble read above that belongs to one.
         let bulletin = self.recorder.bulletin().await;
         Ok(Findings { confirmed, sites, lasting, bulletin })
     }
@@ -251,7 +255,8 @@ impl StatusMonitor {
     }
 }
 
-/// The leader's pause after it has asked so many nodes. Their number is unknown if that took too long.
+/// How long the leader waits between checks for troubles, given the number of nodes. `nodes` is `None` if querying them
+/// timed out.
 fn watch_interval(nodes: Option<usize>) -> Duration {
     let seconds = nodes.map_or(u64::MAX, |nodes| (nodes / NODES_PER_SECOND) as u64);
     Duration::from_secs(seconds).clamp(WATCH_INTERVAL, LONGEST_WATCH_INTERVAL)

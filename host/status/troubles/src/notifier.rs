@@ -1,4 +1,4 @@
-//! Reports to webhooks what is wrong, and what is right again. `agenda` decides what one of them is to be told.
+//! Sends firing and resolved alarms to webhooks. `agenda` decides which messages each webhook gets.
 
 mod agenda;
 
@@ -25,13 +25,13 @@ pub(crate) struct Notifier {
     pub(crate) webhooks: Webhooks,
     options: AlarmOptions,
     notifications: IntCounterVec,
-    /// The webhooks whose last round has not ended.
+    /// The names of the webhooks whose previous round of sending is still running.
     busy: Mutex<BTreeSet<String>>,
-    /// When each heartbeat was last due.
+    /// When the heartbeat of each webhook was last due.
     beats: Mutex<BTreeMap<String, Instant>>,
 }
 
-/// A webhook in a round. It is free for the next one when this is dropped.
+/// Marks a webhook as busy during one round of sending. Dropping it frees the webhook for the next round.
 struct Turn<'a>(&'a Notifier, Webhook);
 
 impl Drop for Turn<'_> {
@@ -59,8 +59,8 @@ impl Notifier {
         })
     }
 
-    /// Returns a round, which sends the messages that are due. It leaves out the webhooks that are still in an earlier
-    /// round, so a slow one holds up no other. The `findings` are not read without a webhook.
+    /// Returns a future that sends the messages that are due. It skips webhooks that are still busy with an earlier
+    /// round, so a slow webhook delays no other. `findings` is awaited only if a webhook exists.
     pub(crate) async fn round(
         &self,
         findings: impl Future<Output = Result<Findings, SteeringError>>,
@@ -113,7 +113,7 @@ impl Notifier {
         noted
     }
 
-    /// Calls a heartbeat that is due, once a quorum has confirmed this leader.
+    /// Sends the webhook's heartbeat if it is due, after a quorum has confirmed that this member still leads.
     async fn beat(&self, webhook: &Webhook) -> Result<(), WebhooksError> {
         let Some(interval) = webhook.heartbeat() else {
             return Ok(());
@@ -123,13 +123,13 @@ impl Notifier {
             return Ok(());
         }
         self.webhooks.member.confirm_leadership().await.map_err(DocumentError::Store)?;
-        // Rounds are late by up to their own interval, which must not add up.
+        // Schedule from the due time rather than from now, so that the delays of late rounds do not accumulate.
         let due = last.map(|it| it + interval).filter(|it| now < *it + interval);
         self.beats.lock().insert(webhook.name().to_owned(), due.unwrap_or(now));
         self.deliver(webhook, &Digest::alone(self.webhooks.test_message(webhook))).await.1
     }
 
-    /// Also returns whether the outcome could be stored.
+    /// Sends a digest to a webhook. Returns the delivery outcome, and whether that outcome could be stored.
     async fn deliver(
         &self,
         webhook: &Webhook,
@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn webhooks_are_told_of_an_alarm_and_of_its_end() {
+    async fn webhooks_receive_firing_and_resolved_messages() {
         let data = tempfile::tempdir().unwrap();
         let member = testing::start_ready(data.path()).await;
         let webhooks =
@@ -173,7 +173,7 @@ mod tests {
         let notifier = Notifier::new(webhooks, options, &Registry::new()).unwrap();
         let webhooks = &notifier.webhooks;
         let hook = Stub::new([Answer::ok("ok")]).await;
-        // How many messages have said "firing", and how many "resolved".
+        // Runs one round, and returns the total numbers of "firing" and "resolved" messages received.
         let notify = async |confirmed: &[Trouble], lasting: Option<Vec<Trouble>>| {
             let (confirmed, lasting) = (confirmed.to_vec(), lasting.map(Into::into));
             let findings = Findings { confirmed, lasting, ..Findings::default() };
@@ -195,7 +195,7 @@ mod tests {
         assert_eq!(fired["subject"], "shop at sh");
         assert_eq!(notify(&[], None).await, [1, 1]);
 
-        // The troubles of other domains stay as they are while they are unknown.
+        // While `lasting` is `None`, the alarms of domains other than steering neither fire nor resolve.
         let disk = Trouble::new(TroubleKind::Disk, 2, "member 2 cannot write".into()).since(5);
         let all = json!({"url": hook.url(), "allow_private": true});
         webhooks.put("all", all, None).await.unwrap();
@@ -204,7 +204,7 @@ mod tests {
         assert_eq!(notify(&down, Some(vec![])).await, [4, 2]);
         webhooks.delete("all", None).await.unwrap();
 
-        // The JSON of an answer can be sent back, and the secret stays.
+        // A webhook's JSON view can be sent back as an update, and the stored secret is kept.
         webhooks.put("ops", json!(view), Some(revision)).await.unwrap();
         webhooks.test("ops").await.unwrap();
         assert!(hook.asked().last().unwrap().line.contains("/token"));

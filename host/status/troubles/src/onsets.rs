@@ -1,4 +1,4 @@
-//! When troubles began, and which have lasted: webhooks and the timeline leave out those that end by themselves.
+//! Tracks when troubles began and which have persisted. Webhooks and the timeline omit short-lived troubles.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +10,12 @@ use crate::domains::sites;
 /// How long a trouble must last before it is reported: a member that restarts and a node that loads its
 /// data recover by themselves.
 pub(crate) const LASTS_MS: u64 = 15_000;
-/// A trouble that this member has not looked for in this time may have ended and begun again.
+/// How long a trouble's start time is remembered after it was last seen. After a longer gap, the trouble may have ended
+/// and begun again.
 const REMEMBERED_MS: u64 = 30_000;
 
-/// Whether steering or `site_alarms` confirms troubles of this kind, so that webhooks need not wait for them.
+/// Whether steering or `site_alarms` already confirms troubles of this kind, so that webhooks get them without the
+/// usual delay.
 pub(crate) fn is_confirmed(kind: &str) -> bool {
     TROUBLES.iter().any(|it| it.name() == kind) || is_of_sites(kind)
 }
@@ -27,7 +29,8 @@ pub(crate) fn is_of_sites(kind: &str) -> bool {
 pub(crate) struct Onsets(BTreeMap<(TroubleKind, String), (u64, u64)>);
 
 impl Onsets {
-    /// Gives each trouble the earliest start that is known: its own, the `recorded` one, or when it was first seen here.
+    /// Sets each trouble's start to the earliest known time: the trouble's own, the `recorded` one, or when this member
+    /// first saw it.
     pub(crate) fn date(
         &mut self,
         troubles: &mut [Trouble],
@@ -44,7 +47,7 @@ impl Onsets {
         }
     }
 
-    /// Forgets those that were not seen at this time, which was a look at everything.
+    /// Forgets the troubles last seen before `now_ms`. Call it only after reading all domains at that time.
     pub(crate) fn forget_before(&mut self, now_ms: u64) {
         self.0.retain(|_, (_, last_ms)| *last_ms >= now_ms);
     }
@@ -78,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lasts_is_reported_once_for_each_subject() {
+    fn lasting_troubles_are_merged_by_kind_and_subject() {
         let mut onsets = Onsets::default();
         let mut step = |troubles: &[Trouble], now_ms| {
             let mut troubles = troubles.to_vec();
@@ -98,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_goes_on_with_the_recorded_start() {
+    fn new_leader_keeps_the_recorded_start_time() {
         let mut troubles = [disk("it is full")];
         Onsets::default().date(&mut troubles, |_| Some(5), 60_000);
         assert_eq!(lasting(&troubles, 60_000), [disk("it is full").since(5)]);

@@ -1,13 +1,15 @@
-//! The leader writes the timeline. Twice a second it tells a [`Ledger`] what has changed, and stores what follows.
+//! Records the timeline on the leader. Twice a second it passes the observed changes to a [`Ledger`] and stores the
+//! resulting writes.
 //!
-//! It stands beside the controllers, which never wait for it. Each part looks at one source:
+//! The recorder runs independently of the controllers, which never wait for it. Each submodule watches one source:
 //!
-//! * `members`, `resources`, `shards`, `sites`: what fails, and since when.
-//! * `services`: which clients get a dead answer, until the name servers give a new one and the old one has expired.
-//!   `moves`: the lines that have moved. `inheritance`: who had them before this leader.
-//! * `effects`: what users feel of an incident.
+//! * `members`, `resources`, `shards`, `sites`: which of these are failing, and since when.
+//! * `services`: how long clients get the address of a dead server, which is until the name servers give a new answer
+//!   and the old one has expired. `moves`: the lines that moved to another site. `inheritance`: which sites served the
+//!   lines before this leader.
+//! * `effects`: an incident's impact on users.
 //! * `journals`: the events, plans and audit entries that other domains have stored.
-//! * `presence`: until when a leader has observed. `bulletin`: what the notifier needs to know of incidents.
+//! * `presence`: the last time at which a leader was recording. `bulletin`: the summary of incidents for the notifier.
 
 mod bulletin;
 mod effects;
@@ -44,17 +46,20 @@ use self::shards::Shards;
 use self::sites::Sites;
 use crate::monitor::Domains;
 
-/// The pause between two steps. After a long one it is longer, so that a failover keeps most of the processor.
+/// The shortest pause between two recording steps. A slow step is followed by a longer pause, to leave most of the CPU
+/// to failovers.
 const INTERVAL: Duration = Duration::from_millis(500);
 const REST_FACTOR: u32 = 3;
-/// A leader that no majority has answered for this long observes nothing that it could record. Milliseconds.
+/// The leader stops recording when no majority has answered it for this many milliseconds.
 const QUORUM_MS: u64 = 3_000;
-/// The voters' checks bridge a change of the leader that takes no longer than this. Milliseconds.
+/// A leader change of up to this many milliseconds leaves no gap in the timeline, because the voters' health checks
+/// cover it.
 const BRIDGED_MS: u64 = 5_000;
-/// How long the notifier waits for a step.
+/// How long the notifier waits for the recorder's next step.
 const STEP_WITHIN: Duration = Duration::from_secs(10);
 
-/// The kinds whose start and end the parts find themselves, sooner than the status does, and those that plans tell of.
+/// Trouble kinds that are not copied from the status: the recorder detects their start and end sooner itself, or
+/// records them from plans.
 const OWN_KINDS: [TroubleKind; 8] = [
     TroubleKind::ResourceDown,
     TroubleKind::SiteDown,
@@ -69,11 +74,12 @@ const OWN_KINDS: [TroubleKind; 8] = [
 pub(crate) struct Recorder {
     presence: Presence,
     inheritance: Inheritance,
-    /// With the time at which its step began.
+    /// The latest bulletin, and the time at which the recording step that made it began.
     bulletin: watch::Sender<(Instant, Arc<Bulletin>)>,
 }
 
-/// What the leader remembers from step to step. It is dropped when a write fails, and made anew from the store.
+/// The state that the leader keeps between recording steps. After a failed write it is dropped and rebuilt from the
+/// store.
 struct Recording {
     ledger: Ledger,
     members: Members,
@@ -96,22 +102,25 @@ impl Recorder {
         }
     }
 
-    /// Since when nobody observes, as far as this member knows; none while a leader does.
+    /// Since when no leader has been recording the timeline, as far as this member knows. `None` while a leader records
+    /// it.
     pub(crate) fn unobserved_ms(&self, member: &Member) -> Option<u64> {
         let last = self.presence.last(member);
-        // After a restart, only the leader's first step stores the gap.
+        // After a restart, keep reporting the gap until the leader's first step has stored it.
         let observes = last.leader.is_some() && leads_with_quorum(member);
         (now_ms().saturating_sub(last.until_ms) > BRIDGED_MS && !observes).then_some(last.until_ms)
     }
 
-    /// The incidents, as of a step that begins after this call.
+    /// Returns the incidents as of a recording step that begins after this call, or the latest ones if that wait times
+    /// out.
     pub(crate) async fn bulletin(&self) -> Arc<Bulletin> {
         let (asked, mut steps) = (Instant::now(), self.bulletin.subscribe());
         let _ = timeout(STEP_WITHIN, steps.wait_for(|(began, _)| *began >= asked)).await;
         Arc::clone(&self.bulletin.borrow().1)
     }
 
-    /// Records whenever this member leads, until `stop`. `lasting` gives the troubles that have lasted, if they are known.
+    /// Records the timeline whenever this member leads, until `stop`. `lasting` returns the troubles that have
+    /// persisted, if they are known.
     pub(crate) async fn run(
         &self,
         domains: &Domains,
@@ -164,14 +173,15 @@ impl Recorder {
                 recording = None;
             }
             if recording.is_none() {
-                // The troubles are reported by themselves then.
+                // Nothing is being recorded. Publish an empty bulletin, so that webhooks get each trouble separately.
                 self.bulletin.send_replace((began, Arc::default()));
             }
             sleep(INTERVAL.max(took * REST_FACTOR)).await;
         }
     }
 
-    /// Begins a step, with the recording of the last one if that still holds.
+    /// Begins a recording step. Reuses the previous step's state if it is still valid, and otherwise reloads it from
+    /// the store.
     async fn advance(
         &self,
         domains: &Domains,
@@ -183,7 +193,7 @@ impl Recorder {
             Some(mut current) => {
                 let before_ms = current.ledger.now_ms();
                 current.ledger.advance(state, clock_ms);
-                // The clock has jumped ahead, or this process has stood still.
+                // A gap means that the clock jumped ahead or this process was suspended.
                 let has_gap = clock_ms > before_ms + SHORT_GAP_MS;
                 if has_gap {
                     current.ledger.add_gap(before_ms);
@@ -213,7 +223,8 @@ impl Recorder {
         if !is_bridged && ledger.written_ms() > 0 {
             ledger.add_gap(until_ms);
         }
-        // What no leader has seen well since then may have failed then.
+        // After a short gap without a leader, failures found now are dated to the start of the gap, when they may have
+        // begun.
         let blind_ms =
             if ledger.now_ms() - until_ms <= SHORT_GAP_MS { until_ms } else { ledger.now_ms() };
         let mut services = Services::default();
@@ -241,7 +252,8 @@ impl Recording {
     async fn look(&mut self, domains: &Domains, lasting: Option<Arc<[Trouble]>>) {
         let (ledger, snapshot) = (&mut self.ledger, domains.steering.store.snapshot());
         let passing_ms = self.sites.look(ledger, &domains.steering, &snapshot);
-        // After the state was read, so that the failure behind each event in it is known.
+        // Look at the shards after reading the store's state, so that the failure behind each stored event is already
+        // known.
         let mut stalls = self.shards.look(ledger, domains);
         stalls.extend(self.resources.look(ledger, &domains.member).await);
         self.members.look(ledger, domains).await;
@@ -292,7 +304,7 @@ impl Recording {
     }
 }
 
-/// Returns whether there was anything to store.
+/// Commits the ledger's pending writes. Returns whether there were any.
 async fn store(ledger: &mut Ledger, member: &Member) -> Result<bool, Error> {
     let (before, mut guard) = (ledger.revision(), None);
     for txn in ledger.take_writes() {

@@ -1,4 +1,4 @@
-//! What each member reports about itself, and how members ask one another for it.
+//! The status report of each member, and the request with which members fetch each other's reports.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,42 +21,42 @@ const MEMBER_WITHIN: Duration = Duration::from_secs(2);
 /// A member's report on itself.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Report {
-    /// Why it cannot serve; none where it can.
+    /// Why the member cannot serve. `None` if it is ready.
     pub(crate) not_ready: Option<Message>,
     /// Set if the group has removed this member; says where the group is.
     pub(crate) removed: Option<Message>,
-    /// Set if the group has two histories; says which directory to recover from.
+    /// Set if the members' Raft logs have diverged. The message says which data directory to recover from.
     pub(crate) divergence: Option<Message>,
     pub(crate) group: GroupView,
     /// The daemon's version; empty if that version does not report it.
     #[serde(default)]
     pub(crate) version: String,
     pub(crate) commit: Option<String>,
-    /// The feature level that it has.
+    /// The feature level that the member supports.
     #[serde(default)]
     pub(crate) features: u32,
     /// The group's feature level, as far as this member knows.
     #[serde(default)]
     pub(crate) group_features: u32,
-    /// When its certificate expires; none without one. Milliseconds since 1970.
+    /// When the member's certificate expires, in milliseconds since 1970. `None` if it has no certificate.
     pub(crate) certificate_until_ms: Option<u64>,
-    /// Its heartbeat interval and the bounds of its election timeout, in milliseconds.
+    /// The member's heartbeat interval and the bounds of its election timeout, in milliseconds.
     pub(crate) timing: Option<(u64, (u64, u64))>,
-    /// Its plugins.
+    /// The member's plugins.
     #[serde(default)]
     pub plugins: Vec<PluginFact>,
-    /// The leader's workers that run on it.
+    /// The leader's workers that run on this member.
     #[serde(default)]
     pub(crate) workers: Vec<WorkerView>,
-    /// The troubles that it has found on its own machine.
+    /// The troubles that the member has found on its own machine.
     #[serde(default)]
     pub(crate) troubles: Vec<Trouble>,
-    /// What is in force there, but may not be meant.
+    /// Warnings about the member's settings that are in effect but may be unintended.
     #[serde(default)]
     pub(crate) warnings: Vec<Message>,
-    /// When it made its newest automatic backup, in milliseconds since 1970.
+    /// When the member made its newest automatic backup, in milliseconds since 1970.
     pub(crate) backup_ms: Option<u64>,
-    /// How full its store is.
+    /// How full the member's store is.
     pub(crate) room: Option<Quota>,
 }
 

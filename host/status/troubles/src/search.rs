@@ -1,7 +1,8 @@
-//! One search across all domains, within the rights of a client. It reads the store, and asks no provider or node.
+//! Searches all domains at once, limited to what the client may read. The search reads only the store, and contacts no
+//! provider or node.
 //!
-//! - `results` has what is found, and `searcher` runs the search and covers the small domains.
-//! - `dns` searches zones, record sets, services and sites; `keys` the names of the users' keys.
+//! - `results` defines the result types, and `searcher` runs the search and covers the small domains.
+//! - `dns` searches zones, record sets, services and sites, and `keys` searches the names of the users' keys.
 
 mod dns;
 mod keys;

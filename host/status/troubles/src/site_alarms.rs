@@ -1,4 +1,5 @@
-//! When webhooks hear of whole sites. It goes by stored times, because an evacuation often changes the leader.
+//! Decides when the troubles of whole sites are sent to webhooks. It uses stored times, because an evacuation often
+//! changes the leader.
 
 use std::time::Duration;
 
@@ -10,23 +11,23 @@ use tokio::time::timeout;
 use crate::domains::sites::{evacuated, moving, troubles};
 use crate::onsets::LASTS_MS;
 
-/// A plan is reported for at least this long. A quick one would otherwise fall between two rounds of the notifier.
+/// A plan is reported for at least this long, so that a quick plan cannot fall between two rounds of the notifier.
 const SHORTEST_PLAN_MS: u64 = 10_000;
-/// The alarms of other domains wait no longer for those of sites.
+/// The time limit for reading the alarms of sites, so that they do not delay the alarms of other domains.
 const READ_WITHIN: Duration = Duration::from_secs(1);
 
 pub(crate) struct SiteAlarm {
     pub(crate) trouble: Trouble,
-    /// The last revision at which the trouble held. A webhook that was added later does not hear of it.
+    /// The last revision at which the trouble existed. It is not sent to webhooks that were added later.
     pub(crate) until: Revision,
-    /// All risks of the site that the trouble is about; none if it has more than the status lists.
+    /// All risks of the trouble's site. `None` if the site has more risks than the status lists.
     pub(crate) risks: Option<Vec<Risk>>,
 }
 
-/// The troubles and notices that webhooks should know of now; none if they cannot be read.
+/// The troubles and notices of sites that are due for webhooks. `None` if they cannot be read.
 pub(crate) async fn read(sites: &Sites) -> Option<Vec<SiteAlarm>> {
     let reading = async {
-        // In this order, a plan that ends in between is in one of the two.
+        // Read the status before the plans, so that a plan that ends in between appears in at least one of them.
         let status = sites.status().await.ok()?;
         let plans = sites.plans.latest().await.ok()?;
         Some(due(&status, &plans, now_ms()))
@@ -73,7 +74,7 @@ mod tests {
     use crate::domains::sites::fixtures::plan;
 
     #[test]
-    fn a_quick_drill_is_heard_of_and_a_brief_risk_is_not() {
+    fn quick_drill_is_reported_and_brief_risk_is_not() {
         let risks = vec![Risk::new(RiskKind::Quorum, "bj", "no majority")];
         let at_risk = vec![Readiness { site: "bj".into(), count: 1, risks, since_ms: 1_000 }];
         let status = SitesStatus { at_risk, ..SitesStatus::default() };

@@ -17,7 +17,7 @@ use crate::domains::{plugins, profile};
 use crate::expected;
 use crate::report::{Report, Reports};
 
-/// How many events the status has: as many as fit on a screen below the rest.
+/// The number of recent events in the status. This many fit on a screen below the rest of the status.
 const LAST_EVENTS: usize = 8;
 
 /// The state of the whole system, as the answering member sees it.
@@ -27,18 +27,19 @@ pub struct Status {
     pub ok: bool,
     /// What needs an operator's attention.
     pub troubles: Vec<Trouble>,
-    /// Settings of clusters' nodes that invite the loss of data, and doubts about lines files. They are no trouble yet.
+    /// Warnings that are not troubles yet, such as node settings that risk data loss, or questionable entries in lines
+    /// files.
     #[serde(default)]
     pub warnings: Vec<Message>,
     /// The Raft group.
     pub group: GroupStatus,
-    /// What runs on the leader.
+    /// The background tasks that run on the leader.
     pub workers: Vec<WorkerStatus>,
-    /// A part that could not be read is null, and that is a trouble itself.
+    /// The sites and their health. Null if they could not be read, which is also reported as a trouble.
     pub sites: Option<Vec<SiteView>>,
     /// The zones with desired records.
     pub zones: Option<Vec<ZoneStatus>>,
-    /// By `namespace/cluster`.
+    /// The database clusters, keyed by `namespace/cluster`.
     pub clusters: Option<BTreeMap<String, ClusterView>>,
     /// The last events of sites and lines.
     pub events: Option<Vec<SteeringEvent>>,
@@ -57,7 +58,7 @@ pub struct GroupStatus {
     pub leader: Option<MemberId>,
     /// The Raft term.
     pub term: u64,
-    /// Its feature level.
+    /// The group's feature level.
     pub features: u32,
     /// All members.
     pub members: Vec<MemberStatus>,
@@ -67,9 +68,9 @@ pub struct GroupStatus {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Worker")]
 pub struct WorkerStatus {
-    /// Where it runs.
+    /// The member on which the worker runs.
     pub member: MemberId,
-    /// What it does.
+    /// The worker's name, progress and last error.
     #[serde(flatten)]
     pub view: WorkerView,
 }
@@ -134,7 +135,7 @@ impl Status {
         Some(shards.map(|shard| shard.nodes.len()).sum())
     }
 
-    /// Whether all parts could be read.
+    /// Whether both the DNS sites and the clusters could be read.
     pub(crate) fn is_complete(&self) -> bool {
         self.sites.is_some() && self.clusters.is_some()
     }
@@ -152,7 +153,7 @@ impl GroupStatus {
     }
 }
 
-/// The reports that there are, this member's included.
+/// The reports of all members that answered, including this member.
 fn answered<'a>(
     own: &'a Report,
     reports: &'a Reports,

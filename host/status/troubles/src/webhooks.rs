@@ -1,7 +1,7 @@
 //! Webhooks, as operators configure and see them.
 //!
-//! They are stored as `webhook/<name>`, and what was reported to each as `alarms/<name>`, and why its last message
-//! has failed as `webhook-failure/<name>`. The stored format puts them into the space of steering.
+//! A webhook is stored as `webhook/<name>`, the alarms reported to it as `alarms/<name>`, and its last delivery failure
+//! as `webhook-failure/<name>`. For compatibility with stored data, these keys are in the steering space.
 
 mod failures;
 mod plugins;
@@ -27,13 +27,13 @@ use crate::notifier::LINE_MOVED;
 pub(crate) const SPACE: Space = Space::Steering;
 const PREFIX: &str = "webhook/";
 
-/// The documents with secrets.
+/// The stored document types of this crate that contain encrypted secrets.
 pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<SealedWebhook>()];
 
 /// A webhook, as it is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct SealedWebhook {
-    /// Its JSON with its secrets, sealed with the cluster key, in base64.
+    /// The webhook's JSON including its secrets, encrypted with the cluster key and encoded in base64.
     sealed: String,
 }
 
@@ -65,7 +65,7 @@ impl Webhooks {
         Self { member, documents, sender, adopter }
     }
 
-    /// The same, read and written through another handle.
+    /// A copy of these webhooks that reads and writes the store through the given member handle.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         Self::new(member.clone(), self.sender.clone(), self.adopter.through(member))
@@ -98,7 +98,8 @@ impl Webhooks {
         self.put_for(name, body, expected, None).await
     }
 
-    /// The same, checked against this version of its plugin in place of the one that runs.
+    /// Creates or replaces a webhook like `put`, but checks it against the given plugin `version` instead of the
+    /// running one.
     pub async fn put_for(
         &self,
         name: &str,
@@ -174,7 +175,8 @@ impl Webhooks {
         Alert { state: MessageState::Firing, condition, context }
     }
 
-    /// What all messages to a webhook say of the group.
+    /// The information about the group, such as its name and console URL, that is included in every message to the
+    /// webhook.
     pub(crate) fn context(&self, webhook: &Webhook) -> Context {
         let (member, options) = (&self.member, self.sender.options());
         let by_id = || format!("portolan-{:.8}", member.group_id().unwrap_or_default());
@@ -188,7 +190,7 @@ impl Webhooks {
         Ok(all.into_iter().map(|(webhook, _)| webhook).collect())
     }
 
-    /// The same, each with the revision at which it was added.
+    /// All webhooks with their secrets, each with the revision at which it was added.
     pub(crate) async fn load_with_revisions(
         &self,
         consistency: Consistency,
@@ -244,7 +246,7 @@ pub(crate) fn alarms_key(name: &str) -> String {
     format!("alarms/{name}")
 }
 
-/// Binds a sealed webhook to its name. Under another name it does not open.
+/// The encryption context that binds a sealed webhook to its name, so that it cannot be decrypted under another name.
 fn context(name: &str) -> String {
     format!("steering/webhook/{name}")
 }

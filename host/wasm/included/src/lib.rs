@@ -1,5 +1,5 @@
-//! The plugins that the program brings with it: the Rust crates in `plugins/`, which the build script compiles to
-//! components and compresses. Only the program names this crate, so a changed plugin recompiles nothing else.
+//! The plugins bundled with the program: the Rust crates in `plugins/`, which the build script compiles to components
+//! and compresses. Only the binary depends on this crate, so a changed plugin recompiles nothing else.
 
 #![forbid(unsafe_code)]
 

@@ -1,5 +1,4 @@
-//! How a binding reaches its service: through which proxy, with which certificates, within which limits, and with
-//! credentials from which file.
+//! A plugin binding's connection settings: its proxy, certificates, limits and credentials file.
 
 mod limits;
 mod proxy;
@@ -17,28 +16,28 @@ pub use self::{
 };
 use crate::{Grants, Plugin};
 
-/// How a binding reaches its service, without the secrets that belong to that. By default: directly, and as the
-/// member's options say.
+/// The connection settings of a plugin binding, without their secrets. By default, the binding connects directly and
+/// uses the member's options.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Access {
-    /// The proxy for all of its requests and DNS messages.
+    /// The proxy for all HTTP requests and DNS messages of the binding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxy: Option<Proxy>,
-    /// The only certificate authorities that it trusts for its hosts, in PEM.
+    /// The CA certificates that the binding trusts for its hosts, in PEM. If set, no others are trusted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
-    /// The certificate that it shows to its hosts, and those above it, in PEM.
+    /// The TLS client certificate that the binding presents to its hosts, with its chain, in PEM.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_certificate: Option<String>,
-    /// Its own limits for each call.
+    /// The binding's own limits for each plugin call.
     #[serde(default, skip_serializing_if = "BindingLimits::is_empty")]
     pub limits: BindingLimits,
-    /// The credentials that each member reads from a file of its own.
+    /// The credentials that each member reads from a local file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotating_credentials: Option<RotatingCredentials>,
 }
 
-/// What is wrong with the way in which a binding is to reach its service.
+/// An invalid field in a binding's connection settings.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{at}: {reason}")]
 pub struct AccessError {
@@ -55,7 +54,7 @@ impl AccessError {
 }
 
 impl Plugin {
-    /// Whether a binding of this plugin can reach its service in the way that it asks for. Sends nothing.
+    /// Validates a binding's connection settings for this plugin, without sending anything.
     ///
     /// # Errors
     /// The field that is wrong. That includes a file of credentials that this member has never been able to read.
@@ -73,7 +72,7 @@ impl Plugin {
         file.read_once().map_err(unusable)
     }
 
-    /// Reads a file of credentials now, and returns what keeps this member from using its present content.
+    /// Rereads a credentials file. Returns why this member cannot use its current content, if it cannot.
     pub async fn credentials_fault(&self, rotating: &RotatingCredentials) -> Option<Message> {
         let file = self.inner.sandbox.http.credential_files.get(rotating);
         file.refresh().await.fault

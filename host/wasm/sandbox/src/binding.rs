@@ -1,4 +1,4 @@
-//! A plugin together with the grants of one operator.
+//! A binding: a plugin together with the settings and grants that an operator gave it.
 
 use std::sync::Arc;
 
@@ -16,16 +16,17 @@ pub(crate) struct Binding {
     /// Whether the binding fits the manifest. Checked once.
     pub(crate) fits: Result<(), BindingError>,
     pub(crate) guard: Guard,
-    /// `portolan:plugin/cache`. Like tokens, it is never written to a disk.
+    /// The storage behind the plugin interface `portolan:plugin/cache`. It is kept in memory and never written to disk.
     pub(crate) cache: Expiring<256, 4096>,
     pub(crate) zones: ZoneHandles,
-    /// Three quarters of the plugin's slots, so that an account whose service hangs leaves room for the others.
+    /// Limits this binding to three quarters of the plugin's concurrent calls, so that an account whose service hangs
+    /// cannot block other bindings.
     pub(crate) slots: Arc<tokio::sync::Semaphore>,
 }
 
 impl Plugin {
-    /// The JSON text that a plugin of any kind receives for the settings that an operator has given: with the defaults
-    /// of its schema, and checked against it. Null stands for `{}`.
+    /// Fills in the schema's defaults for the operator's settings, validates them, and returns the JSON text that the
+    /// plugin receives. Null counts as `{}`.
     pub(crate) fn settings(&self, given: &Value) -> Result<String, BindingError> {
         Ok(self.inspected().schema.complete(given)?.to_string())
     }

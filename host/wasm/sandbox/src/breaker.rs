@@ -7,8 +7,8 @@ use parking_lot::Mutex;
 
 use crate::CallSite;
 
-/// The breakers of one version of a plugin: one for each binding and function, so that the other
-/// functions go on. A new version starts with new ones.
+/// The circuit breakers of one plugin version. Each binding and function has its own, so a failing function blocks no
+/// other. A new version starts with closed breakers.
 pub(crate) struct Breakers {
     threshold: u32,
     pause: Duration,
@@ -19,8 +19,7 @@ pub(crate) struct Breakers {
 struct Breaker {
     failures: u32,
     last: String,
-    /// No call before this time. Each trial call moves it forward, so there is only one trial at a
-    /// time.
+    /// Calls are refused until this time. Each trial call moves the time forward, so only one trial runs at a time.
     open_until: Option<Instant>,
 }
 
@@ -81,7 +80,7 @@ impl Breakers {
         breaker.open_until.is_some()
     }
 
-    /// The bindings and functions that are not called at the moment, in order.
+    /// The open breakers, sorted by binding and function.
     pub(crate) fn open(&self, now: Instant) -> Vec<(CallSite, Open)> {
         let sites = self.sites.lock();
         let open = |(at, breaker): (&CallSite, &Breaker)| Some((at.clone(), breaker.open(now)?));
@@ -98,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn it_opens_after_failures_in_a_row_and_closes_after_a_good_trial() {
+    fn breaker_opens_after_consecutive_failures_and_closes_after_a_good_trial() {
         let pause = Duration::from_secs(10);
         let breakers = Breakers::new(2, pause);
         let start = Instant::now();

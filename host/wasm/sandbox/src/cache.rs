@@ -1,7 +1,7 @@
-//! Compiled plugins on disk, so that a restart takes milliseconds instead of seconds.
+//! An on-disk cache of compiled plugins, so that a restart takes milliseconds instead of seconds.
 //!
-//! A file is named after the code and the engine it was compiled for, and begins with the
-//! digest of its content. A damaged file is compiled again, never loaded.
+//! A cache file is named after the component's code and the engine it was compiled for, and begins with a digest of its
+//! content. A damaged file is never loaded: the plugin is compiled again.
 
 mod key;
 
@@ -26,15 +26,17 @@ const EXTENSION: &str = "cwasm";
 /// A directory of compiled components.
 pub(crate) struct CodeCache {
     dir: PathBuf,
-    /// Separates the code of engines that cannot run each other's.
+    /// A hash of the engine's configuration. It is part of each file name, so that incompatible engines do not share
+    /// code.
     engine: String,
     max_bytes: u64,
     pub(crate) has_room: OnceLock<HasRoom>,
-    /// Another cache of the same user, from which missing code is copied.
+    /// A second cache directory of the same user, from which code missing here is copied.
     pub(crate) fallback: OnceLock<PathBuf>,
 }
 
-/// The cache of the commands for authors. It holds native code, so it must not be in a folder that came from somebody else.
+/// The cache directory of the commands for plugin authors. It holds native code, so it is in the user's own cache
+/// folder, never in a project folder that may come from somebody else.
 pub fn user_cache_dir() -> Option<PathBuf> {
     let named = env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
     let usual = env::home_dir().map(|home| home.join(".cache"));
@@ -47,17 +49,18 @@ fn is_private(metadata: &fs::Metadata) -> bool {
     metadata.uid() == rustix::process::geteuid().as_raw() && metadata.mode() & 0o022 == 0
 }
 
-/// Says whether a directory has room for so many bytes.
+/// A callback that checks whether a directory has room for the given number of bytes.
 type HasRoom = Box<dyn Fn(&Path, u64) -> bool + Send + Sync>;
 
-/// Code that this program has compiled, in this process or in another one: its digest, and the code.
+/// Native code that this program compiled itself, in this process or another one, preceded by its digest.
 pub(crate) struct OwnCode(Vec<u8>);
 
-/// The digest finds damage. It cannot find a forgery, against which the permissions of the directory protect.
+/// The length of the digest that precedes compiled code. The digest only detects damage; the directory's permissions
+/// protect against forgery.
 const DIGEST_BYTES: usize = 16;
 
 impl OwnCode {
-    /// Compiles a component for engines that are set up like this one.
+    /// Compiles a component for engines with the same configuration as `engine`.
     pub(crate) fn compile(engine: &Engine, component: &[u8]) -> wasmtime::Result<Self> {
         let code = engine.precompile_component(component)?;
         let mut bytes = xxh3_128(&code).to_be_bytes().to_vec();
@@ -65,7 +68,7 @@ impl OwnCode {
         Ok(Self(bytes))
     }
 
-    /// Takes back what [`OwnCode::with_digest`] has returned; none if it has changed since then.
+    /// Accepts bytes that [`OwnCode::with_digest`] returned. `None` if the digest no longer matches.
     pub(crate) fn checked(bytes: Vec<u8>) -> Option<Self> {
         let (digest, code) = bytes.split_at_checked(DIGEST_BYTES)?;
         (xxh3_128(code).to_be_bytes() == digest).then_some(Self(bytes))
@@ -75,7 +78,7 @@ impl OwnCode {
         &self.0[DIGEST_BYTES..]
     }
 
-    /// The code after its digest, for a file or another process.
+    /// The digest followed by the code, for writing to a file or to another process.
     pub(crate) fn with_digest(&self) -> &[u8] {
         &self.0
     }
@@ -135,7 +138,8 @@ impl CodeCache {
         };
         match loaded {
             Ok(component) => {
-                // Eviction goes by this time. If it cannot be set, eviction is only less accurate.
+                // Eviction uses the modification time as the time of last use. If it cannot be set, eviction is only
+                // less accurate.
                 let _ = fs::File::open(&path).and_then(|file| file.set_modified(SystemTime::now()));
                 Some(component)
             }
@@ -151,7 +155,7 @@ impl CodeCache {
         let dir = self.fallback.get()?;
         fs::metadata(dir).ok().filter(is_private)?;
         let mut file = fs::File::open(dir.join(self.path(key).file_name()?)).ok()?;
-        // The directory may have been exchanged meanwhile, but the open file cannot be.
+        // Check the open file too: the directory may have been swapped since it was checked.
         file.metadata().ok().filter(is_private)?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes).ok()?;
@@ -185,7 +189,7 @@ impl CodeCache {
         Ok(())
     }
 
-    /// The files with their last use and their size, the least recently used first.
+    /// The cache files with their time of last use and their size, least recently used first.
     pub(crate) fn files(&self) -> io::Result<Vec<(SystemTime, u64, PathBuf)>> {
         let mut files = Vec::new();
         for entry in fs::read_dir(&self.dir)? {
@@ -199,7 +203,7 @@ impl CodeCache {
         Ok(files)
     }
 
-    /// Removes the least recently used files until the rest fits.
+    /// Removes the least recently used files until the cache is within its size limit.
     fn evict(&self) -> io::Result<()> {
         let files = self.files()?;
         let mut total: u64 = files.iter().map(|(_, size, _)| size).sum();
@@ -230,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_stored_is_loaded_and_what_is_damaged_is_not() {
+    fn stored_code_loads_and_damaged_code_does_not() {
         let dir = tempfile::tempdir().unwrap();
         let engine = Engine::default();
         let cache = CodeCache::open(&dir.path().join("code"), &engine, 1 << 20).unwrap();
@@ -267,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn an_engine_set_up_otherwise_finds_nothing() {
+    fn engine_with_another_configuration_misses_the_cache() {
         let dir = tempfile::tempdir().unwrap();
         let engine = Engine::default();
         let cache = CodeCache::open(dir.path(), &engine, 1 << 20).unwrap();

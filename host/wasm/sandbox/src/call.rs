@@ -1,4 +1,4 @@
-//! One call: a slot, a fresh instance, its limits, and its result.
+//! Runs one plugin call: waits for a slot, creates a fresh instance, enforces the limits and checks the result.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -23,19 +23,20 @@ use crate::plugin::Inner;
 use crate::state::State;
 use crate::{CallError, CallSite, Limits, Plugin, PolicyError, ProviderError};
 
-/// The work of a call in its store.
+/// A closure that calls the plugin's function in the given Wasmtime store.
 type Run = Box<dyn for<'a> FnOnce(&'a Exports, &'a mut Store<State>) -> Running<'a> + Send>;
 
 type Running<'a> = BoxFuture<'a, wasmtime::Result<Untyped>>;
 
-/// What a function has returned. Without its type, the code around a call is compiled once, and only in this crate.
+/// The type-erased result of a plugin function. Erasing the type lets the code around a call be compiled once, and only
+/// in this crate.
 type Untyped = Box<dyn Any + Send>;
 
-/// Why the result of a function is no success.
+/// Why the result of a plugin function counts as a failure.
 pub(crate) enum Rejection {
     Provider(ProviderError),
     Policy(PolicyError),
-    /// It cannot be valid.
+    /// The result is malformed, for the given reason.
     Answer(String),
 }
 
@@ -48,7 +49,7 @@ impl From<String> for Rejection {
 /// Bytes that one host call may carry in addition to the request body: headers, URL, log fields.
 const HOST_CALL_OVERHEAD: usize = 1 << 20;
 
-/// Whether a function may send requests.
+/// Whether a plugin function may send network requests.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Http {
     Allowed,
@@ -60,7 +61,8 @@ pub(crate) enum Http {
 pub(crate) struct BoundPlugin {
     pub(crate) plugin: Plugin,
     pub(crate) binding: Arc<Binding>,
-    /// What its requests count against. Without one, they may use all the quotas of the binding.
+    /// The quota account that the plugin's requests count against. Without one, they may use the binding's whole
+    /// quotas.
     account: Option<Arc<QuotaAccount>>,
 }
 
@@ -73,7 +75,8 @@ impl BoundPlugin {
         Self { account: Some(account), ..self.clone() }
     }
 
-    /// Calls `function` in a fresh instance. `accept` gets its result, and the last request that was denied to it.
+    /// Calls `function` in a fresh instance. `accept` validates the result, and also gets the reason why the call's
+    /// last denied request was denied.
     pub(crate) async fn call<R: Returned, T>(
         &self,
         function: &'static str,
@@ -143,8 +146,8 @@ impl BoundPlugin {
     }
 }
 
-/// Checks everything that needs no instance, waits for a slot, and runs the call. Returns the result and the
-/// last denial.
+/// Runs the checks that need no instance, waits for a slot, and runs the call. Returns the result and the reason for
+/// the last denied request.
 async fn admitted(
     bound: &BoundPlugin,
     limits: Limits,
@@ -159,7 +162,7 @@ async fn admitted(
     let options = &inner.sandbox.options;
     let limit = ("plugin_concurrency", options.plugin_concurrency);
     let share = slot(inner, at, &binding.slots, limit).await?;
-    // Before the slots that others need, because a file may be slow.
+    // Read the credentials before taking the slots shared with other bindings, because reading a file may be slow.
     let credentials = binding.guard.credentials().await;
     let credentials = credentials.map_err(|reason| CallError::Host { at: at.clone(), reason })?;
     let own = slot(inner, at, &inner.slots, limit).await?;
@@ -182,7 +185,7 @@ async fn admitted(
         };
         Box::pin(async move {
             let result = instance(&inner, binding, &limits, at, budget, run).await;
-            // Only now is the instance's slot in the pool free again.
+            // Release the permits only after the call, when the instance's slot in the pool is free again.
             drop((share, own, shared));
             result
         })
@@ -205,9 +208,8 @@ async fn slot(
     }
 }
 
-/// Runs the call in its own instance. Nothing that a plugin does to its memory outlives the call,
-/// so a fault, a secret or a leak of one call cannot reach the next. Returns the result and the
-/// last denial.
+/// Runs the call in its own instance. Nothing that a plugin does to its memory outlives the call, so a fault, a secret
+/// or a leak of one call cannot reach the next. Returns the result and the reason for the last denied request.
 async fn instance(
     inner: &Arc<Inner>,
     binding: Arc<Binding>,
@@ -223,7 +225,8 @@ async fn instance(
     let host_call_bytes = limits.sent_bytes.saturating_add(HOST_CALL_OVERHEAD);
     let result_bytes = inner.sandbox.options.result_bytes;
     store.call_hook(move |mut store, hook| {
-        // One limit applies to all that is copied out of a plugin. What comes next is an argument, or the result.
+        // Wasmtime has one limit for all data copied out of a plugin. Set it for what is copied next: a host call's
+        // arguments, or the result.
         store.set_hostcall_fuel(match hook {
             CallHook::ReturningFromWasm => result_bytes,
             _ => host_call_bytes,
@@ -251,7 +254,7 @@ async fn instance(
     Err(error.with_denial(denial.as_ref()))
 }
 
-/// Why a call ended without a result.
+/// Converts the engine's error for a call that ended without a result into a `CallError`.
 fn ended(
     inner: &Inner,
     limits: &Limits,
@@ -272,7 +275,8 @@ fn ended(
         let limit = limits.stack_bytes;
         return CallError::Stack { at, limit };
     }
-    // The engine has no public type for this error. It has a backtrace if the plugin's code was still running.
+    // Wasmtime has no public type for exhausted hostcall fuel, so match the text. The error has a backtrace if the
+    // plugin was still running, that is, if an argument rather than the result was too large.
     let root_cause = error.root_cause().to_string();
     if root_cause.contains("fuel allocated for hostcalls") {
         let (limit, option) = match error.is::<wasmtime::WasmBacktrace>() {
@@ -290,8 +294,8 @@ fn ended(
     );
     let cause = match (error.downcast_ref::<I32Exit>(), trap) {
         (Some(I32Exit(status)), _) => format!("it called exit({status})"),
-        // Compilers keep a second stack in the plugin's own memory. An overflow of it is an
-        // out-of-bounds access.
+        // Compilers keep a shadow stack in the plugin's linear memory. Its overflow shows up as an out-of-bounds
+        // access.
         (_, Some(trap @ Trap::MemoryOutOfBounds)) => {
             format!("{trap} (too deep a recursion looks the same)")
         }
@@ -304,7 +308,7 @@ fn ended(
     CallError::Trap { at, reason: Message::verbatim(reason) }
 }
 
-/// Counts the result of a call.
+/// Records the outcome of a call in the metrics, the failure log and the circuit breaker.
 fn settle(inner: &Inner, at: &CallSite, error: Option<&CallError>) {
     let metrics = &inner.sandbox.metrics;
     metrics.call(&at.plugin, at.function, error.map_or("ok", CallError::kind));
@@ -322,7 +326,7 @@ fn settle(inner: &Inner, at: &CallSite, error: Option<&CallError>) {
             inner.breakers.succeeded(at);
             metrics.breaker(at, false);
         }
-        // The plugin was not called.
+        // The other errors are not the plugin's fault, so they leave the breaker unchanged.
         Some(_) => {}
     }
 }

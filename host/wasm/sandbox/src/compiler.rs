@@ -1,8 +1,8 @@
-//! Compiles each component in a process of its own. The memory that this takes is given back when the
-//! process ends, it can have a low priority, and a component that the compiler chokes on harms nobody.
+//! Compiles each component in a separate process. That process returns its memory when it ends, can run at low
+//! priority, and can crash without harming the daemon.
 //!
-//! The parent writes a [`Job`] as a line of JSON, followed by the component. The child answers with
-//! one byte that says what follows: the code with its digest, or the reason why there is none.
+//! The parent writes a [`Job`] as a line of JSON, followed by the component. The child answers with one byte that says
+//! what follows: either the code with its digest, or the reason why compiling failed.
 
 mod child;
 mod queue;
@@ -27,13 +27,13 @@ const MAX_MEMORY_BYTES: u64 = 4 << 30;
 /// The processor time that compiling one component may take, on all cores together.
 const MAX_CPU_SECONDS: u64 = 600;
 
-/// The first byte of an answer: what follows is code with its digest, as in a file of the cache.
+/// The first byte of the compiler's answer on success. The digest and the code follow, as in a cache file.
 const CODE: u8 = b'+';
 
-/// The first byte of an answer: what follows is the reason why the component cannot be compiled.
+/// The first byte of the compiler's answer on failure. The reason follows.
 const REFUSED: u8 = b'-';
 
-/// What the child has to do.
+/// The request that the parent sends to the compiler process.
 #[derive(Serialize, Deserialize)]
 struct Job {
     /// The length of the component that follows.
@@ -43,12 +43,12 @@ struct Job {
     urgency: Urgency,
 }
 
-/// Whether anybody waits for a component.
+/// The priority of a compilation, which depends on whether anything is waiting for the component.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Urgency {
-    /// It is compiled when the machine has nothing else to do.
+    /// Nothing waits for the component, so it is compiled at the lowest priority.
     Spare,
-    /// It is compiled at the daemon's own priority, and waits for no spare one.
+    /// The component is compiled at the daemon's own priority, and does not queue behind low-priority compilations.
     Needed,
 }
 
@@ -60,8 +60,8 @@ pub struct Compiler {
 }
 
 impl Compiler {
-    /// Each process runs this program with these arguments. It has to be of the same build as this
-    /// one, and to call [`compile_for_parent`]. Its code is trusted like the program itself.
+    /// A compiler that starts `program` with `arguments` for each component. The program must be the same build as this
+    /// one and must call [`compile_for_parent`]. The code that it returns is fully trusted.
     pub fn new(program: impl Into<PathBuf>, arguments: &[&str]) -> Self {
         Self {
             program: program.into(),
@@ -69,8 +69,8 @@ impl Compiler {
         }
     }
 
-    /// Compiles a component for engines with these options. Returns the code, or why there is none.
-    /// The process ends when the future is dropped.
+    /// Compiles a component in a child process, for engines with these options. Returns the code, or the reason why
+    /// compiling failed. Dropping the future kills the process.
     ///
     /// # Errors
     /// If the process cannot be started.
@@ -88,19 +88,19 @@ impl Compiler {
         head.push(b'\n');
         let mut child = Command::new(&self.program)
             .args(&self.arguments)
-            // It needs none of the daemon's variables, which may hold secrets.
+            // The compiler needs none of the daemon's environment variables, which may hold secrets.
             .env_clear()
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
-            // Ctrl-C at a terminal is for the daemon, which ends it.
+            // Use a separate process group, so that Ctrl-C reaches only the daemon, which then stops the compiler.
             .process_group(0)
             .kill_on_drop(true)
             .spawn()?;
         let (Some(mut input), Some(mut output), Some(mut log)) =
             (child.stdin.take(), child.stdout.take(), child.stderr.take())
         else {
-            // Impossible, because all three are pipes.
+            // Unreachable: stdin, stdout and stderr are all piped above.
             return Err(io::Error::other("the process has no pipes"));
         };
 
@@ -118,7 +118,7 @@ impl Compiler {
         // If the process dies early, its status says more than the errors of its pipes.
         let (_, answer, _) = tokio::join!(ask, answer, log.read_to_end(&mut said));
         let status = child.wait().await?;
-        // Not earlier, because the process ends when this pipe is closed.
+        // Close stdin only after the process has exited, because closing it makes the process quit.
         drop(input);
 
         let code = match answer {
@@ -132,13 +132,13 @@ impl Compiler {
     }
 }
 
-/// Why a process ended without an answer, from its status and from what it wrote to standard error.
+/// Explains why the compiler process ended without an answer, from its exit status and its standard error.
 fn what_happened(status: ExitStatus, said: &str) -> String {
     let ended_by = |signal: Signal| status.signal() == Some(signal.as_raw());
     if ended_by(Signal::XCPU) {
         return format!("that takes more than {MAX_CPU_SECONDS} s of processor time");
     }
-    // Rust says this before it aborts.
+    // Rust prints this text before it aborts on a failed allocation.
     if said.contains("memory allocation of ") {
         let gib = MAX_MEMORY_BYTES >> 30;
         return format!("that takes more than {gib} GiB of memory");

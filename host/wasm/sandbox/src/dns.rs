@@ -1,7 +1,8 @@
 //! DNS provider plugins: the functions of `portolan:dns/provider`.
 //!
-//! The types are generated from `wit/dns-0.3.0/provider.wit`, which explains their fields. Functions that
-//! carry many record sets return a boxed future, so that their copying is compiled in this crate, which is built for speed.
+//! The types are generated from `wit/dns-0.3.0/provider.wit`, which explains their fields. Functions that carry many
+//! record sets return a boxed future, so that the code that copies the sets is compiled in this crate, which is
+//! optimised for speed.
 
 mod check;
 mod older;
@@ -27,24 +28,24 @@ use crate::{CallError, Grants, Plugin, legacy, zone_handles};
 
 /// A DNS provider plugin bound to an account. Every call has a fresh instance.
 ///
-/// It keeps the version of the plugin that it was created from. Watch
-/// [`Plugins::changes`](crate::Plugins::changes) and create a new one when the plugin changes.
+/// A `DnsPlugin` keeps the plugin version that it was created from. Watch [`Plugins::changes`](crate::Plugins::changes)
+/// and create a new one when the plugin changes.
 #[derive(Clone)]
 pub struct DnsPlugin(BoundPlugin);
 
 impl Facts {
-    /// Those of a record set that is served as it is stored.
+    /// The facts of a record set that is served exactly as it is stored.
     pub const NONE: Self = Self { proxied: false, resolver_ttl: None, restriction: None };
 }
 
 impl Plugin {
-    /// Whether it is a DNS provider whose interface has attributes and facts.
+    /// Whether the plugin is a DNS provider whose interface version supports `attributes` and `facts` on record sets.
     pub fn has_attributes(&self) -> bool {
         self.inspected().export.has_attributes()
     }
 
-    /// This plugin as the DNS provider of one binding. Keep the result while the binding stays the
-    /// same, because it has its connections, its tokens and its cache.
+    /// Binds this plugin as the DNS provider of one binding. Reuse the result while the binding is unchanged, because
+    /// it holds the connections, tokens and cache.
     pub fn dns(&self, grants: Arc<Grants>) -> DnsPlugin {
         let fits = self.check(&grants);
         DnsPlugin(BoundPlugin::new(self, self.bind(grants, fits)))
@@ -52,7 +53,7 @@ impl Plugin {
 }
 
 impl DnsPlugin {
-    /// The same, with requests that count against an account.
+    /// A copy of this provider whose requests count against the given quota account.
     #[must_use]
     pub fn charged_to(&self, account: Arc<QuotaAccount>) -> Self {
         Self(self.0.charged_to(account))
@@ -154,8 +155,8 @@ impl DnsPlugin {
         })
     }
 
-    /// Makes changes, waits for those that are pending, and returns one result per change, in order.
-    /// If it fails as a whole, see [`CallError::may_have_acted`].
+    /// Applies changes, waits for pending ones to finish, and returns one result per change, in order. If the whole
+    /// call fails, see [`CallError::may_have_acted`].
     pub fn apply<'a>(
         &'a self,
         zone: &'a str,

@@ -26,7 +26,7 @@ pub enum LoadError {
     #[error("the component has {size} bytes, more than the limit of {limit} (`component_bytes`)")]
     #[message("plugin-component-bytes-more-than-limit")]
     TooLarge {
-        /// Its size in bytes.
+        /// The component's size in bytes.
         size: usize,
         /// The limit in bytes.
         limit: usize,
@@ -41,7 +41,7 @@ pub enum LoadError {
     )]
     #[message("plugin-imports-daemon-not-offer")]
     UnknownImport {
-        /// What the component imports.
+        /// The name of the imported interface.
         import: String,
         /// The supported interface with the most similar name.
         nearest: String,
@@ -52,13 +52,13 @@ pub enum LoadError {
     )]
     #[message("plugin-imports-not-get")]
     ForbiddenImport {
-        /// What the component imports.
+        /// The name of the imported interface.
         import: String,
         /// The kind of the plugin.
         kind: PluginKind,
-        /// Why, and what to do instead.
+        /// Why the import is forbidden, and what to use instead.
         reason: Message,
-        /// What it may import.
+        /// The interfaces that this kind of plugin may import.
         offered: &'static str,
     },
     /// The component exports no interface that this daemon can call.
@@ -67,7 +67,7 @@ pub enum LoadError {
     )]
     #[message("plugin-exports-no-known-interface-exports")]
     UnknownWorld {
-        /// What it exports.
+        /// The interfaces that the component exports.
         found: String,
     },
     /// The component has no manifest.
@@ -84,13 +84,13 @@ pub enum LoadError {
     #[error("it cannot be compiled: {0}")]
     #[message("plugin-it-cannot-be-compiled", reason)]
     Compile(Message),
-    /// No trusted key has signed it, and one must.
+    /// A signature is required, and no trusted key has signed the component.
     #[error(
         "{0}; if you trust this version, sign it with `portolan plugin sign FILE --key KEYFILE`"
     )]
     #[message("plugin-if-you-trust-version-sign", error)]
     Unsigned(SignatureError),
-    /// The version would not work where the one before it does.
+    /// The new version would break something that works with the previous version.
     #[error("the version before it goes on, because this one would break {0}")]
     #[message("plugin-version-before-goes-because-one", reason)]
     NotAdmitted(Message),
@@ -147,7 +147,7 @@ pub enum BindingError {
         /// The place in the settings, as a JSON pointer with a leading space; empty for the whole
         /// document.
         path: String,
-        /// What does not fit.
+        /// Why the settings do not fit the schema.
         reason: Message,
     },
     /// A credential that the manifest requires is missing.
@@ -155,12 +155,12 @@ pub enum BindingError {
     #[message("plugin-credential-is-missing")]
     MissingCredential {
         name: String,
-        /// What the manifest says about it.
+        /// The manifest's description of the credential.
         description: Message,
     },
 }
 
-/// The call that an error belongs to.
+/// Identifies a plugin call in an error: the plugin, the binding and the function.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CallSite {
     /// The plugin's name.
@@ -195,7 +195,7 @@ pub enum CallError {
     /// The plugin returned its own error.
     #[error("{at}: {error}")]
     Provider {
-        /// The call.
+        /// The plugin call that failed.
         at: CallSite,
         /// The plugin's error.
         error: ProviderError,
@@ -203,7 +203,7 @@ pub enum CallError {
     /// The policy returned its own error.
     #[error("{at}: {error}")]
     Policy {
-        /// The call.
+        /// The plugin call that failed.
         at: CallSite,
         /// The policy's error.
         error: PolicyError,
@@ -212,18 +212,18 @@ pub enum CallError {
     #[error("{at}: the binding does not fit the plugin: {error}")]
     #[message("plugin-binding-not-fit")]
     Binding {
-        /// The call.
+        /// The plugin call that failed.
         at: CallSite,
-        /// What does not fit.
+        /// Why the binding does not fit the manifest.
         error: BindingError,
     },
     /// The call did not finish in time.
     #[error("{at}: not done within its deadline of {limit:?} (`deadline_ms`)")]
     #[message("plugin-not-done-within-deadline-deadline")]
     Deadline {
-        /// The call.
+        /// The plugin call that failed.
         at: CallSite,
-        /// Its deadline.
+        /// The call's time limit.
         limit: Duration,
     },
     /// The plugin computed for too long, most likely in an endless loop.
@@ -232,7 +232,7 @@ pub enum CallError {
     )]
     #[message("plugin-computed-more-than-compute-ms")]
     Compute {
-        /// The call.
+        /// The plugin call that failed.
         at: CallSite,
         limit: Duration,
     },
@@ -240,25 +240,25 @@ pub enum CallError {
     #[error("{at}: wanted more than its {limit} bytes of memory (`memory_bytes`)")]
     #[message("plugin-wanted-more-than-bytes-memory")]
     Memory {
-        /// The call.
+        /// The plugin call that failed.
         at: CallSite,
-        /// Its limit in bytes, for all memories and tables together.
+        /// The call's memory limit in bytes, for all memories and tables together.
         limit: usize,
     },
     /// The plugin recursed too deeply.
     #[error("{at}: recursed beyond its {limit} bytes of stack (`stack_bytes`)")]
     #[message("plugin-recursed-beyond-bytes-stack-stack")]
     Stack {
-        /// The call.
+        /// The plugin call that failed.
         at: CallSite,
-        /// Its limit in bytes.
+        /// The call's stack limit in bytes.
         limit: usize,
     },
     /// The plugin called the host too often.
     #[error("{at}: called the host more than {limit} times (`host_calls`)")]
     #[message("plugin-called-host-more-than-times")]
     HostCalls {
-        /// The call.
+        /// The plugin call that failed.
         at: CallSite,
         limit: u64,
     },
@@ -266,9 +266,9 @@ pub enum CallError {
     #[error("{at}: passed more than {limit} bytes to the host at once (`{option}`)")]
     #[message("plugin-passed-more-than-bytes-host")]
     TooLarge {
-        /// The call.
+        /// The plugin call that failed.
         at: CallSite,
-        /// Its limit in bytes.
+        /// The size limit in bytes.
         limit: usize,
         /// The option that sets the limit.
         option: &'static str,
@@ -277,7 +277,7 @@ pub enum CallError {
     #[error("{at}: crashed: {reason}")]
     #[message("plugin-crashed")]
     Trap {
-        /// The call.
+        /// The plugin call that failed.
         at: CallSite,
         /// The trap, and the last lines that the plugin wrote.
         reason: Message,
@@ -286,7 +286,7 @@ pub enum CallError {
     #[error("{at}: invalid result: {reason}")]
     #[message("plugin-invalid-result")]
     Answer {
-        /// The call.
+        /// The plugin call that failed.
         at: CallSite,
         reason: Message,
     },
@@ -296,7 +296,7 @@ pub enum CallError {
     )]
     #[message("plugin-not-called-because-failed-times")]
     Breaker {
-        /// The call.
+        /// The plugin call that failed.
         at: CallSite,
         /// The time until the next attempt.
         retry_in: Duration,
@@ -305,7 +305,7 @@ pub enum CallError {
         /// The last failure.
         last: Message,
     },
-    /// The call failed in another way after a request of it was denied, which may be the reason.
+    /// The call failed after one of its requests was denied, and the denial may be the cause.
     #[error("{error}; a request was denied: {denial}")]
     #[message("plugin-request-was-denied")]
     Denied {
@@ -314,11 +314,11 @@ pub enum CallError {
         /// What was denied, and the command that grants it.
         denial: Message,
     },
-    /// No slot became free, so the plugin was not called.
+    /// No slot for a concurrent call became free in time, so the plugin was not called.
     #[error("{at}: not called: no slot became free within {waited:?} (`{option}` is {slots})")]
     #[message("plugin-not-called")]
     Busy {
-        /// The call.
+        /// The plugin call that failed.
         at: CallSite,
         /// How long the call waited.
         waited: Duration,
@@ -331,7 +331,7 @@ pub enum CallError {
     #[error("{at}: the plugin host failed: {reason}")]
     #[message("plugin-host-failed")]
     Host {
-        /// The call.
+        /// The plugin call that failed.
         at: CallSite,
         /// What went wrong.
         reason: Message,
@@ -339,9 +339,8 @@ pub enum CallError {
 }
 
 impl CallError {
-    /// Whether the plugin may have changed something outside before this error. False only if that
-    /// is certain. For a provider's own error, the error itself says so
-    /// ([`ProviderError::UnknownOutcome`]).
+    /// Whether the plugin may have changed external state before this error. False only if it certainly has not. A
+    /// provider's own error counts only if it is [`ProviderError::UnknownOutcome`].
     pub fn may_have_acted(&self) -> bool {
         match self {
             CallError::Provider { error, .. } => matches!(error, ProviderError::UnknownOutcome(_)),

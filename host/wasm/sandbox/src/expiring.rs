@@ -18,7 +18,8 @@ impl<const ENTRIES: usize, const BYTES: usize> Expiring<ENTRIES, BYTES> {
         (Instant::now() < *until).then(|| value.clone())
     }
 
-    /// In a full map, the entry goes that expires first. A value that is too large only removes the one before it.
+    /// Inserts an entry. If the map is full, evicts the entry that expires first. An oversized value is not stored, but
+    /// still removes the key's old value.
     pub(crate) fn put(&self, key: String, value: String, lifetime: Duration) {
         let mut entries = self.0.lock();
         entries.remove(&key);
@@ -43,7 +44,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn entries_are_few_and_small_and_expire() {
+    async fn entries_expire_and_are_limited_in_number_and_size() {
         let map = Expiring::<2, 4>::default();
         let put = |key: &str, value: &str, seconds| {
             map.put(key.into(), value.into(), Duration::from_secs(seconds))

@@ -9,21 +9,21 @@ use crate::{kind::Export, state::State};
 pub(crate) trait Arguments: ComponentNamedList + Lower + Send + Sync + 'static {}
 impl<T: ComponentNamedList + Lower + Send + Sync + 'static> Arguments for T {}
 
-/// What a function returns.
+/// The return type of a plugin function.
 pub(crate) trait Returned: Lift + Send + Sync + 'static {}
 impl<T: Lift + Send + Sync + 'static> Returned for T {}
 
 /// A linked component.
 ///
-/// Types are compared by their structure when a function is called. So all versions of an interface share the types
-/// that have not changed.
+/// Wasmtime compares types structurally when a function is called, so all versions of an interface share the types that
+/// have not changed.
 pub(crate) struct Exports {
     linked: InstancePre<State>,
     interface: ComponentExportIndex,
 }
 
 impl Exports {
-    /// Fails if a function is missing.
+    /// Looks up the exported interface in a linked component. Fails if one of its functions is missing.
     pub(crate) fn new(linked: InstancePre<State>, export: Export) -> wasmtime::Result<Self> {
         let name = export.interface();
         let interface = linked.component().get_export_index(None, &*name);

@@ -13,17 +13,17 @@ use crate::CallSite;
 #[derive(Default)]
 pub(crate) struct Failures(Mutex<BTreeMap<&'static str, LastFailure>>);
 
-/// The last failed call of one function of a plugin. It failed because the sandbox had to end it or
-/// to reject its result. A provider's own errors are no failures.
+/// The last failed call of one plugin function. A call counts as failed if the sandbox had to end it or reject its
+/// result. Errors that the provider returns do not count.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LastFailure {
     /// The function of the plugin's interface.
     pub function: Cow<'static, str>,
     /// The name of the binding that the call was for.
     pub binding: String,
-    /// When it failed, in milliseconds since 1970-01-01T00:00:00Z.
+    /// When the call failed, in milliseconds since 1970-01-01T00:00:00Z.
     pub at_ms: u64,
-    /// Why it failed.
+    /// Why the call failed.
     pub error: String,
     /// The number of failed calls of this function since the plugin was loaded, for all bindings.
     pub failures: u64,

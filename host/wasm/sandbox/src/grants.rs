@@ -27,25 +27,25 @@ pub struct Grants {
     /// A JSON object that fits the manifest's schema; null stands for `{}`.
     #[serde(default)]
     pub settings: serde_json::Value,
-    /// The most requests per second, instead of the rates in the manifest.
+    /// The maximum number of requests per second. It replaces the rates in the manifest.
     #[serde(default)]
     pub requests_per_second: Option<NonZeroU32>,
-    /// How it reaches its hosts.
+    /// The binding's connection settings: proxy, certificates, limits and credentials file.
     #[serde(default)]
     pub access: Access,
-    /// `USER:PASSWORD` for its proxy.
+    /// The login for the binding's proxy, as `USER:PASSWORD`.
     #[serde(default)]
     pub proxy_login: Option<SecretString>,
-    /// The private key of its client certificate, in PEM.
+    /// The private key of the binding's client certificate, in PEM.
     #[serde(default)]
     pub client_key: Option<SecretString>,
-    /// Records its HTTP exchanges.
+    /// If set, records the binding's HTTP exchanges.
     #[serde(skip)]
     pub tape: Option<std::sync::Arc<crate::Tape>>,
 }
 
 impl Grants {
-    /// Whether it has a credential of this name, stored or from a file.
+    /// Whether the binding has a credential of this name, either stored or read from a file.
     pub(crate) fn has_credential(&self, name: &str) -> bool {
         let rotating = self.access.rotating_credentials.as_ref();
         self.credentials.contains_key(name)
@@ -113,8 +113,8 @@ pub struct HostGrantError {
 }
 
 impl HostGrant {
-    /// Reads a stored list of grants. Earlier releases have stored some whose hosts are no DNS names. No request goes
-    /// to such a host, so they are left out.
+    /// Deserialises a stored list of grants, skipping those whose host is not a valid DNS name. Earlier releases stored
+    /// such grants, and no request can match them.
     ///
     /// # Errors
     /// If it is no list of texts and objects.
@@ -191,7 +191,7 @@ impl Pattern {
     }
 }
 
-/// The equivalent of a missing `Host::as_ref`.
+/// Borrows a `Host<String>` as a `Host<&str>`. The `url` crate has no `Host::as_ref`.
 fn borrowed(host: &Host<String>) -> Host<&str> {
     match host {
         Host::Domain(name) => Host::Domain(name),
@@ -200,7 +200,7 @@ fn borrowed(host: &Host<String>) -> Host<&str> {
     }
 }
 
-/// The address, if the host is one. An IPv4 address inside IPv6 is unwrapped.
+/// The host's IP address, or `None` for a domain name. An IPv4-mapped IPv6 address becomes IPv4.
 fn address(host: &Host<&str>) -> Option<IpAddr> {
     match host {
         Host::Domain(_) => None,
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_host_grant_says_why() {
+    fn invalid_host_grant_is_refused_with_a_reason() {
         for (grant, reason) in [
             ("ftp://example.com", "none of http, https and dns"),
             ("https://example.com/path", "more than a host and a port"),
@@ -382,14 +382,14 @@ mod tests {
     }
 
     #[test]
-    fn a_stored_list_opens_although_it_has_what_is_no_host() {
+    fn stored_grants_with_invalid_hosts_are_skipped() {
         let stored = serde_json::json!(["api.test;id", "my_container:8081"]);
         let grants = HostGrant::stored(stored).unwrap();
         assert_eq!(grants, ["my_container:8081".parse().unwrap()]);
     }
 
     #[test]
-    fn localhost_is_private_by_name() {
+    fn grant_for_localhost_allows_private_addresses() {
         let grant: HostGrant = "http://localhost:8080".parse().unwrap();
         assert!(grant.opens_private("localhost"));
         let grant: HostGrant = "public.example".parse().unwrap();

@@ -1,10 +1,9 @@
 //! The only way out of the sandbox: every HTTP request and every DNS message of every plugin passes
 //! through here, whichever interface it uses.
 //!
-//! A request is sent only if a grant covers its scheme, host and port, if its address is public or
-//! granted as private, and if the call's budget allows it. Every redirect is checked in the same
-//! way. Credentials are inserted last and masked in the response. A binding with a proxy makes no
-//! connection but through a `tunnel`.
+//! A request is sent only if a grant covers its scheme, host and port, its address is public or granted as private, and
+//! the call's budget allows it. Every redirect is checked in the same way. Credentials are inserted last and are masked
+//! in the response. A binding with a proxy connects only through a `tunnel`.
 
 mod budget;
 mod client;
@@ -55,16 +54,16 @@ pub use self::{
 use crate::{Grants, Manifest, metrics::Metrics};
 use portolan_quota::{KindRate, Priority, QuotaAccount, QuotaExhausted, Quotas, Rate};
 
-/// The guard of one binding.
+/// Checks and sends all network requests of one binding.
 pub(crate) struct Guard {
     plugin: String,
-    /// What the command line calls the binding.
+    /// The CLI subcommand that manages this kind of binding, such as `dns provider`. Denial messages use it.
     noun: &'static str,
     grants: Arc<Grants>,
     credentials: CredentialSource,
     rates: Vec<Rate>,
     rates_by_kind: Vec<KindRate>,
-    /// For calls that come without one.
+    /// The default quota account, for calls that do not bring their own.
     account: Arc<QuotaAccount>,
     setup: Arc<ClientSetup>,
     client: OnceLock<Result<Client, Message>>,
@@ -103,7 +102,7 @@ impl Guard {
         }
     }
 
-    /// The credentials for a call that begins now. The error says why there are none.
+    /// The credentials for a call that begins now. The error says why they are unavailable.
     pub(crate) async fn credentials(&self) -> Result<Arc<Credentials>, Message> {
         self.credentials.current().await
     }
@@ -112,7 +111,7 @@ impl Guard {
         self.grants.tape.as_ref().or(self.setup.tape.get())
     }
 
-    /// The time for the whole response to one request.
+    /// The time limit for receiving the whole response to one request.
     fn request_time(&self) -> Duration {
         let own = self.grants.access.limits.request_ms;
         own.map_or(self.setup.request, Duration::from_millis)
@@ -125,7 +124,7 @@ impl Guard {
         request: Request,
     ) -> Result<Response, HttpError> {
         let result = self.answer(budget, &request).await;
-        // The target of a redirect may have a credential in it.
+        // Mask the error text, because a redirect target in it may contain a credential.
         let result = result.map_err(|error| error.map(|text| budget.credentials.mask().text(text)));
         self.metrics.http(&self.plugin, result.as_ref().map_or_else(HttpError::kind, |_| "ok"));
         if let Err(HttpError::Denied(reason)) = &result {
@@ -176,7 +175,7 @@ impl Guard {
             let Some(location) = response.redirection() else {
                 return Ok(response);
             };
-            // A login may answer with a cookie and a redirect.
+            // Extract tokens from redirects too: a login may answer with a cookie and a redirect.
             take_tokens(&budget.credentials, &mut response);
             hop = self.redirected(&budget.credentials, hop, response.status, &location)?;
         }
@@ -248,7 +247,8 @@ impl Guard {
         }
     }
 
-    /// The error with its causes. Its own text is left out, because that may have the query.
+    /// Converts a failed send to an `HttpError` that lists its causes. The top-level error text is omitted, because it
+    /// may contain the URL's query.
     fn failed(&self, hop: &Hop, error: &SendError) -> HttpError {
         let (kind, error): (fn(Message) -> HttpError, _) = match error {
             SendError::Invalid(error) => (HttpError::Invalid, error),
@@ -298,7 +298,7 @@ fn masked(credentials: &Credentials, mut response: Response) -> Response {
     let mask = credentials.mask();
     let body = mask.apply(response.body);
     let header = |(name, value): (String, _)| match name.as_str() {
-        // The response to HEAD has the length of a body that is not there.
+        // Correct the length after masking, but not for an empty body: a response to HEAD has a length without a body.
         "content-length" if !body.is_empty() => (name, body.len().to_string().into()),
         _ => (mask.text(&name), mask.apply(value)),
     };
@@ -306,7 +306,7 @@ fn masked(credentials: &Credentials, mut response: Response) -> Response {
     Response { headers, body, ..response }
 }
 
-/// Some servers name their character set as the content's encoding.
+/// Whether a `Content-Encoding` value means compression. `utf-8` does not: some servers put their character set there.
 fn is_compression(encoding: &[u8]) -> bool {
     !matches!(&*encoding.to_ascii_lowercase(), b"" | b"identity" | b"none" | b"utf-8")
 }

@@ -1,8 +1,8 @@
-//! Which hosts there can be in requests, grants and manifests.
+//! Validates the host names in requests, grants and manifests.
 
 use url::Host;
 
-/// RFC 1035, 2.3.4.
+/// The maximum lengths of a DNS name and of a label (RFC 1035, 2.3.4).
 const LONGEST_NAME: usize = 253;
 const LONGEST_LABEL: usize = 63;
 

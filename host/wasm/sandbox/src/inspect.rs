@@ -1,4 +1,4 @@
-//! Reads what a component is from its bytes. Nothing is compiled or run.
+//! Reads a component's manifest, imports and exports from its bytes, without compiling or running it.
 
 use portolan_types::{Message, message};
 use sha2::{Digest, Sha256};
@@ -6,30 +6,30 @@ use wasmparser::{Encoding, Parser, Payload};
 
 use crate::{LoadError, Manifest, PluginKind, kind::Export, manifest, schema::Schema};
 
-/// What is known of a component that passed the checks and may be compiled.
+/// The metadata of a component that passed the checks and may be compiled.
 pub struct Inspected {
     pub(crate) export: Export,
-    /// What it says of itself.
+    /// The plugin's manifest.
     pub manifest: Manifest,
-    /// The schema in the manifest.
+    /// The compiled settings schema from the manifest.
     pub(crate) schema: Schema,
-    /// The interfaces that it imports, sorted.
+    /// The interfaces that the component imports, sorted.
     pub imports: Vec<String>,
     /// SHA-256 of the component, in hexadecimal.
     pub digest: String,
-    /// The name of its compiled code in the cache.
+    /// The cache key of the component's compiled code.
     pub(crate) code_key: String,
     /// The component's size in bytes.
     pub size: usize,
 }
 
 impl Inspected {
-    /// What it is for.
+    /// The kind of plugin, such as DNS provider or notifier.
     pub fn kind(&self) -> PluginKind {
         self.export.kind()
     }
 
-    /// The interface through which it is called.
+    /// The name of the exported interface through which the plugin is called.
     pub fn export(&self) -> String {
         self.export.interface()
     }
@@ -98,7 +98,7 @@ pub fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
     })
 }
 
-/// What the outermost sections of a component say. It is enough to list a plugin.
+/// A component's manifest, imports and exported interface, which are enough to list a plugin.
 pub(crate) struct Outline {
     pub(crate) export: Export,
     pub(crate) manifest: Manifest,
@@ -107,7 +107,7 @@ pub(crate) struct Outline {
 
 /// The checks of [`inspect`] that need only the manifest, the imports and the exports.
 pub(crate) fn outline(component: &[u8]) -> Result<Outline, LoadError> {
-    // The parser says this in a dozen lines.
+    // Check the magic number here, because the parser's own error for it is a dozen lines long.
     if !component.starts_with(b"\0asm") {
         let text = message!(
             "plugin-not-begin-magic-number-webassembly",

@@ -16,9 +16,10 @@ pub enum PluginKind {
     MigrationPolicy,
     /// Delivers alarms to a service: `portolan:notify/notifier`.
     Notifier,
-    /// Proposes who serves the lines of a service: `portolan:steering/steering-policy`.
+    /// Proposes which sites serve the DNS lines of a service: `portolan:steering/steering-policy`.
     SteeringPolicy,
-    /// Observes and moves something that is active at one site: `portolan:site/site-resource`.
+    /// Observes a resource that is active at one site at a time, and moves it to another site:
+    /// `portolan:site/site-resource`.
     SiteResource,
     /// A kind that only a later release knows.
     #[serde(untagged)]
@@ -31,13 +32,13 @@ pub enum PluginKind {
 pub(crate) enum Version {
     V0_1,
     V0_2,
-    /// Only `portolan:dns` and `portolan:records` have it.
+    /// Version 0.3.0, which exists only for `portolan:dns` and `portolan:records`.
     V0_3,
-    /// Only `portolan:records` has it.
+    /// Version 0.4.0, which exists only for `portolan:records`.
     V0_4,
 }
 
-/// The interface that a plugin exports, in any version.
+/// The interface that a plugin exports, without its version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Interface {
     Provider,
@@ -48,7 +49,7 @@ pub(crate) enum Interface {
     Resource,
 }
 
-/// The interface that a plugin exports.
+/// The interface that a plugin exports, with its version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Export(pub(crate) Interface, pub(crate) Version);
 
@@ -68,7 +69,7 @@ impl Export {
             .chain([Interface::Steering, Interface::Resource].map(|it| Self(it, Version::V0_1)))
     }
 
-    /// Its name in a component.
+    /// The interface's full name as a component exports it, such as `portolan:dns/provider@0.3.0`.
     pub(crate) fn interface(self) -> String {
         self.versioned(match self.0 {
             Interface::Provider => "dns/provider",
@@ -80,7 +81,7 @@ impl Export {
         })
     }
 
-    /// The world of components that export it.
+    /// The full name of the WIT world that exports this interface.
     pub(crate) fn world(self) -> String {
         self.versioned(match self.0 {
             Interface::Provider => "dns/dns-provider",
@@ -101,7 +102,7 @@ impl Export {
         }
     }
 
-    /// The names of its functions.
+    /// The names of the functions in this version of the interface.
     pub(crate) fn functions(self) -> impl Iterator<Item = &'static str> {
         let common = match self.0 {
             Interface::Provider => "describe zones lines read normalize apply",
@@ -124,7 +125,7 @@ impl Export {
         common.split_whitespace().chain(own.split_whitespace())
     }
 
-    /// Whether its records have attributes and facts.
+    /// Whether records have the fields `attributes` and `facts` in this version of the interface.
     pub(crate) fn has_attributes(self) -> bool {
         matches!(
             self,
@@ -132,7 +133,7 @@ impl Export {
         )
     }
 
-    /// The kind of plugins that export it.
+    /// The kind of plugin that exports this interface.
     pub(crate) fn kind(self) -> PluginKind {
         match self.0 {
             Interface::Provider | Interface::Records => PluginKind::DnsProvider,
@@ -145,7 +146,7 @@ impl Export {
 }
 
 impl PluginKind {
-    /// Why a component of this kind may not import `import`, which other kinds may; none if it may.
+    /// Why a plugin of this kind may not import the interface `import`. `None` if it may.
     pub(crate) fn refusal(self, import: &str) -> Option<&'static str> {
         if matches!(self, Self::Notifier | Self::SiteResource) {
             let sends_dns = import.starts_with("portolan:plugin/dns-message@");
@@ -183,12 +184,12 @@ impl PluginKind {
     }
 }
 
-/// What a pure component may import: its log, and what standard libraries link even if a program
-/// does not use it. There it always finds no arguments, no environment and an empty input.
+/// The imports allowed to deterministic plugins (policies): the log, and the WASI interfaces that standard libraries
+/// always link. Those provide no arguments, no environment and an empty stdin.
 const PURE: [&str; 3] = ["portolan:plugin/log@", "wasi:cli/", "wasi:io/"];
 
 impl fmt::Display for PluginKind {
-    /// The name of the kind within a sentence.
+    /// Formats the kind for use in a sentence, such as `DNS provider`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::DnsProvider => "DNS provider",
@@ -206,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_notifier_gets_all_but_dns_messages() {
+    fn notifier_may_import_everything_but_dns_messages() {
         let refuses = |import| PluginKind::Notifier.refusal(import).is_some();
         assert!(refuses("portolan:plugin/dns-message@0.1.0"));
         assert!(refuses("portolan:plugin/dns-message@0.2.0"));
@@ -215,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_gets_its_log_and_nothing_that_varies() {
+    fn policy_may_import_the_log_but_nothing_nondeterministic() {
         let policy = PluginKind::MigrationPolicy;
         for (import, expected) in [
             ("portolan:plugin/log@0.2.0", None),

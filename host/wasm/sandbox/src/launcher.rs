@@ -1,7 +1,7 @@
-//! Chooses the thread of a call.
+//! Chooses the thread on which a plugin call runs.
 //!
-//! Waking one of the sandbox's threads, and then the caller's again, takes longer than a small call. So a call begins on
-//! its caller's thread, and moves to the sandbox's when it waits or is interrupted.
+//! Switching to a sandbox thread and back takes longer than a small call. So a call starts on its caller's thread, and
+//! moves to a sandbox thread when it first waits or is interrupted.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,7 +14,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::meter::processor_time;
 
-/// A plugin that has once computed for longer on a caller's thread never runs there again.
+/// Once a call has used more CPU time than this on its caller's thread, all later calls of that plugin start on a
+/// sandbox thread.
 const BRIEF: Duration = Duration::from_millis(5);
 
 /// Runs the calls of one plugin.
@@ -24,14 +25,15 @@ pub(crate) struct Launcher {
 }
 
 impl Launcher {
-    /// The call ends if its caller stops waiting. The error says why it has no result.
+    /// Runs a plugin call. Dropping the future cancels the call. The error says why there is no result, such as a
+    /// panic.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         threads: &Handle,
         mut call: BoxFuture<'static, T>,
     ) -> Result<T, String> {
         if !self.has_overstayed.load(Ordering::Relaxed) {
-            // Its timers, sockets and tasks are the sandbox's from the start.
+            // Enter the sandbox's runtime, so that the call's timers, sockets and tasks belong to it from the start.
             let _context = threads.enter();
             let began = processor_time();
             let ended = AssertUnwindSafe(&mut call).catch_unwind().now_or_never();
@@ -53,7 +55,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_call_leaves_its_caller_when_it_waits_and_all_do_once_one_has_computed_for_long() {
+    async fn call_leaves_the_callers_thread_when_it_waits_or_after_a_slow_call() {
         let (launcher, threads, caller) =
             (Launcher::default(), Handle::current(), thread::current().id());
         let places = async |computes: Duration| {

@@ -1,5 +1,5 @@
-//! What differs in version 0.1.0 of the interfaces. Its imports are the functions of the current version under their
-//! old names, so there is one guard for both. [`crate::records`] has the older versions of its own types.
+//! Support for version 0.1.0 of the plugin interfaces. Its imports are the current functions under their old names, so
+//! both versions use the same guard. [`crate::records`] has the older versions of its own types.
 
 use std::collections::HashMap;
 
@@ -20,13 +20,13 @@ macro_rules! link {
     };
 }
 
-/// Links what every plugin may import.
+/// Links version 0.1.0 of the log interface, which every plugin may import.
 pub(crate) fn link_log(linker: &mut Linker<State>) -> wasmtime::Result<()> {
     link!(linker, log as "log");
     Ok(())
 }
 
-/// Links what only providers may import.
+/// Links version 0.1.0 of the interfaces that policies may not import: clock, DNS, HTTP, settings and credentials.
 pub(crate) fn link_outside(linker: &mut Linker<State>) -> wasmtime::Result<()> {
     link!(linker, clock as "clock");
     link!(linker, dns_message as "dns-message");
@@ -50,7 +50,7 @@ enum Algorithm {
     Sha256,
 }
 
-/// With one credential, and without encodings.
+/// The HMAC chain of interface version 0.1.0, which has a single credential and no encodings.
 #[derive(ComponentType, Lift)]
 #[component(record)]
 struct HmacChain {
@@ -77,7 +77,7 @@ impl From<HmacChain> for credentials::HmacChain {
     }
 }
 
-/// With the hosts of the manifest once more.
+/// A provider's capabilities in interface version 0.1.0, which also repeat the manifest's hosts.
 #[derive(ComponentType, Lift)]
 #[component(record)]
 pub(crate) struct Caps {
@@ -106,7 +106,7 @@ impl From<Caps> for provider::Caps {
     }
 }
 
-/// With the index of its shard, and not the id.
+/// A node in interface version 0.1.0, which refers to its shard by index rather than by id.
 #[derive(ComponentType, Lower)]
 #[component(record)]
 pub(crate) struct Node {
@@ -125,7 +125,7 @@ pub(crate) struct Node {
     memory_total: Option<u64>,
 }
 
-/// With such nodes.
+/// A cluster snapshot in interface version 0.1.0, which differs only in the type of its nodes.
 #[derive(ComponentType, Lower)]
 #[component(record)]
 pub(crate) struct Snapshot {

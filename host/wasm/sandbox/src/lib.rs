@@ -1,23 +1,23 @@
 //! The plugin host: loads, checks, grants, limits and calls WebAssembly components.
 //!
-//! [`Sandbox::load`] reads what a component imports and what its manifest requests, compiles it, and
-//! returns a [`Plugin`]. With a [`Compiler`], a process of its own compiles it. Nothing runs until it
-//! is called. [`Plugin::dns`] binds it to an operator's [`Grants`]. Each method of the resulting
-//! [`DnsPlugin`] is one call: a fresh instance with a deadline, a memory limit, and budgets for
-//! computing, host calls, requests, bytes and log lines. A misbehaving plugin ends only its own call,
-//! with a [`CallError`]. [`Plugin::records`] does the same for a provider with single records.
+//! [`Sandbox::load`] reads what a component imports and what its manifest requests, compiles it, and returns a
+//! [`Plugin`]. With a [`Compiler`], it is compiled in a separate process. Nothing runs until the plugin is called.
+//! [`Plugin::dns`] binds it to an operator's [`Grants`]. Each method of the resulting [`DnsPlugin`] is one call: a
+//! fresh instance with a deadline, a memory limit, and budgets for CPU time, host calls, requests, bytes and log lines.
+//! A misbehaving plugin ends only its own call, with a [`CallError`]. [`Plugin::records`] does the same for a provider
+//! with single records.
 //!
-//! [`Plugins::policy`] returns a [`MigrationPolicy`]. It is called in the same way, but has access
-//! to nothing that could make two plans for the same input differ.
+//! [`Plugins::policy`] returns a [`MigrationPolicy`]. Policies are called like other plugins, but get no network, clock
+//! or randomness, so the same input always gives the same plan.
 //!
 //! Every HTTP request and every DNS message of every plugin goes through one guard. It checks
 //! grants and addresses, inserts credentials or signs with them, and masks them in responses.
 //! Credentials never enter the sandbox. [`quota`] keeps requests within the vendor's quotas.
 //! `legacy` has what differs in version 0.1.0 of the interfaces.
 //!
-//! [`Plugins`] follows a directory of plugin files, and compiles them in the background. It compiles an
-//! [`IncludedComponent`] when that is first used. A [`Trust`] can say which versions run, and [`Signers`] whose
-//! signatures they need. No other crate of the daemon depends on wasmtime.
+//! [`Plugins`] watches a directory of plugin files and compiles them in the background. An [`IncludedComponent`] is
+//! compiled on first use. A [`Trust`] can decide which versions run, and [`Signers`] whose signatures they need. No
+//! other crate of the daemon depends on wasmtime.
 
 #![allow(clippy::disallowed_methods, reason = "plugins run on threads of their own, in real time")]
 

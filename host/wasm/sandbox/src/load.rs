@@ -26,7 +26,7 @@ impl Sandbox {
         self.load_from(|| Ok(component)).await
     }
 
-    /// As [`Sandbox::load`], with a component that takes time to get.
+    /// Like [`Sandbox::load`], but gets the component by calling `read` on a blocking thread.
     pub(crate) async fn load_from(
         self: &Arc<Self>,
         read: impl FnOnce() -> Result<Vec<u8>, LoadError> + Send + 'static,
@@ -44,7 +44,8 @@ impl Sandbox {
         cache.is_some_and(|cache| cache.has(&plugin.inspected().code_key))
     }
 
-    /// Has the cache ask `has_room` with its directory and a size before it stores code. Only the first call counts.
+    /// Sets a callback that the code cache calls with its directory and a size, to check for free space before it
+    /// stores code. Later calls are ignored.
     pub fn limit_cache(
         &self,
         has_room: impl Fn(&std::path::Path, u64) -> bool + Send + Sync + 'static,
@@ -54,14 +55,14 @@ impl Sandbox {
         }
     }
 
-    /// Has the cache copy code that this user's `portolan plugin test` or `run` has compiled.
+    /// Lets the code cache copy code that this user's `portolan plugin test` or `portolan plugin run` has compiled.
     pub fn reuse_user_cache(&self) {
         if let Some((cache, dir)) = self.cache.as_ref().zip(crate::user_cache_dir()) {
             let _ = cache.fallback.set(dir);
         }
     }
 
-    /// The files of the cache, the least recently used first. Running plugins do not need them.
+    /// The files of the code cache, least recently used first. They can be deleted while plugins run.
     pub fn cached_files(&self) -> Vec<std::path::PathBuf> {
         self.cache.iter().flat_map(|it| it.files()).flatten().map(|it| it.2).collect()
     }
@@ -81,7 +82,7 @@ impl Sandbox {
         .await
     }
 
-    /// The plugin, if its code is in the cache.
+    /// Loads the plugin from the code cache. `None` on a cache miss.
     pub(crate) async fn cached(
         self: &Arc<Self>,
         checked: &Arc<CheckedComponent>,
@@ -98,8 +99,8 @@ impl Sandbox {
         .await
     }
 
-    /// Joins the queue of components to compile. The returned future waits there, and compiles. If it
-    /// is dropped, so is the work, as far as a process of its own does it.
+    /// Joins the compile queue at once. The returned future waits for its turn and then compiles. Dropping it cancels a
+    /// compilation in a separate process, but not one in this process.
     pub(crate) fn compile(
         self: &Arc<Self>,
         checked: Arc<CheckedComponent>,
@@ -108,16 +109,16 @@ impl Sandbox {
         let sandbox = self.clone();
         let permit = self.queues[urgency as usize].join(checked.bytes.len());
         async move {
-            // Never an error, because the sandbox keeps the queue.
+            // Receiving cannot fail, because the sandbox keeps the queue alive.
             let permit = permit.await.ok();
-            // Another file may have the same content, and another process may fill the same cache.
+            // Check the cache again: while this waited, an identical file or another process may have filled it.
             if let Some(plugin) = sandbox.cached(&checked).await? {
                 return Ok(plugin);
             }
             let began = Instant::now();
             let code = sandbox.compile_elsewhere(&checked, urgency).await?;
             let compiled = sandbox.blocking(move |sandbox| {
-                // A thread that compiles keeps its permit to the end, even if nobody waits for it any more.
+                // The compiling thread holds the permit until it finishes, even if the caller has stopped waiting.
                 let _permit = permit;
                 let code = match code {
                     Some(code) => code,
@@ -133,7 +134,7 @@ impl Sandbox {
         }
     }
 
-    /// Compiles in a process of its own, if there is a program for that and it can be started.
+    /// Compiles in a separate process. Returns `None` if no compiler program is set or it cannot be started.
     async fn compile_elsewhere(
         &self,
         checked: &CheckedComponent,
@@ -175,7 +176,7 @@ impl Sandbox {
         Exports::new(linker.instantiate_pre(component)?, export)
     }
 
-    /// Reads files or computes, on a thread that may take long.
+    /// Runs slow work, such as reading files or compiling, on a blocking thread.
     async fn blocking<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Arc<Self>) -> Result<T, LoadError> + Send + 'static,

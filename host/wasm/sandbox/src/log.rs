@@ -45,7 +45,7 @@ struct LogState {
 struct Stream {
     /// The part of the current line that is not logged yet.
     rest: Vec<u8>,
-    /// Whether the line is so long that its beginning is logged already.
+    /// Whether the beginning of the current line was already logged, because the line is too long.
     begun: bool,
     output_tail: OutputTail,
 }
@@ -96,14 +96,14 @@ impl CallLog {
         }
     }
 
-    /// The last lines of the plugin on stderr, or on stdout, where TinyGo writes its panics.
+    /// The plugin's last lines on stderr or, if there are none, on stdout, where TinyGo writes its panics.
     pub(crate) fn output_tail(&self) -> Option<String> {
         self.end_lines();
         let tail = |stream: &Mutex<Stream>| stream.lock().output_tail.text();
         tail(&self.stderr).or_else(|| tail(&self.stdout))
     }
 
-    /// Logs what the plugin has written without a line break at the end.
+    /// Logs any unfinished last line on the plugin's stdout and stderr.
     fn end_lines(&self) {
         for stream in [&self.stdout, &self.stderr] {
             self.log_rest(&mut stream.lock());
@@ -153,18 +153,18 @@ pub(crate) fn shortened(text: &str, most: usize) -> String {
     }
 }
 
-/// A text of the host's own, fit for an error or a log line.
+/// Shortens a text written by the host and removes its control characters, for use in an error or a log line.
 pub(crate) fn one_line(text: &str) -> String {
     printable(&shortened(text, 4_000))
 }
 
-/// A plugin's text, fit for an error or a log line. It ends where it begins to look like the command of a denial,
-/// because operators paste those. The host adds the denials that it has recorded.
+/// Sanitises a plugin's text for use in an error or a log line. The text is cut where it starts to resemble the grant
+/// command in a denial message, because operators paste those commands. Only the host adds real denials.
 pub(crate) fn quoted(text: &str) -> String {
     const COMMAND: [&str; 4] =
         ["tograntit", "portolandnsprovider", "portolanwebhook", "portolansiteresource"];
     let text = one_line(text);
-    // Only letters are compared, so that no kind of space or invisible character gets it past.
+    // Compare only letters, so that spaces or invisible characters cannot hide the command.
     let letters = text.char_indices().filter(|(_, c)| c.is_ascii_alphabetic());
     let (places, letters): (Vec<usize>, String) =
         letters.map(|(at, c)| (at, c.to_ascii_lowercase())).unzip();
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn last_words_need_no_line_break_and_a_long_line_keeps_its_beginning() {
+    fn output_tail_keeps_unfinished_lines_and_the_start_of_long_ones() {
         let log = log();
         let stderr = Output::stderr(log.clone());
         stderr.take(b"at noon:\nthe bill ");

@@ -40,16 +40,16 @@ pub struct Manifest {
     pub name: String,
     /// The plugin's own version.
     pub version: String,
-    /// One line for the operator.
+    /// A one-line description of the plugin, shown to the operator.
     #[serde(default)]
     pub description: String,
-    /// The URL of its documentation.
+    /// The URL of the plugin's documentation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub homepage: Option<String>,
-    /// The URL of its source code.
+    /// The URL of the plugin's source code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// Its licence, as an SPDX expression: `MIT OR Apache-2.0`.
+    /// The plugin's licence, as an SPDX expression: `MIT OR Apache-2.0`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub license: Option<String>,
     /// The world that the plugin implements, such as `portolan:dns/dns-provider@0.2.0`.
@@ -63,34 +63,34 @@ pub struct Manifest {
     /// The JSON Schema of the plugin's settings; `{}` accepts anything.
     #[serde(default = "any_object")]
     pub settings: serde_json::Value,
-    /// Limits below the daemon's own.
+    /// Limits that the plugin requests for its calls. They can only lower the daemon's limits.
     #[serde(default)]
     pub limits: LimitAsks,
     /// The quotas that the service publishes. The daemon keeps the requests of each binding within
     /// all of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rates: Vec<Rate>,
-    /// The quotas that only some requests count against, besides those.
+    /// Additional quotas that apply only to certain kinds of request.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rates_by_kind: Vec<KindRate>,
-    /// The service's own codes for nested lines: `{"CT-gd": "cn_telecom_guangdong"}`.
+    /// Maps Portolan's nested DNS lines to the service's own line codes: `{"CT-gd": "cn_telecom_guangdong"}`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub lines: BTreeMap<String, String>,
-    /// What a DNS service allows with CNAMEs.
+    /// The optional CNAME features that the DNS service supports.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cname: Vec<CnameSupport>,
-    /// The schema of each attribute that a DNS service stores with records, by its name.
+    /// The schema of each attribute that the DNS service stores with records, keyed by attribute name.
     #[serde(default, skip_serializing_if = "serde_json::Map::is_empty")]
     pub attributes: serde_json::Map<String, serde_json::Value>,
 }
 
-/// Something that a DNS service allows with CNAMEs.
+/// An optional CNAME feature of a DNS service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CnameSupport {
     /// A name can have a CNAME on one line, and addresses on others.
     PerLine,
-    /// One `apply` exchanges a CNAME and the addresses in its place in one step.
+    /// A single `apply` atomically replaces a CNAME with address records, or the reverse.
     Atomic,
 }
 
@@ -99,22 +99,22 @@ pub enum CnameSupport {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LimitAsks {
-    /// See `SandboxOptions::deadline_ms`.
+    /// The total time of a call, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<u64>,
-    /// See `SandboxOptions::compute_ms`.
+    /// The CPU time of a call, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compute_ms: Option<u64>,
-    /// See `SandboxOptions::memory_bytes`.
+    /// The memory of a call's instance, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_bytes: Option<usize>,
-    /// See `SandboxOptions::requests`.
+    /// The number of HTTP requests and DNS messages in a call.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub requests: Option<u32>,
-    /// See `SandboxOptions::sent_bytes`.
+    /// The total size of a call's requests, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sent_bytes: Option<usize>,
-    /// See `SandboxOptions::received_bytes`.
+    /// The total size of a call's responses, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub received_bytes: Option<usize>,
 }
@@ -129,7 +129,8 @@ const VERSION: u64 = 1;
 /// The largest manifest, in bytes. A manifest is meant for people to read.
 const MAX_BYTES: usize = 256 << 10;
 
-/// Every response is searched for each of them.
+/// The maximum number of credentials in a manifest. It is limited because every response is searched for each
+/// credential to mask it.
 const MAX_CREDENTIALS: usize = 64;
 const MAX_TOKENS: usize = 4;
 
@@ -167,7 +168,7 @@ impl Manifest {
         Ok(manifest)
     }
 
-    /// What the plugin requests.
+    /// The hosts, credentials and settings schema that the plugin requests.
     pub fn asks(&self) -> Asks {
         Asks {
             hosts: self.hosts.clone(),
@@ -176,7 +177,7 @@ impl Manifest {
         }
     }
 
-    /// Where the plugin says that it comes from.
+    /// The homepage, source and licence that the manifest states.
     pub fn provenance(&self) -> Provenance {
         Provenance {
             homepage: self.homepage.clone(),
@@ -252,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn links_are_web_addresses_that_hide_nothing_and_a_licence_is_plain() {
+    fn manifest_refuses_misleading_links_and_malformed_licences() {
         let long = format!("https://a.example/{}", "a".repeat(500));
         for (field, value, is_valid) in [
             ("homepage", "https://a.example/b?c=d#e", true),

@@ -8,15 +8,15 @@ use wasmtime::{CallHook, ResourceLimiter};
 
 use crate::Limits;
 
-/// How long this thread has computed.
+/// The CPU time that the current thread has used.
 pub(crate) fn processor_time() -> Duration {
     Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }
 
-/// Runs `work` until it has used more than `limit` of processor time, which is added up in `used`.
+/// Runs `work` and adds its CPU time to `used`. Returns `None` if that exceeds `limit` before the work is done.
 ///
-/// A plugin yields at every tick of the engine. Time in which its thread waits for a processor does not count, so a
-/// busy machine ends no call.
+/// A plugin yields at every epoch tick of the engine, so the limit is checked regularly. Only CPU time counts, so a
+/// busy machine does not make calls fail.
 pub(crate) async fn metered<T>(
     work: impl Future<Output = T>,
     limit: Duration,
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_thread_that_does_not_run_does_not_compute() {
+    async fn sleeping_does_not_count_as_cpu_time() {
         let (limit, mut used) = (Duration::from_millis(100), Duration::ZERO);
         let stalled = async {
             std::thread::sleep(2 * limit);

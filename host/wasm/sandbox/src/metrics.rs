@@ -10,7 +10,7 @@ use prometheus::{
 
 use crate::{CallSite, SetupError};
 
-/// The bounds for the duration of calls, in seconds.
+/// The histogram buckets for the duration of plugin calls, in seconds.
 const BUCKETS: [f64; 11] = [0.0001, 0.0005, 0.001, 0.005, 0.02, 0.1, 0.5, 1.0, 5.0, 15.0, 30.0];
 
 fn registered<M: Collector + Clone + 'static>(
@@ -100,7 +100,7 @@ impl Metrics {
         self.calls.with_label_values(&[plugin, function, outcome]).inc();
     }
 
-    /// How long a call took, and how much processor time it used.
+    /// Records how long a call took and how much CPU time it used.
     pub(crate) fn timed(&self, at: &CallSite, took: Duration, computed: Duration) {
         let labels = [&*at.plugin, at.function];
         let duration = self.duration.with_label_values(&labels);

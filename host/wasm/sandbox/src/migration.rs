@@ -25,7 +25,7 @@ use crate::{CallError, Grants, Plugin, PluginKind, PluginState, Plugins, PolicyE
 /// A migration policy for one cluster. Every method is one call in a fresh instance without
 /// network, clock or randomness. Cheap to create and to clone.
 ///
-/// It keeps the version of the plugin that it was created from.
+/// A `MigrationPolicy` keeps the plugin version that it was created from.
 #[derive(Clone)]
 pub struct MigrationPolicy(BoundPlugin);
 
@@ -59,10 +59,11 @@ pub enum NoPolicy {
     Compiling {
         /// The requested name.
         name: String,
-        /// For how long, in seconds.
+        /// How long the plugin has been compiling, in seconds.
         seconds: u64,
     },
-    /// This member is getting the version that must run. The plugin can be used afterwards.
+    /// This member is fetching the required version of the plugin from other members. The plugin can be used
+    /// afterwards.
     #[error("this member is getting the plugin `{name}` from the others; try again soon")]
     #[message("plugin-policy-awaited")]
     Awaited {
@@ -144,8 +145,8 @@ impl MigrationPolicy {
         described.await
     }
 
-    /// Checks settings (a JSON object; null stands for `{}`): against the manifest's schema, whose
-    /// errors name the place, then with the policy itself.
+    /// Validates settings (a JSON object; null stands for `{}`), first against the manifest's schema and then by
+    /// calling the policy. Schema errors name the field.
     pub async fn validate(&self, settings: &Value) -> Result<(), CallError> {
         let settings = self.settings("validate", settings)?;
         let accept =
@@ -153,9 +154,8 @@ impl MigrationPolicy {
         self.0.call("validate", Refused, (settings,), accept).await
     }
 
-    /// Requests a plan and validates it. The plan is within the budget, every range belongs to the
-    /// shard that gives it, no slot is moved twice, in an active move or excluded, and every number
-    /// is finite.
+    /// Asks the policy for a plan and validates it. The plan must be within the budget, every range must belong to its
+    /// source shard, and every number must be finite. No slot may move twice, be in an active move, or be excluded.
     pub async fn plan(
         &self,
         snapshot: &Snapshot,
@@ -176,14 +176,14 @@ impl MigrationPolicy {
         self.0.call("propose", Refused, (given, settings, budget), accept).await
     }
 
-    /// The plugin behind this.
+    /// The plugin that implements this policy.
     pub fn plugin(&self) -> &Plugin {
         &self.0.plugin
     }
 
     /// The settings as the JSON text that the policy receives, if they fit the schema.
     fn settings(&self, function: &'static str, settings: &Value) -> Result<String, CallError> {
-        // For other kinds of plugins, the wrong kind is the error, whatever their schema says.
+        // Check the plugin's kind first, so that a wrong kind is reported instead of a schema error.
         let fits = self.0.binding.fits.clone();
         let settings = fits.and_then(|()| self.0.plugin.settings(settings));
         settings.map_err(|error| CallError::Binding { at: self.0.site(function), error })

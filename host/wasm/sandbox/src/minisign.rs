@@ -1,7 +1,7 @@
 //! Keys and signatures in the format of [minisign](https://jedisct1.github.io/minisign/).
 //!
-//! Both are text: a comment that proves nothing, then data in base64. In a signature, a trusted comment and a second
-//! signature follow, which is that of the first one and the comment.
+//! Keys and signatures are text files: an untrusted comment, then data in base64. A signature file continues with a
+//! trusted comment and a second signature, which covers the first signature and that comment.
 
 use std::{fmt, ops::Range, str::FromStr};
 
@@ -12,14 +12,14 @@ use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-/// Begins keys. Also begins signatures of the file itself, which old versions of minisign make.
+/// The algorithm tag of keys, and of signatures over the file itself, which old versions of minisign make.
 const PURE: &[u8] = b"Ed";
-/// Begins signatures of the file's BLAKE2b hash.
+/// The algorithm tag of signatures over the file's BLAKE2b hash.
 const HASHED: &[u8] = b"ED";
 const TRUSTED: &str = "trusted comment: ";
 
-/// The size of a secret key, and the places of its fields. The parameters of its encryption and a checksum are only used
-/// with a password.
+/// The size of a secret key, followed by the byte ranges of its fields. The encryption parameters and the checksum are
+/// only used with a password.
 const SECRET_BYTES: usize = 158;
 const ENCRYPTION: Range<usize> = 2..4;
 const CHECKSUM_TYPE: Range<usize> = 4..6;
@@ -27,7 +27,7 @@ const ID: Range<usize> = 54..62;
 const SEED: Range<usize> = 62..94;
 const PUBLIC: Range<usize> = 94..126;
 
-/// The id of a pair of keys. As text, it is the one that minisign shows: `1E9BECC6CA18631E`.
+/// The id of a key pair. It is displayed as minisign shows it: `1E9BECC6CA18631E`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyId([u8; 8]);
 
@@ -95,11 +95,11 @@ pub enum SignatureError {
     #[error("its signature file is damaged")]
     #[message("plugin-signature-damaged")]
     Damaged,
-    /// None of the given keys has signed it.
+    /// The file is signed with a key that is not among the trusted keys.
     #[error("it is signed with the key {0}, which is not trusted")]
     #[message("plugin-signature-untrusted", key)]
     Stranger(KeyId),
-    /// The signature is that of another file, or a forgery.
+    /// The signature does not match the file: it belongs to another file, or is forged.
     #[error("it is not what the key {0} has signed")]
     #[message("plugin-signature-wrong", key)]
     Wrong(KeyId),
@@ -142,7 +142,7 @@ impl Signature {
     }
 }
 
-/// Which of these keys has signed a file. `signature` is the text of its signature file.
+/// Verifies a file's signature, and returns which of `keys` made it. `signature` is the text of the signature file.
 pub(crate) fn signer(
     keys: &[PublicKey],
     file: &[u8],
@@ -161,10 +161,10 @@ pub(crate) fn signer(
 /// Why a secret key cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum KeyError {
-    /// It cannot be read.
+    /// The text is not a complete minisign secret key.
     #[error("this is no secret key of minisign, or not all of one")]
     Damaged,
-    /// It needs a password.
+    /// The key is encrypted with a password.
     #[error(
         "the key is encrypted with a password: sign with `minisign -S`, or remove the password with `minisign -C -W`"
     )]
@@ -178,7 +178,7 @@ pub struct SecretKey {
 }
 
 impl SecretKey {
-    /// Makes a key, and returns the text of its file. It does not fail in practice.
+    /// Generates a secret key, and returns the text of its key file. This does not fail in practice.
     pub fn generate() -> Result<Zeroizing<String>, KeyError> {
         let mut data = Zeroizing::new([0_u8; SECRET_BYTES]);
         data[..PURE.len()].copy_from_slice(PURE);
@@ -201,7 +201,7 @@ impl SecretKey {
         if field(ENCRYPTION) == b"Sc" {
             return Err(KeyError::Encrypted);
         }
-        // Notices damage: one follows from the other.
+        // This detects a damaged key, because the public key must match the one derived from the seed.
         if let Ok(pair) = Ed25519KeyPair::from_seed_and_public_key(field(SEED), field(PUBLIC))
             && let Ok(id) = <[u8; 8]>::try_from(field(ID))
             && let Ok(key) = <[u8; 32]>::try_from(field(PUBLIC))
@@ -212,7 +212,7 @@ impl SecretKey {
         Err(KeyError::Damaged)
     }
 
-    /// The key that verifies what this one signs.
+    /// The public key that verifies this key's signatures.
     pub fn public(&self) -> PublicKey {
         self.public
     }
@@ -237,7 +237,7 @@ mod tests {
 
     const FILE: &[u8] = b"a component";
 
-    // Made by minisign 0.11 with `-G -W`, `-S -t` and `-S -l`.
+    // These test keys and signatures were made by minisign 0.11 with `-G -W`, `-S -t` and `-S -l`.
     const PUBLIC_KEY: &str = "RWQeYxjKxuybHoKh2sxkuqOKGdp76gCKZGkiR0PvOKO76cZRtoVSXRG/";
     const SECRET_KEY: &str = "\
 untrusted comment: minisign encrypted secret key
@@ -273,7 +273,7 @@ GAh+F+CaPjFTZuf6M4yJaZjczhw0WIFc3AAW3/6g2BGhnFa/09zxHXMvEmb424hFgmaNqy3ddoWHfUXg
     }
 
     #[test]
-    fn a_new_key_signs_for_itself_alone() {
+    fn signature_of_a_new_key_verifies_only_with_that_key() {
         let [secret, other] = [(); 2].map(|()| {
             let text = SecretKey::generate().unwrap();
             SecretKey::parse(&text).unwrap()
@@ -285,14 +285,14 @@ GAh+F+CaPjFTZuf6M4yJaZjczhw0WIFc3AAW3/6g2BGhnFa/09zxHXMvEmb424hFgmaNqy3ddoWHfUXg
         assert_eq!(signer(&keys, FILE, &signature), Ok(public.id));
         let stranger = Err(SignatureError::Stranger(public.id));
         assert_eq!(signer(&keys[..1], FILE, &signature), stranger);
-        // Somebody else can take the id, but not the key.
+        // A different key that copies the id does not verify the signature.
         let forger = PublicKey { id: public.id, ..other.public() };
         let wrong = Err(SignatureError::Wrong(public.id));
         assert_eq!(signer(&[forger], FILE, &signature), wrong);
     }
 
     #[test]
-    fn nothing_that_has_changed_counts_as_signed() {
+    fn changed_file_or_signature_fails_verification() {
         let wrong = Err(SignatureError::Wrong(key().id));
         assert_eq!(signer(&[key()], b"A component", SIGNATURE), wrong);
         let (comment, _) = SIGNATURE.split_once('\n').unwrap();
@@ -307,9 +307,9 @@ GAh+F+CaPjFTZuf6M4yJaZjczhw0WIFc3AAW3/6g2BGhnFa/09zxHXMvEmb424hFgmaNqy3ddoWHfUXg
     }
 
     #[test]
-    fn what_is_no_key_is_told_from_an_encrypted_one() {
+    fn damaged_key_is_distinguished_from_an_encrypted_key() {
         let parse = |text: &str| SecretKey::parse(text).err();
-        // `Sc` in the place of no encryption.
+        // Set the key's encryption field to `Sc`, which marks it as encrypted.
         let encrypted = SECRET_KEY.replace("RWQAAEIy", "RWRTY0Iy");
         assert_eq!(parse(&encrypted), Some(KeyError::Encrypted));
         let damaged = SECRET_KEY.replace("HmMYysbs", "HmMYysbsAAAA");

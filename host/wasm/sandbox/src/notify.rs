@@ -33,25 +33,25 @@ const LONGEST_SCOPE: usize = 1_024;
 
 /// A notifier bound to a webhook. Every call has a fresh instance.
 ///
-/// It keeps the version of the plugin that it was created from.
+/// A `NotifierPlugin` keeps the plugin version that it was created from.
 #[derive(Clone)]
 pub struct NotifierPlugin(BoundPlugin);
 
-/// Why a notifier has not delivered, by what the caller does next.
+/// Why a notifier did not deliver a notification, classified by whether the caller should retry.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum NotifyError {
-    /// Nothing has arrived, and another attempt would fail too.
+    /// The notification was not delivered, and a retry would fail too.
     #[error("{0}")]
     Permanent(Message),
-    /// Nothing has arrived, and another attempt may succeed.
+    /// The notification was not delivered, and a retry may succeed.
     #[error("{0}")]
     Transient(Message),
-    /// Nothing has arrived, because the service has had too many messages.
+    /// The notification was not delivered because of the service's rate limit.
     #[error("{message}")]
     Throttled {
-        /// What the service says.
+        /// The service's error message.
         message: Message,
-        /// How long it asks to wait.
+        /// How long the service asks the sender to wait.
         retry_after: Option<Duration>,
     },
     /// The notification may have arrived.
@@ -63,8 +63,8 @@ pub enum NotifyError {
 }
 
 impl Plugin {
-    /// This plugin as the notifier of one webhook. Keep the result while the webhook stays the same, because it has
-    /// its connections, its tokens and its cache.
+    /// Binds this plugin as the notifier of one webhook. Reuse the result while the webhook is unchanged, because it
+    /// holds the connections, tokens and cache.
     ///
     /// # Errors
     /// If it is no notifier, or the settings and credentials do not match its manifest.
@@ -75,7 +75,7 @@ impl Plugin {
 }
 
 impl NotifierPlugin {
-    /// Checks the settings, and returns what the service takes. Sends nothing.
+    /// Checks the settings, and returns the service's limits, such as message size and rate. Sends nothing.
     pub async fn describe(&self) -> Result<Service, NotifyError> {
         let accept = |answer: Result<Service, Failure>, _: Option<&Message>| {
             let service = answer?;
@@ -85,7 +85,7 @@ impl NotifierPlugin {
         Ok(self.0.call("describe", Refused, (), accept).await?)
     }
 
-    /// One attempt to deliver.
+    /// Makes one attempt to deliver a notification.
     pub async fn deliver(&self, notification: Notification) -> Result<(), NotifyError> {
         let accept = |answer: Result<(), Failure>, _: Option<&Message>| Ok(answer?);
         let call = self.0.call("deliver", Allowed, (notification,), accept);
@@ -111,7 +111,8 @@ fn check(service: &Service) -> Result<(), String> {
     }
 }
 
-/// As a provider's error, a failure is counted alike, and gets the denial that the guard has recorded.
+/// Maps a notifier's failure to a provider error, so that it is counted in the same way and gets the denial that the
+/// guard recorded.
 impl From<Failure> for Rejection {
     fn from(failure: Failure) -> Self {
         use Failure::NoResponse;
@@ -125,7 +126,7 @@ impl From<Failure> for Rejection {
             Failure::Transient(text) | NoResponse(HttpError::NotSent(text)) => {
                 ProviderError::Transient(Message::verbatim(quoted(&text)))
             }
-            // A limit can be reached before a request leaves, or while its response arrives.
+            // After a limit error the outcome is unknown: the limit may have been hit while the response was arriving.
             Failure::UnknownOutcome(text)
             | NoResponse(HttpError::Limit(text) | HttpError::Interrupted(text)) => {
                 ProviderError::UnknownOutcome(Message::verbatim(quoted(&text)))

@@ -42,8 +42,8 @@ pub struct SandboxOptions {
     /// For `https`: a PEM file of certificates to trust in addition to the operating system's, for
     /// services with a private certificate authority. Read once, at start.
     pub extra_ca_file: Option<PathBuf>,
-    /// The directory below which bindings may name files with rotating credentials; none allows no
-    /// such files.
+    /// The directory below which bindings may name files with rotating credentials. If unset, no such files are
+    /// allowed.
     pub credentials_dir: Option<PathBuf>,
     /// Per call: lines of log output, including stdout and stderr. Further lines are dropped and
     /// counted.
@@ -69,7 +69,7 @@ pub struct SandboxOptions {
     pub cache_dir: Option<PathBuf>,
     /// The size limit of `cache_dir`. The least recently used files are removed first. Bytes.
     pub cache_bytes: u64,
-    /// The daemon's address in the command that a denial suggests: `http://host:port`.
+    /// The daemon's address, as `http://host:port`, for the grant command that a denial message suggests.
     pub server: String,
 }
 
@@ -112,30 +112,30 @@ impl Default for SandboxOptions {
 /// The limits for each call of one plugin: the daemon's options, lowered by the manifest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Limits {
-    /// See [`SandboxOptions::deadline_ms`].
+    /// The total time of a call, including waiting for responses, in milliseconds.
     pub deadline_ms: u64,
-    /// See [`SandboxOptions::compute_ms`].
+    /// The CPU time of a call, in milliseconds.
     pub compute_ms: u64,
-    /// See [`SandboxOptions::memory_bytes`].
+    /// The memory of a call's instance, in bytes.
     pub memory_bytes: usize,
-    /// See [`SandboxOptions::stack_bytes`].
+    /// The stack size of a call, in bytes.
     pub stack_bytes: usize,
-    /// See [`SandboxOptions::host_calls`].
+    /// How often the plugin may call the host during one call.
     pub host_calls: u64,
-    /// See [`SandboxOptions::requests`].
+    /// The number of HTTP requests and DNS messages in a call. Each redirect counts as a request.
     pub requests: u32,
-    /// See [`SandboxOptions::sent_bytes`].
+    /// The total size of a call's requests, in bytes.
     pub sent_bytes: usize,
-    /// See [`SandboxOptions::received_bytes`].
+    /// The total size of a call's responses, in bytes.
     pub received_bytes: usize,
-    /// See [`SandboxOptions::log_lines`].
+    /// The number of lines that a call may log.
     pub log_lines: u32,
-    /// See [`SandboxOptions::log_bytes`].
+    /// The number of bytes that a call may log.
     pub log_bytes: usize,
 }
 
 impl SandboxOptions {
-    /// The limits of a plugin with the requests `asks`.
+    /// The effective limits of a plugin: these options, lowered by the limits in its manifest (`asks`).
     pub(crate) fn limits(&self, asks: &LimitAsks) -> Limits {
         fn tighter<T: Ord + Copy>(own: T, asked: Option<T>) -> T {
             asked.map_or(own, |asked| own.min(asked))

@@ -26,7 +26,7 @@ pub(crate) struct Inner {
     inspected: Arc<Inspected>,
     pub(crate) limits: Limits,
     pub(crate) exports: Exports,
-    /// Limits the slots that one plugin can take.
+    /// Limits the concurrent calls of this plugin.
     pub(crate) slots: Arc<Semaphore>,
     pub(crate) launcher: Launcher,
     pub(crate) breakers: Breakers,
@@ -36,8 +36,8 @@ pub(crate) struct Inner {
     compiled_in: Option<Duration>,
 }
 
-/// Closes the breakers in the metrics. Otherwise, a function that is rarely called would look
-/// suspended long after the plugin was replaced.
+/// Resets the metrics of this version's open circuit breakers. Otherwise a rarely called function would look suspended
+/// long after the plugin was replaced.
 impl Drop for Inner {
     fn drop(&mut self) {
         for (at, _) in self.breakers.open(Instant::now()) {
@@ -158,7 +158,7 @@ impl Plugin {
         })
     }
 
-    /// The state that all calls with these grants share.
+    /// Creates the binding state that all calls with these grants share.
     pub(crate) fn bind(&self, grants: Arc<Grants>, fits: Result<(), BindingError>) -> Arc<Binding> {
         let sandbox = &self.inner.sandbox;
         let guard = Guard::new(
@@ -169,7 +169,7 @@ impl Plugin {
         );
         let slots = sandbox.options.plugin_concurrency;
         Arc::new(Binding {
-            // With settings that do not fit, no call starts.
+            // Invalid settings become an empty string. That is safe, because `fits` then prevents every call.
             settings: self.settings(&grants.settings).unwrap_or_default(),
             fits,
             grants,

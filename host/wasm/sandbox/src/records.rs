@@ -21,10 +21,10 @@ pub use crate::wit::records::exports::portolan::records::records::{
 use crate::wit::records::exports::portolan::records::records::{Failure, Refusal, SendError};
 use crate::{CallError, Grants, Plugin, ProviderError, zone_handles};
 
-/// The most characters that are kept of a service's message. Plugins may pass on a whole page.
+/// The maximum number of characters kept of a service's error message. Plugins may pass on a whole HTML page.
 const LONGEST_MESSAGE: usize = 500;
 
-/// What a function does with the service.
+/// Whether a plugin function reads from the DNS service, writes to it, or does not contact it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Effect {
     None,
@@ -36,12 +36,12 @@ enum Effect {
 pub struct RecordsPlugin(BoundPlugin);
 
 impl Facts {
-    /// Those of a record that is served as it is stored.
+    /// The facts of a record that is served exactly as it is stored.
     pub const NONE: Self = Self { proxied: false, resolver_ttl: None, restriction: None };
 }
 
 impl Plugin {
-    /// This plugin as the provider of one binding, if it is of the world `records-provider`.
+    /// Binds this plugin as the provider of one binding. `None` unless it implements the world `records-provider`.
     pub fn records(&self, grants: &Arc<Grants>) -> Option<RecordsPlugin> {
         (self.inspected().export.0 == Interface::Records).then(|| {
             RecordsPlugin(BoundPlugin::new(self, self.bind(grants.clone(), self.check(grants))))
@@ -50,7 +50,7 @@ impl Plugin {
 }
 
 impl RecordsPlugin {
-    /// The same, with requests that count against an account.
+    /// A copy of this provider whose requests count against the given quota account.
     #[must_use]
     pub fn charged_to(&self, account: Arc<QuotaAccount>) -> Self {
         Self(self.0.charged_to(account))
@@ -75,7 +75,7 @@ impl RecordsPlugin {
         self.call("list-zones", Effect::Read, ()).await
     }
 
-    /// One page of the records of a zone. With `name`, it may still have those of other names.
+    /// One page of the records of a zone. `name` is only a hint: the page may also contain records with other names.
     pub async fn list_records(
         &self,
         zone: &str,
@@ -218,7 +218,7 @@ impl Effect {
         result.map_err(|failure| Rejection::Provider(self.error(failure)))
     }
 
-    /// What a failure means for a function with this effect.
+    /// Converts a plugin's failure to a provider error, depending on whether the function reads or writes.
     fn error(self, failure: Failure) -> ProviderError {
         match failure {
             Failure::Refused(refusal) => self.refused(&refusal),
@@ -261,7 +261,8 @@ impl Effect {
         }
     }
 
-    /// The service may have done what it was asked.
+    /// The error for a request that the service may have carried out: transient for a read, an unknown outcome for a
+    /// write.
     fn uncertain(self, text: Message) -> ProviderError {
         match self {
             Self::None | Self::Read => ProviderError::Transient(text),
@@ -305,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_says_what_is_wrong_and_when_to_try_again() {
+    fn http_status_maps_to_an_error_kind_and_a_retry_delay() {
         for (status, kind) in [(403, "not authorised"), (409, "conflict"), (422, "invalid")] {
             let expected = format!("{kind}: the service answers {status}: no");
             assert_eq!(Effect::Write.error(refused(status)).to_string(), expected);

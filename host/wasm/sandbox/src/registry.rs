@@ -1,7 +1,7 @@
 //! Keeps the plugins of a directory up to date.
 //!
-//! A [`Trust`] can say which version runs under a name, whatever the files of the directory have. That
-//! version is then *chosen*: it runs even if no file has it any more. The others are *held*.
+//! A [`Trust`] can decide which version runs under a plugin name, regardless of the files in the directory. That
+//! version is *chosen*: it runs even if no file contains it any more. Other versions are *held* and do not run.
 
 mod files;
 mod included;
@@ -34,38 +34,38 @@ use crate::inspect::digest;
 use crate::load::CheckedComponent;
 use crate::{Inspected, KeyId, LoadError, Package, Plugin, Sandbox, SetupError, Signers};
 
-/// The plugins of a directory, cheap to clone. The directory is followed while a clone exists.
+/// The plugins of a directory. Cheap to clone. The directory is watched as long as a clone exists.
 #[derive(Clone)]
 pub struct Plugins {
     shared: Arc<Shared>,
-    /// Follows the directory, if there is one.
+    /// The task that watches the plugin directory, if there is a directory.
     _follower: Option<Arc<AbortOnDropHandle<()>>>,
 }
 
 struct Shared {
     sandbox: Arc<Sandbox>,
     dir: Option<PathBuf>,
-    /// By file name. Locked before `chosen`, if both are.
+    /// The state of each plugin file, by file name. When both are needed, lock this before `chosen`.
     files: Mutex<BTreeMap<String, File>>,
     /// The versions that [`Plugins::choose`] has set, by plugin name.
     chosen: Mutex<BTreeMap<String, Plugin>>,
     included: OnceLock<Vec<Included>>,
     trust: OnceLock<Weak<dyn Trust>>,
     signers: Signers,
-    /// Who has signed the components that were seen, by digest.
+    /// The key that signed each component seen so far, by the component's digest.
     signed: Mutex<BTreeMap<String, KeyId>>,
     changes: watch::Sender<u64>,
 }
 
-/// The plugin files in a directory: the same that [`Plugins::open`] reads.
+/// Lists the plugin files in a directory, as [`Plugins::open`] finds them.
 pub fn plugin_files(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let names = files::found(dir)?.into_keys();
     Ok(names.map(|name| dir.join(name)).collect())
 }
 
 impl Plugins {
-    /// Reads every `*.wasm` file in `dir`, then follows the directory: plugins are added, replaced
-    /// and removed with their files. Without a directory there are no plugins.
+    /// Reads every `*.wasm` file in `dir`, then watches the directory: plugins are added, replaced and removed with
+    /// their files. Without a directory there are no plugins.
     ///
     /// Returns when all files have been read. Plugins whose code is in the cache are ready then. The
     /// others are compiled in the background, which can take minutes. A broken file is not an error
@@ -74,8 +74,8 @@ impl Plugins {
         Self::open_signed(sandbox, dir, Signers::default()).await
     }
 
-    /// As [`Plugins::open`], with keys that sign components. If they are required, no other component is
-    /// loaded.
+    /// Like [`Plugins::open`], with trusted signing keys. If `signers` requires signatures, only components signed by
+    /// one of those keys are loaded.
     pub async fn open_signed(
         sandbox: Arc<Sandbox>,
         dir: Option<PathBuf>,
@@ -107,13 +107,14 @@ impl Plugins {
         Ok(Self { shared, _follower: Some(Arc::new(follower)) })
     }
 
-    /// Has `trust` decide from now on. It must outlive the use of the plugins; only the first one counts.
+    /// Lets `trust` decide which plugin versions run. It must live as long as the plugins are used. Later calls are
+    /// ignored.
     pub fn trusted_by(&self, trust: Weak<dyn Trust>) {
         let _ = self.shared.trust.set(trust);
     }
 
-    /// The state of every file in the directory, in the order of file names, of the chosen versions that no file
-    /// has, and of the included plugins.
+    /// Lists the status of all plugins: each file in the directory, sorted by name, then the chosen versions without a
+    /// file, then the included plugins.
     pub fn list(&self) -> Vec<PluginStatus> {
         let files = self.shared.files.lock();
         let holders = files::holders(&files);
@@ -125,7 +126,8 @@ impl Plugins {
             chosen.values().filter(|plugin| files::version(&files, plugin.digest()).is_none());
         let others = others.map(|plugin| {
             let mut status = PluginStatus::without_file(plugin);
-            // It goes on only until the trusted version is loaded.
+            // A chosen version that is no longer trusted runs only until the trusted one is loaded, so mark it as
+            // waiting for that.
             let is_replaced = trusted(&status.name).is_some_and(|it| it != plugin.digest());
             status.compiling_ms = is_replaced.then_some(0);
             status
@@ -149,8 +151,8 @@ impl Plugins {
         self.shared.signed.lock().get(digest).copied()
     }
 
-    /// The version of a plugin that runs. If that is an included one which nobody has used yet, it is compiled in the
-    /// background, and there is none until then.
+    /// The running version of a plugin. The first use of an included plugin starts compiling it in the background, and
+    /// returns `None` until that is done.
     pub fn get(&self, name: &str) -> Option<Plugin> {
         let running = self.running(name);
         if running.is_none() {
@@ -163,7 +165,7 @@ impl Plugins {
         let trusted = self.shared.trusted(name);
         let files = self.shared.files.lock();
         if let Some(digest) = trusted {
-            // After a change of the trusted version, the one before it goes on until that is loaded.
+            // After the trusted version changes, the previous version keeps running until the new one is loaded.
             let chosen = self.shared.chosen.lock().get(name).cloned();
             let included = || self.shared.only_source(&files, &digest)?.require(&self.shared);
             let in_file = || files::version(&files, &digest).cloned();
@@ -176,12 +178,12 @@ impl Plugins {
         files.get(holder)?.plugin(name).cloned()
     }
 
-    /// Whether a version of this plugin must run that is not loaded yet, and none runs meanwhile.
+    /// Whether the plugin has a trusted version that is not loaded yet, and no other version runs meanwhile.
     pub fn is_awaited(&self, name: &str) -> bool {
         self.shared.trusted(name).is_some() && self.get(name).is_none()
     }
 
-    /// Returns a package whose signature suffices.
+    /// Returns the package if it meets this member's signature requirements.
     ///
     /// # Errors
     /// [`LoadError::Unsigned`] if it needs another one.
@@ -189,7 +191,7 @@ impl Plugins {
         self.shared.check_signature(package)
     }
 
-    /// Checks and compiles a component, without running it under its name.
+    /// Checks and compiles a component, without making it the running version of its plugin.
     pub async fn load(&self, package: Package) -> Result<Plugin, LoadError> {
         let shared = self.shared.clone();
         let sandbox = &self.shared.sandbox;
@@ -202,7 +204,7 @@ impl Plugins {
         self.shared.sandbox.options().component_bytes
     }
 
-    /// The last lines that a plugin has logged on this member, if they are later than `after_us`.
+    /// The lines that a plugin has logged on this member after the time `after_us`, as far as they are still kept.
     pub fn log(&self, name: &str, after_us: u64) -> Vec<crate::LogLine> {
         self.shared.sandbox.journal.lines(name, after_us)
     }
@@ -223,12 +225,12 @@ impl Plugins {
         Some(self.shared.dir.as_ref()?.join(name))
     }
 
-    /// Whether a file or the program has the component with this digest.
+    /// Whether the component with this digest is in the plugin directory or included in the program.
     pub fn has_source(&self, digest: &str) -> bool {
         self.file_of(digest).is_some() || self.shared.included_with(digest).is_some()
     }
 
-    /// Runs this version under its name, as long as the [`Trust`] names a digest for it.
+    /// Makes this the running version of its plugin, for as long as the [`Trust`] names a digest for that plugin.
     pub fn choose(&self, version: Plugin) {
         let name = version.manifest().name.clone();
         let before = self.get(&name);
@@ -239,7 +241,7 @@ impl Plugins {
         }
     }
 
-    /// Drops the chosen versions of all other plugins.
+    /// Drops the chosen version of every plugin for whose name `is_kept` returns false.
     pub fn keep_chosen(&self, is_kept: impl Fn(&str) -> bool) {
         let mut chosen = self.shared.chosen.lock();
         let before = chosen.len();
@@ -259,7 +261,7 @@ impl Plugins {
 }
 
 impl Shared {
-    /// As [`Plugins::check_signature`]. Remembers who has signed the component.
+    /// Like [`Plugins::check_signature`], and also remembers which key signed the component.
     fn check_signature(&self, package: Package) -> Result<Package, LoadError> {
         if let Some(signer) = self.signers.check(&package)? {
             let digest = digest(&package.component);
@@ -271,7 +273,7 @@ impl Shared {
     /// The digest of the only version that may run under a name, if there is one.
     fn trusted(&self, name: &str) -> Option<String> {
         let trust = self.trust.get()?;
-        // Without its owner, the daemon is stopping. No component has an empty digest.
+        // If the `Trust` has been dropped, the daemon is stopping. Return an empty digest, which matches no component.
         let stopping = || Some(String::new());
         trust.upgrade().map_or_else(stopping, |trust| trust.digest(name))
     }
@@ -282,7 +284,7 @@ impl Shared {
         versions.find(|it| it.digest() == digest).cloned()
     }
 
-    /// Whoever has to admit a new version of this file; none if nothing would be replaced.
+    /// The `Trust` that must approve a new version of this file. `None` if no loaded version would be replaced.
     fn admits(&self, file: &str) -> Option<Arc<dyn Trust>> {
         let files = self.files.lock();
         files.get(file)?.loaded.as_ref()?;
@@ -298,7 +300,7 @@ impl Shared {
         }
     }
 
-    /// Brings the plugins in line with the directory. What has to be compiled is left to tasks.
+    /// Updates the plugins to match the directory. Compiling happens in background tasks.
     async fn scan(self: &Arc<Self>, dir: &Path) -> io::Result<()> {
         let found = files::found(dir)?;
         let mut changed = {
@@ -325,7 +327,7 @@ impl Shared {
                 continue;
             };
             let cached = match self.admits(&name) {
-                // It has to be tried, which is left to a task as well.
+                // A replacement must be tried out before it is admitted, which also happens in the background task.
                 Some(_) => None,
                 None => self.sandbox.cached(&checked).await.transpose(),
             };
@@ -334,7 +336,7 @@ impl Shared {
                 None => uncompiled.push((name, checked)),
             }
         }
-        // The first ones do not have to wait, so let these be small, too.
+        // Queue the smallest components first, because the first ones start at once, bypassing the queue's ordering.
         uncompiled.sort_by_key(|(_, checked)| checked.inspected.size);
         for (name, checked) in uncompiled {
             self.compile(name, checked, Urgency::Spare);
@@ -345,8 +347,8 @@ impl Shared {
         Ok(())
     }
 
-    /// Records the content of a new or changed file. Returns it if it is neither loaded nor being
-    /// compiled yet. Until it is loaded, or if it is broken, the previous version keeps running.
+    /// Records the content of a new or changed file. Returns the component unless it is broken, already loaded or being
+    /// compiled. The previous version keeps running until the new one is loaded.
     fn take_in(
         &self,
         name: &str,
@@ -371,9 +373,9 @@ impl Shared {
         if compiling.is_some_and(|it| it.inspected.digest == inspected.digest) {
             return None;
         }
-        // A new version keeps its claim to the name among files with the same plugin name.
+        // A new version of a file keeps the file's priority over other files with the same plugin name.
         let claim = file.claim(&inspected.manifest.name).unwrap_or(next);
-        // This ends the compilation of what the file had before.
+        // Dropping this cancels the compilation of the file's previous content.
         file.compiling = None;
         let loaded = file.loaded.as_ref();
         if loaded.is_some_and(|it| it.plugin.digest() == inspected.digest) {
@@ -384,7 +386,8 @@ impl Shared {
         Some(checked)
     }
 
-    /// Begins again with the files that have such a component. A process cannot raise its priority.
+    /// Restarts the low-priority compilations that match `is_needed` at normal priority. A restart is needed because a
+    /// process cannot raise its own priority.
     fn hurry(self: &Arc<Self>, is_needed: impl Fn(&Inspected) -> bool) {
         let mut files = self.files.lock();
         let needed = files.iter_mut().filter_map(|(name, file)| {
@@ -418,7 +421,7 @@ impl Shared {
             "plugin is being compiled"
         );
         let compiled = self.sandbox.compile(checked, urgency);
-        // The task must not keep alive what ends it.
+        // Hold only a weak reference: the registry owns the task's abort handle, so a strong one would keep both alive.
         let shared = Arc::downgrade(self);
         let task = self.sandbox.handle().spawn(async move {
             let compiled = match compiled.await {
@@ -433,8 +436,8 @@ impl Shared {
         compiling.task = Some(AbortOnDropHandle::new(task));
     }
 
-    /// Loads a plugin that has its code now, or records why it has none. Does nothing if the file has
-    /// other content by now.
+    /// Stores the result of compiling a file: the loaded plugin, or the error. Does nothing if the file has changed
+    /// meanwhile.
     fn settle(&self, name: &str, inspected: &Arc<Inspected>, compiled: Result<Plugin, LoadError>) {
         let mut files = self.files.lock();
         let Some(file) = files.get_mut(name) else {
@@ -446,7 +449,8 @@ impl Shared {
         };
         match compiled {
             Ok(plugin) => {
-                // Its calls are counted in one place.
+                // Reuse the chosen instance of this version, if there is one, so that its calls are counted in one
+                // place.
                 let plugin = self.chosen_version(plugin.digest()).unwrap_or(plugin);
                 let manifest = plugin.manifest();
                 tracing::info!(
@@ -477,7 +481,7 @@ impl Shared {
     }
 }
 
-/// The compiled version of a file, unless it must not replace the one before it.
+/// Returns a newly compiled version, or an error if the `Trust` refuses to let it replace the file's previous version.
 async fn admitted(shared: &Weak<Shared>, file: &str, version: Plugin) -> Result<Plugin, LoadError> {
     let trust = shared.upgrade().and_then(|shared| shared.admits(file));
     if let Some(trust) = trust {

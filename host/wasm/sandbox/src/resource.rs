@@ -1,7 +1,7 @@
 //! Site resources: the functions of `portolan:site/control`.
 //!
-//! The types are generated from `wit/site-0.1.0/resource.wit`, which explains their fields. What a plugin returns is
-//! checked here, and its texts are made fit for messages.
+//! The types are generated from `wit/site-0.1.0/resource.wit`, which explains their fields. This module validates a
+//! plugin's results and sanitises their texts for use in messages.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -37,24 +37,24 @@ const MAX_TEXT_BYTES: usize = 500;
 
 /// A plugin bound to one site resource. Every call has a fresh instance.
 ///
-/// It keeps the version of the plugin that it was created from.
+/// A `ResourcePlugin` keeps the plugin version that it was created from.
 #[derive(Clone)]
 pub struct ResourcePlugin(BoundPlugin);
 
 /// Why a call has no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum ResourceError {
-    /// Another attempt would fail too.
+    /// A retry would fail too.
     #[error("{0}")]
     Permanent(Message),
-    /// Another attempt may succeed. That includes a call that the sandbox has ended, and an answer that cannot be valid.
+    /// A retry may succeed. This includes calls that the sandbox ended, and invalid results.
     #[error("{0}")]
     Transient(Message),
 }
 
 impl Plugin {
-    /// This plugin as that of one site resource. Keep the result while the resource stays the same, because it has its
-    /// connections, its tokens and its cache.
+    /// Binds this plugin to one site resource. Reuse the result while the resource is unchanged, because it holds the
+    /// connections, tokens and cache.
     ///
     /// # Errors
     /// If it is of another kind, or the settings and credentials do not match its manifest.
@@ -65,21 +65,21 @@ impl Plugin {
 }
 
 impl ResourcePlugin {
-    /// All instances, as they are now.
+    /// The current state of all instances of the resource.
     pub async fn observe(&self) -> Result<Vec<Instance>, ResourceError> {
         let accept =
             |answer: Result<_, Failure>, _: Option<&Message>| Ok(checked_instances(answer?)?);
         Ok(self.0.call("observe", Allowed, (), accept).await?)
     }
 
-    /// The evidence for a scenario.
+    /// Asks the plugin to assess whether the resource is ready for a scenario, such as the loss of a site.
     pub async fn readiness(&self, scenario: Scenario) -> Result<Assessment, ResourceError> {
         let accept =
             |answer: Result<_, Failure>, _: Option<&Message>| Ok(checked_assessment(answer?)?);
         Ok(self.0.call("readiness", Allowed, (scenario,), accept).await?)
     }
 
-    /// One attempt to make an instance active. Success does not mean that it is.
+    /// Makes one attempt to activate an instance. Success does not prove that the instance is now active.
     pub async fn move_to(&self, order: Order) -> Result<Outcome, ResourceError> {
         let accept = |answer: Result<Outcome, Failure>, _: Option<&Message>| Ok(answer?);
         Ok(self.0.call("move-to", Allowed, (order,), accept).await?)
@@ -130,7 +130,8 @@ fn shortened(text: &str) -> String {
     quoted(&text[..text.floor_char_boundary(MAX_TEXT_BYTES)])
 }
 
-/// As a provider's error, a failure is counted alike, and gets the denial that the guard has recorded.
+/// Maps a resource plugin's failure to a provider error, so that it is counted in the same way and gets the denial that
+/// the guard recorded.
 impl From<Failure> for Rejection {
     fn from(failure: Failure) -> Self {
         use Failure::NoResponse;
@@ -183,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn instances_have_plain_names_of_their_own() {
+    fn instance_names_must_be_unique_and_printable() {
         let too_many = Vec::from_iter((0..=MAX_INSTANCES).map(|it| instance(&it.to_string())));
         let elsewhere = Instance { site: Some("a\u{1b}[2J".to_owned()), ..instance("a") };
         for wrong in [
@@ -201,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn an_assessment_without_findings_proves_nothing() {
+    fn assessment_without_findings_is_refused() {
         let empty =
             Assessment { findings: vec![], may_lose_data: false, fences: true, recovery_ms: None };
         assert!(checked_assessment(empty).is_err());

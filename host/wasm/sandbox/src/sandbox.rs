@@ -36,7 +36,7 @@ const MEMORIES: u32 = 4;
 const TABLES: u32 = 8;
 const TABLE_ELEMENTS: usize = 100_000;
 
-/// The most bytes of a memory that stay resident between calls.
+/// How many bytes of a pooled linear memory stay resident between calls.
 const KEPT_RESIDENT: usize = 128 << 10;
 
 /// The plugin host. It has its own threads, so that plugins cannot slow down the rest of the
@@ -44,18 +44,17 @@ const KEPT_RESIDENT: usize = 128 << 10;
 pub struct Sandbox {
     pub(crate) options: SandboxOptions,
     engine: Engine,
-    /// The imports of a DNS provider.
+    /// The linker with all imports, for DNS providers, notifiers and site resources.
     pub(crate) full: Linker<State>,
-    /// The imports of a pure component.
+    /// The linker for policies, which get no network, clock or randomness.
     pub(crate) pure: Linker<State>,
     pub(crate) cache: Option<CodeCache>,
-    /// The components that are to be compiled.
-    /// One for each urgency.
+    /// The queues of components waiting to be compiled, one for each `Urgency`.
     pub(crate) queues: [Arc<Queue>; 2],
-    /// Compiles them in processes of their own; none compiles them in this one.
+    /// Compiles components in separate processes. If `None`, they are compiled in this process.
     pub(crate) compiler: Option<Compiler>,
     pub(crate) ticker: Ticker,
-    /// Always present, until it is dropped.
+    /// The Tokio runtime for plugin calls. It is `None` only while the sandbox is being dropped.
     runtime: Option<Runtime>,
     handle: Handle,
     pub(crate) slots: Arc<Semaphore>,
@@ -73,8 +72,8 @@ impl Sandbox {
         Self::set_up(options, registry, Arc::new(SystemLookup), None)
     }
 
-    /// Like [`Sandbox::new`], with a program that compiles plugins in processes of their own. A plugin
-    /// that takes much to compile then holds nothing up here, and its memory is given back.
+    /// Like [`Sandbox::new`], but compiles plugins in separate processes. An expensive compilation then does not slow
+    /// this process, and its memory is freed afterwards.
     pub fn with_compiler(
         options: SandboxOptions,
         registry: &prometheus::Registry,
@@ -131,7 +130,7 @@ impl Sandbox {
         }))
     }
 
-    /// Has all HTTP requests recorded on this tape, or answered from it. A sandbox keeps the first tape that it gets.
+    /// Records all HTTP requests on this tape, or replays them from it. Later calls are ignored.
     pub fn use_tape(&self, tape: Arc<Tape>) {
         self.http.tape.get_or_init(|| tape);
     }
@@ -153,7 +152,7 @@ impl Sandbox {
 
 impl Drop for Sandbox {
     fn drop(&mut self) {
-        // The last owner may itself be a task, which must not block on ending threads.
+        // Do not wait for the threads to end: the sandbox may be dropped inside a task, which must not block.
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }
@@ -170,7 +169,7 @@ fn engine_error(error: wasmtime::Error) -> SetupError {
     SetupError::Engine(message!("{error:#}"))
 }
 
-/// An engine with these options. It runs the code of every engine with the same `memory_bytes`.
+/// Creates a Wasmtime engine with these options. It can run code compiled by any engine with the same `memory_bytes`.
 pub(crate) fn engine(options: &SandboxOptions) -> wasmtime::Result<Engine> {
     let slots = u32::try_from(options.concurrency)?;
     let mut pool = PoolingAllocationConfig::default();
@@ -195,10 +194,12 @@ pub(crate) fn engine(options: &SandboxOptions) -> wasmtime::Result<Engine> {
     config
         .allocation_strategy(InstanceAllocationStrategy::Pooling(pool))
         .memory_reservation(options.memory_bytes.next_multiple_of(64 << 10) as u64)
-        // True of a pool. Compiled code then checks an address against a constant, and leaves the rest to guard pages.
+        // Pooled memories never move. Declaring that lets compiled code check addresses against a constant and leave
+        // the rest to guard pages.
         .memory_may_move(false)
         .epoch_interruption(true)
-        // These tables are for debuggers and profilers, and a sixth of a plugin's memory.
+        // Omit address maps and unwind tables: only debuggers and profilers use them, and they take a sixth of a
+        // plugin's memory.
         .generate_address_map(false)
         .native_unwind_info(false)
         .max_wasm_stack(options.stack_bytes)
@@ -207,8 +208,8 @@ pub(crate) fn engine(options: &SandboxOptions) -> wasmtime::Result<Engine> {
         // WASI 0.2.
         .wasm_threads(false)
         .concurrency_support(false)
-        // A policy must return the same plan on every machine. These two settings fix everything
-        // that WebAssembly leaves open.
+        // A policy must return the same plan on every machine. These two settings remove WebAssembly's nondeterminism
+        // in NaNs and relaxed SIMD.
         .cranelift_nan_canonicalization(true)
         .relaxed_simd_deterministic(true);
     Engine::new(&config)
@@ -270,7 +271,8 @@ impl Ticker {
                 if state.running.load(Ordering::Acquire) == 0 {
                     thread::park();
                 }
-                // Also if the call has ended by now. Otherwise each short call would have to wake this thread.
+                // Sleep and tick even if the call has already ended. Otherwise each short call would have to wake this
+                // thread.
                 thread::sleep(TICK);
                 engine.increment_epoch();
             }

@@ -1,7 +1,7 @@
-//! Completes and checks settings with the JSON Schema in the plugin's manifest.
+//! Fills in defaults and validates settings, using the JSON Schema in the plugin's manifest.
 //!
-//! The schema is as untrusted as the plugin. It is compiled without network or file access, and its
-//! patterns run in linear time. Its references must not multiply the work, or have no end.
+//! The schema is as untrusted as the plugin. It is compiled without network or file access, and its patterns run in
+//! linear time. A schema is refused if its references are circular or expand to too many values.
 
 mod defaults;
 mod setting;
@@ -14,15 +14,15 @@ use self::defaults::Defaults;
 pub use self::setting::Setting;
 use crate::{BindingError, LoadError};
 
-/// The most values in a schema, and the most levels, once its references are replaced with their targets.
+/// The maximum number of values and of nesting levels in a schema, after its references are expanded.
 const MAX_VALUES: usize = 10_000;
 const MAX_DEPTH: usize = 32;
 
-/// Keywords whose cost cannot be told from the size of a schema.
+/// JSON Schema keywords that are refused, because the size of a schema does not bound the cost of evaluating them.
 const UNBOUNDED: [&str; 4] =
     ["$dynamicRef", "$recursiveRef", "unevaluatedItems", "unevaluatedProperties"];
 
-/// How many defaults that break their schema are left out one by one, each at the cost of another check.
+/// How many invalid defaults are dropped one at a time before all defaults are given up. Each costs another validation.
 const MAX_BROKEN_DEFAULTS: usize = 8;
 
 /// A compiled settings schema.
@@ -48,10 +48,11 @@ impl Schema {
         Ok(Self { source: schema.clone(), validator })
     }
 
-    /// The settings with the defaults filled in, if they fit; otherwise the first error. Null stands for `{}`.
+    /// Fills in the defaults and validates the settings. Returns the completed settings, or the first error. Null
+    /// stands for `{}`.
     ///
-    /// JSON Schema does not require a default to be valid. So settings that fit as they are given are never refused: a
-    /// default that does not fit is left out, and all are if they do not fit together.
+    /// JSON Schema does not require a default to be valid, so settings that are valid as given are never refused. An
+    /// invalid default is left out, and all defaults are left out if they are invalid in combination.
     pub(crate) fn complete(&self, given: &Value) -> Result<Value, BindingError> {
         let given = match given {
             Value::Null => json!({}),
@@ -78,7 +79,7 @@ impl Schema {
         }
     }
 
-    /// The JSON pointer of a value that does not fit, and why.
+    /// The JSON pointer of the first invalid value in the settings, and the reason.
     fn first_error(&self, settings: &Value) -> Option<(String, String)> {
         let error = self.validator.validate(settings).err()?;
         Some((error.instance_path().to_string(), error.to_string()))
@@ -93,7 +94,8 @@ fn unfit(pointer: &str, reason: Message) -> BindingError {
     BindingError::Settings { path, reason }
 }
 
-/// Counts the values in a part of a schema, and in all that it refers to.
+/// Counts the values in a part of a schema, following its references. Fails if the schema is too large or uses
+/// unsupported keywords.
 fn expanded(root: &Value, part: &Value, depth: usize, count: &mut usize) -> Result<(), String> {
     *count += 1;
     if *count > MAX_VALUES || depth > MAX_DEPTH {
@@ -101,7 +103,7 @@ fn expanded(root: &Value, part: &Value, depth: usize, count: &mut usize) -> Resu
             "has more than {MAX_VALUES} values or {MAX_DEPTH} levels once its references are followed"
         ));
     }
-    // An id below the root changes what references mean.
+    // Refuse `$id` below the root, because it changes how references resolve.
     let is_id = |keyword: &&str| depth > 0 && part[keyword].is_string();
     let unbounded = UNBOUNDED.into_iter().find(|keyword| part.get(keyword).is_some());
     if let Some(keyword) = unbounded.or(["$id", "id"].into_iter().find(is_id)) {
@@ -163,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_default_that_does_not_fit_refuses_no_settings() {
+    fn invalid_default_does_not_make_valid_settings_fail() {
         let schema = json!({ "properties": {
             "a/b": { "type": "string", "default": null },
             "good": { "type": "integer", "default": 1 },
@@ -193,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_checked_with_the_place_that_is_wrong() {
+    fn settings_error_names_the_invalid_field() {
         let schema = json!({
             "type": "object",
             "properties": { "server": { "type": "string", "pattern": "^[a-z]+$" } },
@@ -209,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_schema_reaches_for_nothing_outside() {
+    fn schema_cannot_use_external_references_or_lookahead() {
         let remote = json!({ "$ref": "http://127.0.0.1:9/schema.json" });
         assert!(Schema::compile(&remote).is_err());
         let file = json!({ "$ref": "file:///etc/hostname" });

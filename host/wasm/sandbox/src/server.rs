@@ -50,7 +50,7 @@ impl FromStr for DnsServer {
 }
 
 impl fmt::Display for DnsServer {
-    /// In the form of a grant.
+    /// Formats the server like a host grant: `dns://host[:port]`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.port {
             USUAL_PORT => write!(f, "dns://{}", self.host),
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_is_a_host_and_perhaps_a_port() {
+    fn dns_server_is_a_host_with_an_optional_port() {
         for (text, shown) in [
             ("NS1.example.com", "dns://ns1.example.com"),
             ("ns1.example.com.:53", "dns://ns1.example.com"),

@@ -1,4 +1,4 @@
-//! Whose signatures a component needs.
+//! Plugin packages, and the keys that must have signed them.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 
 use crate::{KeyId, LoadError, PublicKey, SignatureError, minisign::signer};
 
-/// The largest signature file, in bytes. Comments have any length.
+/// The maximum number of bytes read from a signature file. A limit is needed because its comments can have any length.
 const SIGNATURE_BYTES: u64 = 16 << 10;
 
-/// What is installed, kept and sent: a component, with its signature if it has one.
+/// A component with its signature, if it has one. Plugins are installed, stored and sent in this form.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Package {
     pub component: Vec<u8>,
-    /// The text of its signature file.
+    /// The text of the component's signature file.
     pub signature: Option<String>,
 }
 
@@ -38,7 +38,7 @@ impl Package {
         Ok(Self { component: portolan_types::text::read_component(component)?, signature })
     }
 
-    /// Which of these keys has signed the component.
+    /// Verifies the component's signature, and returns which of `keys` made it.
     pub fn signer(&self, keys: &[PublicKey]) -> Result<KeyId, SignatureError> {
         let signature = self.signature.as_ref().ok_or(SignatureError::Missing)?;
         signer(keys, &self.component, signature)
@@ -48,14 +48,15 @@ impl Package {
 /// The keys that are trusted to sign components.
 #[derive(Clone, Debug, Default)]
 pub struct Signers {
-    /// Their public keys.
+    /// The trusted public keys.
     pub keys: Vec<PublicKey>,
-    /// Whether a component without a signature by one of them is refused.
+    /// Whether a component is refused unless one of the trusted keys has signed it.
     pub are_required: bool,
 }
 
 impl Signers {
-    /// Who has signed a component; none if nobody has, and nobody must.
+    /// Returns the trusted key that signed a component. If there is none, fails if signatures are required, and returns
+    /// `None` otherwise.
     pub(crate) fn check(&self, package: &Package) -> Result<Option<KeyId>, LoadError> {
         match package.signer(&self.keys) {
             Err(error) if self.are_required => Err(LoadError::Unsigned(error)),

@@ -24,9 +24,9 @@ use crate::wit::portolan::plugin::{cache, clock, log, settings};
 /// to about 128 KiB, so this limits the host memory that a plugin can use.
 const MOST_RESOURCES: usize = 256;
 
-/// The data in one call's store.
+/// The data in the Wasmtime store of one plugin call.
 pub(crate) struct State {
-    /// Made when it is first used. Most calls never do.
+    /// The WASI context. It is created on first use, because most calls never need it.
     wasi: Option<WasiCtx>,
     wasi_http: WasiHttpCtx,
     hooks: Outgoing,
@@ -63,7 +63,7 @@ impl State {
         }
     }
 
-    /// The last request that was denied to this call.
+    /// The reason why this call's last denied request was denied.
     pub(crate) fn denial(&self) -> Option<Message> {
         self.hooks.budget.denial()
     }

@@ -33,11 +33,11 @@ mod wit {
 /// A steering policy for one service. Every method is one call in a fresh instance without network, clock or
 /// randomness. Cheap to create and to clone.
 ///
-/// It keeps the version of the plugin that it was created from.
+/// A `SteeringPolicy` keeps the plugin version that it was created from.
 #[derive(Clone)]
 pub struct SteeringPolicy(BoundPlugin);
 
-/// Why a name gives no steering policy.
+/// Why the named plugin cannot be used as a steering policy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum NoSteeringPolicy {
     /// There is no plugin with this name.
@@ -47,7 +47,7 @@ pub enum NoSteeringPolicy {
     )]
     #[message("plugin-steering-policy-missing", name)]
     Missing(String),
-    /// The plugin with this name is of this other kind.
+    /// The named plugin is of another kind, given as the second field.
     #[error("the plugin `{0}` is a {1}, not a steering policy")]
     #[message("plugin-not-a-steering-policy", name, kind)]
     OtherKind(String, PluginKind),
@@ -79,7 +79,8 @@ impl Plugins {
                 Ok(plugin.steering(binding))
             }
             Some(plugin) => Err(NoSteeringPolicy::OtherKind(name.into(), plugin.kind())),
-            // The reasons for which a plugin is absent do not depend on its kind.
+            // Reuse the migration policy's diagnosis: the reasons why a plugin is unavailable do not depend on its
+            // kind.
             None => Err(match self.policy(name, binding) {
                 Err(NoPolicy::Missing { name, .. }) => NoSteeringPolicy::Missing(name),
                 Err(broken @ NoPolicy::Broken { .. }) => NoSteeringPolicy::Broken(broken),
@@ -91,8 +92,8 @@ impl Plugins {
 }
 
 impl SteeringPolicy {
-    /// Checks settings (a JSON object; null stands for `{}`): against the manifest's schema, whose errors name the
-    /// place, then with the policy itself.
+    /// Validates settings (a JSON object; null stands for `{}`), first against the manifest's schema and then by
+    /// calling the policy. Schema errors name the field.
     pub async fn validate(&self, settings: &Value) -> Result<(), CallError> {
         let settings = self.settings("validate", settings)?;
         let accept =
@@ -100,8 +101,8 @@ impl SteeringPolicy {
         self.0.call("validate", Refused, (settings,), accept).await
     }
 
-    /// Requests a proposal and checks it. It has each line of the snapshot once, with only that line's candidates and
-    /// weights in range, and its texts are fit to be shown.
+    /// Asks the policy for a proposal and validates it. The proposal must assign each line of the snapshot once, only
+    /// to that line's candidates, with weights in range. Its texts are sanitised for display.
     pub async fn steer(
         &self,
         snapshot: &Snapshot,

@@ -1,4 +1,4 @@
-//! What `find-zone` has returned for the zones of a binding.
+//! Caches the zone handles that `find-zone` returns for a binding.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use crate::{
     CallError, ProviderError, expiring::Expiring, wit::exports::portolan::dns::provider::ZoneRef,
 };
 
-/// How long a zone that was created again may go unnoticed while the old one still answers.
+/// How long a zone's handle is cached. A recreated zone can go unnoticed for this long if the old handle still works.
 const KEPT_FOR: Duration = Duration::from_secs(300);
 
 /// The longest handle, in bytes.
@@ -17,7 +17,7 @@ const LONGEST: usize = 1024;
 pub(crate) struct ZoneHandles(Expiring<20_000, { LONGEST + 255 }>);
 
 impl ZoneHandles {
-    /// Makes a call about a zone. `find` is awaited only if its handle is not known.
+    /// Runs `call` with the zone's handle. `find` is awaited only if the handle is not cached.
     pub(crate) async fn with<T, F: Future<Output = Result<T, CallError>>>(
         &self,
         zone: &str,
@@ -40,7 +40,8 @@ impl ZoneHandles {
         result
     }
 
-    /// Services answer for the id of a deleted zone in many ways, so nearly any error drops the handle.
+    /// Drops a zone's cached handle after any error except throttling, because services report a deleted zone's id in
+    /// many different ways.
     pub(crate) fn failed(&self, zone: &str, error: &ProviderError) {
         if !matches!(error, ProviderError::Throttled { .. }) {
             self.0.remove(zone);

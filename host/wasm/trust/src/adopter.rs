@@ -1,4 +1,4 @@
-//! The first use of a plugin, which makes the group trust its present version.
+//! Makes the group trust a plugin's current version when the plugin is first used.
 
 use portolan_consensus::Member;
 use portolan_consensus::documents::DocumentError;
@@ -6,19 +6,20 @@ use portolan_types::{Message, ToMessage as _};
 
 use crate::{PluginTrust, PluginsError};
 
-/// Adopts plugins for their users. The default does nothing, as in a group that trusts whatever runs.
+/// Makes the group trust a plugin when a provider, webhook or other user first names it. The default value does
+/// nothing, as in a group that trusts whatever runs.
 #[derive(Clone, Default)]
 pub struct Adopter(pub(crate) Option<PluginTrust>);
 
 impl Adopter {
-    /// The same, written through another handle.
+    /// A copy of this adopter that writes to the store through the given member handle.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         Self(self.0.as_ref().map(|it| it.through(member)))
     }
 
-    /// Is called before `user`, such as `the provider ali`, is stored. From then on, the group runs no other version of
-    /// the plugin than the one that the user was checked with.
+    /// Makes the group trust the plugin's running version. Call it before storing `user`, such as `the provider ali`,
+    /// so that the group runs only the version that the user was checked with.
     ///
     /// # Errors
     /// That of the store, or else the `refusal` of a sentence for the operator. The plugin must not be used then.
@@ -31,7 +32,7 @@ impl Adopter {
         let Some(trust) = &self.0 else {
             return Ok(());
         };
-        // It also keeps the component in a file, and has the sandbox run it.
+        // Adopting has effects outside the store: it saves the component to a file and makes the sandbox run it.
         let Some(version) = trust.member.side_effect(|| trust.plugins.get(plugin)).flatten() else {
             return Ok(());
         };

@@ -1,4 +1,5 @@
-//! The components in a backup. Those in the program are left out, because the program that restores it has their successors.
+//! Backs up and restores plugin components. Components included in the program are left out, because the restoring
+//! program has them or newer versions.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -30,10 +31,10 @@ fn records(state: &State) -> impl Iterator<Item = (String, Trusted)> {
     })
 }
 
-/// What becomes of the trusted plugins of a backup.
+/// The outcome of restoring a backup's trusted plugins.
 #[derive(Default, Serialize)]
 pub struct RestoredPlugins {
-    /// The plugins whose place the version in this program takes.
+    /// The plugins that are replaced by the version included in this program.
     pub succeeded: Vec<String>,
     /// The plugins that an operator has to install again.
     pub missing: Vec<String>,
@@ -42,7 +43,7 @@ pub struct RestoredPlugins {
 }
 
 impl RestoredPlugins {
-    /// `files` are the attachments of the backup, by name.
+    /// Decides how each trusted plugin in `state` is restored. `files` are the backup's attachments, by name.
     pub fn new(
         state: &State,
         mut files: BTreeMap<PathBuf, Vec<u8>>,

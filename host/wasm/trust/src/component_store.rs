@@ -18,22 +18,23 @@ use crate::{Digest, PluginsError};
 
 const EXTENSION: &str = "wasm";
 
-/// How much of a component is sent at once. Members use one connection for everything, and a heartbeat must not
-/// wait for long.
+/// How many bytes of a component are sent to another member at once. Members share one connection for all traffic, so a
+/// large part would delay heartbeats.
 const PART_BYTES: u64 = 256 << 10;
-/// A component of the size of the included ones may use the room that is left for failovers.
+/// A component of up to this size, about that of an included plugin, is stored without a disk space check. It may use
+/// the space reserved for failovers.
 const ALWAYS_KEPT: u64 = 1 << 20;
 
-/// The components that this member keeps.
+/// The plugin components stored in this member's data directory.
 pub(crate) struct ComponentStore {
     dir: PathBuf,
-    /// Two writers of one file would disturb each other.
+    /// Serialises writes, so that two writers of one file do not interfere.
     writing: Mutex<()>,
     budget: Option<Arc<DiskBudget>>,
 }
 
 impl ComponentStore {
-    /// The directory is created with its first file.
+    /// A store in `dir`. The directory is created when the first file is written.
     pub(crate) fn new(dir: PathBuf) -> Self {
         Self { dir, writing: Mutex::default(), budget: None }
     }
@@ -46,18 +47,18 @@ impl ComponentStore {
         self.dir.join(format!("{digest}.{EXTENSION}"))
     }
 
-    /// Whether a component is there, and also its signature if it `is_signed`.
+    /// Whether the component is stored, together with its signature if `is_signed`.
     pub(crate) fn has(&self, digest: Digest, is_signed: bool) -> bool {
         let path = self.path(digest);
         path.exists() && (!is_signed || Package::signature_file(&path).exists())
     }
 
-    /// A component, if it is there and intact.
+    /// Reads a component. `None` if it is missing or does not match its digest.
     pub(crate) fn read(&self, digest: Digest) -> Option<Package> {
         read(&self.path(digest), digest)
     }
 
-    /// Writes what is not there yet. A signature replaces the one before it.
+    /// Stores a component unless an intact copy exists. A signature in the package replaces the stored one.
     pub(crate) fn write(&self, digest: Digest, package: &Package) -> Result<(), PluginsError> {
         let _writing = self.writing.lock();
         let path = self.path(digest);
@@ -83,15 +84,15 @@ impl ComponentStore {
     }
 
     fn write_file(&self, path: &Path, content: &[u8]) -> io::Result<()> {
-        // Without its parents: a data directory that was lost must not come back empty.
+        // Do not create parent directories: a lost data directory must not reappear empty.
         match DirBuilder::new().mode(0o700).create(&self.dir) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
             _ => write_atomically(path, content, 0o600),
         }
     }
 
-    /// The part of a component that begins at `offset`, after the length of the whole (eight bytes, big endian). Behind
-    /// the component comes the text of its signature, in one part.
+    /// Returns the component's total length (eight bytes, big endian), followed by the part that begins at `offset`. At
+    /// or past the end, the part is the whole text of the signature.
     pub(crate) fn part(&self, digest: Digest, offset: u64) -> io::Result<Vec<u8>> {
         let path = self.path(digest);
         let mut file = File::open(&path)?;
@@ -106,7 +107,7 @@ impl ComponentStore {
         Ok(part)
     }
 
-    /// Removes all other components that were written longer than `age` ago.
+    /// Removes the components that are not in `named` and were written more than `age` ago.
     pub(crate) fn keep_only(&self, named: &BTreeSet<Digest>, age: Duration) -> io::Result<()> {
         let entries = match fs::read_dir(&self.dir) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
@@ -117,7 +118,7 @@ impl ComponentStore {
             let path = entry.path();
             let name = path.file_name().and_then(|name| name.to_str());
             let stem = name.and_then(|name| name.split('.').next());
-            // An operator may have put other files here.
+            // Skip files that are not named after a digest: an operator may have put them here.
             let Some(digest) = stem.and_then(|stem| stem.parse().ok()) else {
                 continue;
             };
@@ -131,7 +132,7 @@ impl ComponentStore {
     }
 }
 
-/// Reads a file and its signature, if it has the component with this digest.
+/// Reads a component file and its signature. `None` unless the file has the given digest.
 pub(crate) fn read(path: &Path, digest: Digest) -> Option<Package> {
     let package = Package::read(path).ok()?;
     (Digest::of(&package.component) == digest).then_some(package)
@@ -156,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_component_is_kept_for_this_user_alone_and_damage_is_noticed() {
+    fn component_store_is_private_and_detects_damage() {
         let home = tempfile::tempdir().unwrap();
         let dir = home.path().join("plugins");
         let kept = ComponentStore::new(dir.clone());
@@ -166,7 +167,7 @@ mod tests {
         kept.write(digest, &unsigned).unwrap();
         assert_eq!(kept.read(digest).unwrap(), unsigned);
         assert!(kept.has(digest, false) && !kept.has(digest, true));
-        // A signature can come later, and stays.
+        // A signature can be added later, and a later unsigned write does not remove it.
         let signed = package(b"a component", Some("a signature"));
         kept.write(digest, &signed).unwrap();
         kept.write(digest, &unsigned).unwrap();
@@ -197,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_record_names_goes_after_a_while() {
+    fn unreferenced_components_are_removed_after_a_while() {
         let home = tempfile::tempdir().unwrap();
         let kept = ComponentStore::new(home.path().join("plugins"));
         kept.keep_only(&BTreeSet::new(), Duration::ZERO).unwrap();

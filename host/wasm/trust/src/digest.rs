@@ -1,4 +1,4 @@
-//! The identity of a component.
+//! The digest that identifies a component.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-/// The SHA-256 of a component; as text in hexadecimal.
+/// The SHA-256 of a component, written in hexadecimal.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]
 pub struct Digest([u8; 32]);
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_digest_reads_back_and_nothing_else_is_one() {
+    fn digest_round_trips_and_other_text_is_refused() {
         let digest = Digest::of(b"a component");
         assert_eq!(digest.to_string().parse(), Ok(digest));
         assert_eq!(serde_json::to_value(digest).unwrap(), digest.to_string());

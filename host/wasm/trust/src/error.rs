@@ -12,24 +12,25 @@ use crate::users::{BrokenUser, list as users};
 /// Why plugins cannot be managed, or a version of one is not accepted.
 #[derive(Debug, thiserror::Error, ToMessage)]
 pub enum PluginsError {
-    /// The members are configured to run what their directories have.
+    /// Plugins cannot be managed through the API, because the members are configured to run whatever is in their plugin
+    /// directories.
     #[error(
         "plugins are managed as files here, because `plugins_trust` is \"directory\": put the component into the \
          plugin directory of every member"
     )]
     #[message("plugin-plugins-managed-files-here-because")]
     Directory,
-    /// It cannot be a plugin.
+    /// The component is not a valid plugin.
     #[error("the component cannot be used: {0}")]
     #[message("plugin-component-cannot-used", error)]
     Component(#[from] LoadError),
-    /// It is another plugin.
+    /// The component is a different plugin from the one named in the request.
     #[error("the component is the plugin {found}, not {asked}")]
     #[message("plugin-component-is")]
     OtherName {
-        /// The name in its manifest.
+        /// The plugin name in the component's manifest.
         found: String,
-        /// The name in the request.
+        /// The plugin name in the request.
         asked: String,
     },
     /// There is no such plugin, or no such version of it.
@@ -39,9 +40,9 @@ pub enum PluginsError {
     #[error("the plugin {name} is used by {users}", users = .users.joined(", "))]
     #[message("plugin-is-used-by")]
     InUse {
-        /// The plugin.
+        /// The plugin's name.
         name: String,
-        /// `the provider ali`
+        /// The users of the plugin, such as `the provider ali`.
         users: Vec<Message>,
     },
     /// The version does not work for all users of the plugin.
@@ -49,22 +50,23 @@ pub enum PluginsError {
          not fit, or accept it all the same with `--force` (`?force=true`)", broken = users(.broken))]
     #[message("plugin-version-break-version-before-goes")]
     Breaks {
-        /// The plugin.
+        /// The plugin's name.
         name: String,
         /// The new version.
         version: String,
-        /// For whom it does not work.
+        /// The users of the plugin for which the new version does not work.
         broken: Vec<BrokenUser>,
     },
-    /// Members of the last release could not read its record.
+    /// The plugin cannot be installed yet, because members that still run the previous release could not read its trust
+    /// record.
     #[error("this plugin can be installed once all members run this version")]
     #[message("plugin-can-installed-once-all-members")]
     Upgrading,
-    /// Too few members have the component.
+    /// Only a minority of the voters has the component.
     #[error("only a minority of the voters has the component now, so nothing was changed: {holders}", holders = holders(.0))]
     #[message("plugin-only-minority-voters-component-now")]
     Minority(Vec<Holder>),
-    /// Nobody has the component.
+    /// No member has the component.
     #[error("no member has the component; install it again ({0})")]
     #[message("plugin-no-member-component", reason)]
     Lost(Message),

@@ -1,4 +1,5 @@
-//! Every member follows the records: it keeps the trusted components, and runs them. The leader adds missing records.
+//! Keeps each member in step with the stored trust records: it stores the trusted components and runs them. The leader
+//! adds missing records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,15 +17,16 @@ use crate::members::blocking;
 use crate::record::PREFIX;
 use crate::{Digest, PluginTrust, PluginsError, TrustMode, Trusted};
 
-/// How often a member tries again to get what it lacks, and the leader looks for plugins without a record.
+/// How often a member retries fetching missing components, and the leader looks for plugins without a trust record.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// How often components are removed that no record names.
+/// How often components that no trust record refers to are removed.
 const CLEANING: Duration = Duration::from_secs(600);
-/// How old these must be: a component is there before its record is.
+/// The minimum age of an unreferenced component before it is removed, because a component is stored before its trust
+/// record.
 const UNUSED_FOR: Duration = Duration::from_secs(3_600);
 
 impl PluginTrust {
-    /// Follows the records until `stop`.
+    /// Keeps this member's plugins in step with the trust records until `stop`.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         if self.mode == TrustMode::Directory {
             return;
@@ -50,7 +52,7 @@ impl PluginTrust {
         tokio::join!(stop.run_until_cancelled(follow), stop.run_until_cancelled(clean), leading,);
     }
 
-    /// Follows the records, until the watch falls too far behind.
+    /// Applies the trust records whenever they change. Returns when the store watch falls too far behind.
     async fn follow(&self) -> Result<(), DocumentError> {
         let (_, revision) = self.store.names(PREFIX, Consistency::Stale).await?;
         let mut watch = self.member.watch(Space::Plugins, PREFIX, revision);
@@ -67,16 +69,17 @@ impl PluginTrust {
         }
     }
 
-    /// Never returns.
+    /// Applies the trust records again after each plugin change, and at regular intervals. Never returns.
     async fn keep_up(&self, changes: &mut watch::Receiver<u64>) {
         loop {
             self.step().await;
-            // What is being compiled now, or is on a member that is down, may be there then.
+            // Retry after a while: a component that is being compiled, or is on a member that is down, may be available
+            // by then.
             let _ = timeout(INTERVAL, changes.changed()).await;
         }
     }
 
-    /// Brings this member in line with the records.
+    /// Makes this member store and run the plugin versions that the trust records name.
     async fn step(&self) {
         let records = match self.records(Consistency::Stale).await {
             Ok(records) => records,
@@ -104,7 +107,7 @@ impl PluginTrust {
         self.plugins.keep_chosen(|name| records.contains_key(name));
     }
 
-    /// Keeps and runs a trusted version.
+    /// Fetches and stores a trusted version if necessary, and makes it run.
     async fn bring(&self, trusted: &Trusted) -> Result<(), PluginsError> {
         let digest = trusted.digest.to_string();
         let loaded = self.plugins.prepare_version(&digest).await;
@@ -118,7 +121,7 @@ impl PluginTrust {
         let package = self.obtain(trusted.digest).await?;
         let version = match loaded {
             Some(version) => version,
-            // It is being compiled already.
+            // The component is in a file or in the program, so it is already being compiled.
             None if self.plugins.has_source(&digest) => return Ok(()),
             None => self.plugins.load(package).await?,
         };
@@ -126,9 +129,9 @@ impl PluginTrust {
         Ok(())
     }
 
-    /// Removes components that no record names.
+    /// Removes the components that no trust record refers to.
     async fn clean(&self) -> Result<(), PluginsError> {
-        // Not what this member has applied: after a restart, that may be nothing yet.
+        // Use a linearizable read: after a restart, this member may not have applied any records yet.
         let records = self.records(Consistency::Linearizable).await?;
         let named = records.values().flat_map(|it| [Some(it.digest), it.previous]);
         let named: BTreeSet<Digest> = named.flatten().collect();
@@ -140,7 +143,8 @@ impl PluginTrust {
         .await
     }
 
-    /// Adds records for plugins that are in use without one, as an earlier release leaves them, and upgrades included ones.
+    /// The leader's work: adds trust records for plugins that are in use without one, as earlier releases left them,
+    /// and upgrades included plugins.
     async fn lead(&self, term: CancellationToken, worker: Worker) {
         let settling = async {
             loop {
@@ -166,7 +170,7 @@ impl PluginTrust {
         Ok(())
     }
 
-    /// All records, by the names of plugins.
+    /// All trust records, by plugin name.
     pub(crate) async fn records(
         &self,
         consistency: Consistency,

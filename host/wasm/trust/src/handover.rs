@@ -1,4 +1,4 @@
-//! A new leader that still compiles a plugin in use hands over to a voter that runs them all.
+//! Hands the leadership to a voter that runs all plugins in use, if the new leader is still compiling one of them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,9 +8,10 @@ use tokio::time::sleep;
 
 use crate::{PluginTrust, PluginsError};
 
-/// Asks with the names of plugins whether all of them run.
+/// The topic of the peer request that asks whether all of the named plugins are running.
 const RUNS: &str = "plugin-runs";
-/// Most plugins are compiled sooner than this.
+/// How long a new leader waits for a plugin to compile before it hands over, and for a voter's answer. Most plugins
+/// compile faster.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 impl PluginTrust {
@@ -25,7 +26,8 @@ impl PluginTrust {
         });
     }
 
-    /// Returns when this member compiles none of the plugins in use any more, or has handed over.
+    /// Hands over the leadership if this member is still compiling a plugin in use. Returns after the handover, or when
+    /// no such plugin is being compiled.
     pub(crate) async fn hand_over_while_compiling(&self) -> Result<(), PluginsError> {
         let used = Vec::from_iter(self.all_users().await?.into_keys());
         let compiling = || {

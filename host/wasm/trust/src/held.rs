@@ -1,4 +1,4 @@
-//! How a version that waits for an operator, or is about to be installed, differs from the one that runs.
+//! The differences between a plugin's running version and one that is held or about to be installed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,24 +15,24 @@ use crate::{BrokenUser, Trusted};
 pub struct VersionDiff {
     /// The version that runs.
     pub from: String,
-    /// The version that waits.
+    /// The new version.
     pub to: String,
     /// The hosts that only the new version requests.
     pub hosts: Vec<HostGrant>,
     /// The credentials that only the new version requests, or requests in another way.
     pub credentials: Vec<CredentialAsk>,
-    /// The tokens that the host would no longer take out of responses, so that the new version could see them.
+    /// The tokens that the host would stop removing from responses, so that the new version could read them.
     #[serde(default)]
     pub uncovered_tokens: Vec<String>,
-    /// The names of settings that are new, gone, or of another form.
+    /// The names of the settings that are added, removed or changed.
     pub settings: Vec<String>,
     /// The interfaces that only the new version imports.
     pub imports: Vec<String>,
-    /// Who could not go on with the new version.
+    /// The users of the plugin, such as providers, that would not work with the new version.
     pub breaks: Vec<BrokenUser>,
 }
 
-/// What is compared of a version.
+/// The parts of a plugin version that are compared.
 struct Version<'a> {
     version: String,
     asks: &'a Asks,
@@ -40,7 +40,7 @@ struct Version<'a> {
 }
 
 impl VersionDiff {
-    /// The difference to a version with this manifest and these imports.
+    /// The differences between the trusted version and a version with these requests and imports.
     pub(crate) fn new(trusted: Trusted, version: String, asks: &Asks, imports: &[String]) -> Self {
         let old =
             Version { version: trusted.version, asks: &trusted.asks, imports: &trusted.imports };
@@ -88,7 +88,7 @@ fn new_in<T: Clone + PartialEq>(new: &[T], old: &[T]) -> Vec<T> {
     only_there.cloned().collect()
 }
 
-/// The names of the settings that differ between two JSON Schemas, also if only in a part that they refer to.
+/// The names of the settings that differ between two JSON Schemas, including differences in referenced subschemas.
 fn changed_settings(old: &Value, new: &Value) -> Vec<String> {
     let [old, new] = [old, new].map(|schema| {
         let forms = Setting::all(schema).into_iter();
@@ -99,7 +99,7 @@ fn changed_settings(old: &Value, new: &Value) -> Vec<String> {
     changed.map(str::to_owned).collect()
 }
 
-/// All that these parts of a schema refer to, directly or not, by JSON pointer.
+/// All subschemas that `parts` refer to, directly or indirectly, keyed by JSON pointer.
 fn referred<'a>(root: &'a Value, parts: &[&'a Value]) -> BTreeMap<&'a str, &'a Value> {
     let (mut targets, mut open) = (BTreeMap::new(), parts.to_vec());
     while let Some(part) = open.pop() {
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_new_version_asks_for_is_named_and_what_stays_is_not() {
+    fn version_diff_lists_only_what_changed() {
         let key = json!({"name": "key"});
         let url = json!({"type": "string"});
         let old = Trusted {

@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 /// A member, and whether it has a component.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Holder {
-    /// Its id.
+    /// The member's id.
     pub member: MemberId,
-    /// Why it does not have the component yet; none if it has.
+    /// Why the member does not have the component yet. None if it has the component.
     pub missing: Option<Message>,
 }
 
-/// `member 3: no answer; member 4: …`
+/// Lists the members that lack the component, with reasons: `member 3: no answer; member 4: …`.
 pub(crate) fn list(holders: &[Holder]) -> Message {
     let missing = holders.iter().filter_map(|holder| {
         let reason = holder.missing.as_ref()?;

@@ -1,4 +1,5 @@
-//! An included plugin has the trust of the program that brings it, so its new version takes over after an upgrade.
+//! Upgrades included plugins automatically. An included plugin is as trusted as the program, so its new version takes
+//! over once all members are upgraded.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,10 +9,11 @@ use portolan_sandbox::{CredentialAsk, Plugin};
 
 use crate::{PluginTrust, PluginsError, Trusted, VersionDiff};
 
-/// Asks with the name of a plugin for the digest of the included version, unless a file takes its place.
+/// The topic of the peer request for the digest of a plugin's included version. The answer is empty if a file overrides
+/// that version.
 const OFFERS: &str = "plugin-included";
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
-/// Who accepts such a version.
+/// The `by` value in the trust record of an automatically accepted included version.
 const BY: &str = "the upgrade of all members";
 
 impl PluginTrust {
@@ -25,8 +27,9 @@ impl PluginTrust {
         });
     }
 
-    /// Accepts the included versions that all members have. One that does not qualify stays held for an operator.
-    /// One whose predecessor is lost, as after a restore, can break nobody, because nothing runs in its place.
+    /// Accepts the new included versions that all members have. A version that does not qualify stays held for an
+    /// operator. If the previous version is lost, as after a restore, the new one is accepted even if it breaks users,
+    /// because nothing else would run.
     pub(crate) async fn upgrade_included(&self) -> Result<(), PluginsError> {
         if !self.member.has_feature(Feature::RecordAttributes) {
             return Ok(());
@@ -63,8 +66,8 @@ impl PluginTrust {
     }
 }
 
-/// Whether `new` is a later build of the same plugin, and asks for no more rights. Somebody's own plugin may have the name
-/// of an included one.
+/// Whether `new` is a later build of the same plugin and asks for no more rights. The name alone does not show that,
+/// because a third-party plugin may have the name of an included one.
 fn succeeds(new: &Plugin, old: &Plugin, trusted: &Trusted) -> bool {
     let (manifest, before) = (new.manifest(), old.manifest());
     let diff = VersionDiff::new(
@@ -85,7 +88,8 @@ fn succeeds(new: &Plugin, old: &Plugin, trusted: &Trusted) -> bool {
         && diff.credentials.iter().all(was_granted)
 }
 
-/// Whether `new` is the plugin that a record is about, as far as that shows without the component.
+/// Whether `new` appears to be the plugin that a trust record describes, judged by kind and credential names because
+/// the old component is lost.
 fn stands_in(new: &Plugin, trusted: &Trusted) -> bool {
     let is_known =
         |ask: &CredentialAsk| new.manifest().credentials.iter().any(|it| it.name == ask.name);

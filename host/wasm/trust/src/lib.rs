@@ -1,16 +1,16 @@
 //! Which versions of plugins the group trusts, and their components.
 //!
-//! A name is no identity: whoever replaces a file can take it. So the store has the digest of the component that
-//! runs under each name ([`Trusted`]), and every member keeps that component.
+//! A plugin's name does not identify its code, because anyone who replaces the file can take the name. So the store
+//! holds the digest of the component that runs under each name ([`Trusted`]), and every member stores that component.
 //!
-//! * `digest`, `record`, `held`: a component's identity, what is stored about it, and how another version differs.
-//! * `trust`: [`PluginTrust`] tells the sandbox which versions run, and changes that for operators. `users`: the
-//!   port to the users of plugins, for whom a new version is tried first.
-//! * `component_store`: the components in the data directory. `members`: how members get them from one another.
-//!   `holder`: which members have one.
-//! * `included`: the versions in the program take over after an upgrade. `backup`: the components that a backup carries.
+//! * `digest`, `record`, `held`: a component's identity, its trust record, and how another version differs.
+//! * `trust`: [`PluginTrust`] tells the sandbox which versions run, and lets operators change that. `users`: the trait
+//!   for the users of plugins, against which a new version is tried first.
+//! * `component_store`: the components in the data directory. `members`: how members fetch components from one another.
+//!   `holder`: which members have a component.
+//! * `included`: the versions in the program take over after an upgrade. `backup`: the components in a backup.
 //! * `log`: what a plugin has logged on all members.
-//! * `follow`: every member follows the records; the leader adds those that are missing.
+//! * `follow`: every member applies the trust records, and the leader adds missing ones.
 
 #![forbid(unsafe_code)]
 

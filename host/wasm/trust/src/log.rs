@@ -1,4 +1,4 @@
-//! What a plugin has logged on all members. It runs on whichever of them leads, or is asked for a plan.
+//! Collects a plugin's log from all members, because a plugin runs on whichever member leads or is asked for a plan.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -11,32 +11,34 @@ use portolan_types::{InvalidValue, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The question is the name of a plugin and the time of the last known line. The answer is the later lines.
+/// The topic of the peer request for a plugin's log. The request has the plugin's name and the time of the last known
+/// line, and the answer has the later lines.
 pub(crate) const TOPIC: &str = "plugin-log";
 const WITHIN: Duration = Duration::from_secs(2);
 
-/// The last lines of a plugin.
+/// The latest log lines of a plugin, from all members.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Log {
-    /// The oldest first.
+    /// The log lines, oldest first.
     pub lines: Vec<MemberLine>,
-    /// The [`LogCursor`] for the lines after these.
+    /// The [`LogCursor`] to pass in the next request, to get only newer lines.
     pub next: String,
     /// The members that did not answer.
     pub silent: Vec<MemberId>,
 }
 
-/// A line, and the member on which it was logged.
+/// A plugin's log line, and the member on which it was logged.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct MemberLine {
     /// The member on which the plugin ran.
     pub member: MemberId,
-    /// What it wrote.
+    /// The log line.
     #[serde(flatten)]
     pub line: LogLine,
 }
 
-/// The time of the last known line of each member, because their clocks differ: `1-17000_2-16990`.
+/// A position in a plugin's log: the time of the last known line for each member, because their clocks differ. Written
+/// as `1-17000_2-16990`.
 #[derive(Debug)]
 pub struct LogCursor(BTreeMap<MemberId, u64>);
 

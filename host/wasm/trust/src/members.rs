@@ -1,8 +1,8 @@
-//! How members get components from one another, over their own connections.
+//! Transfers plugin components between members, over the connections between them.
 //!
 //! A [`ChunkRequest`] is answered with the part ([`part`](crate::component_store::ComponentStore::part)), or with
-//! nothing if the member does not have the component. A [`StoreRequest`] is answered with why that failed, or null.
-//! A member that requires signatures neither takes nor gives a component without one.
+//! nothing if the member does not have the component. A [`StoreRequest`] is answered with null, or with the reason why
+//! storing failed. A member that requires signatures neither accepts nor sends an unsigned component.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,9 +18,9 @@ use crate::{Digest, Holder, Log, LogCursor, PluginTrust, PluginsError, TrustMode
 
 const PART: &str = "plugin-part";
 const KEEP: &str = "plugin-keep";
-/// How long a member may take to begin a part. Sending it takes what the link needs.
+/// How long a member may take to start sending a part of a component. The transfer itself has no time limit.
 const PART_WITHIN: Duration = Duration::from_secs(10);
-/// How long a member that is getting a component may be silent.
+/// How long a member that was asked to store a component may stay silent while it fetches the component.
 const KEEP_WITHIN: Duration = Duration::from_secs(25);
 
 /// Asks for a part of a component.
@@ -30,16 +30,17 @@ struct ChunkRequest {
     offset: u64,
 }
 
-/// Asks to keep a component.
+/// Asks a member to fetch and store a component.
 #[derive(Debug, Serialize, Deserialize)]
 struct StoreRequest {
     digest: Digest,
-    /// The text of its signature file. The asked member may have the component without it.
+    /// The text of the component's signature file. It is sent along because the member may already have the component
+    /// without it.
     signature: Option<String>,
 }
 
 impl PluginTrust {
-    /// Answers the questions of other members from now on.
+    /// Registers the handlers for other members' requests about plugins.
     pub(crate) fn answer_members(self: &Arc<Self>) {
         self.tell_what_runs();
         self.tell_what_is_included();
@@ -77,14 +78,14 @@ impl PluginTrust {
         });
     }
 
-    /// The last lines of a plugin on all members, without those that are known.
+    /// The latest log lines of a plugin from all members, after the cursor `known`.
     pub async fn log(&self, name: &str, known: LogCursor) -> Log {
         log::gather(&self.member, &self.plugins, name, known).await
     }
 
     async fn part(&self, asked: ChunkRequest) -> Option<Vec<u8>> {
         if asked.offset == 0 {
-            // The component is checked once, and not for each part.
+            // Verify the component only for the first part, not for every part.
             self.own(asked.digest).await.ok()??;
         }
         let components = Arc::clone(&self.components);
@@ -105,13 +106,14 @@ impl PluginTrust {
         Ok(())
     }
 
-    /// Returns a package whose signature suffices.
+    /// Returns the package if it meets this member's signature requirements.
     pub(crate) async fn check_signature(&self, package: Package) -> Result<Package, PluginsError> {
         let plugins = self.plugins.clone();
         blocking(move || Ok(plugins.check_signature(package)?)).await
     }
 
-    /// A component from the data directory, the plugin directory or the program of this member. It is kept from then on.
+    /// Finds a component in this member's data directory, plugin directory or program, and stores it in the data
+    /// directory.
     async fn own(&self, digest: Digest) -> Result<Option<Package>, PluginsError> {
         let (components, plugins) = (Arc::clone(&self.components), self.plugins.clone());
         let file = self.plugins.file_of(&digest.to_string());
@@ -121,7 +123,7 @@ impl PluginTrust {
                 Some(Ok(package)) if package.signature.is_some() => return Ok(Some(package)),
                 before => before,
             };
-            // Its file may have got a signature since.
+            // Look at the plugin file again: it may have been signed since the component was stored.
             let found = file.and_then(|file| read(&file, digest));
             let included = || plugins.included_package(&digest.to_string());
             let found = found.or_else(included).map(check);
@@ -134,12 +136,12 @@ impl PluginTrust {
         .await
     }
 
-    /// A component from this member or from another one. It is kept from then on.
+    /// Gets a component from this member or from another one, and stores it in the data directory.
     pub(crate) async fn obtain(&self, digest: Digest) -> Result<Package, PluginsError> {
         let refusal = match self.own(digest).await {
             Ok(Some(package)) => return Ok(package),
             Ok(None) => None,
-            // Another member may have a signature that suffices.
+            // The local copy was refused, but another member may have one with an acceptable signature.
             Err(PluginsError::Component(refusal)) => Some(refusal),
             Err(error) => return Err(error),
         };
@@ -150,7 +152,7 @@ impl PluginTrust {
         }
     }
 
-    /// Whether each member says that it has no such component which it could run.
+    /// Whether every member confirms that it has no usable copy of the component.
     pub(crate) async fn is_lost(&self, digest: Digest) -> bool {
         let question = serde_json::to_vec(&ChunkRequest { digest, offset: 0 }).unwrap_or_default();
         let asked = others(&self.member)
@@ -174,7 +176,8 @@ impl PluginTrust {
         .await
     }
 
-    /// Gets a component from the other members. If one of them fails, the next one goes on where it has stopped.
+    /// Fetches a component from the other members. If one member fails, the transfer resumes from the next at the same
+    /// offset.
     async fn fetch(&self, digest: Digest) -> Result<Package, PluginsError> {
         let mut component = Vec::new();
         let mut reasons = Vec::new();
@@ -209,7 +212,7 @@ impl PluginTrust {
         }))
     }
 
-    /// Gets the rest of a component, and returns its signature.
+    /// Appends the remaining parts of a component from one member, and returns the component's signature.
     async fn fetch_from(
         &self,
         id: MemberId,
@@ -242,7 +245,7 @@ impl PluginTrust {
         }
     }
 
-    /// Has all members keep a component, and returns which ones have it. This one does.
+    /// Asks all other members to store a component that this member already has. Returns which members have it.
     pub(crate) async fn spread(&self, digest: Digest, signature: Option<String>) -> Vec<Holder> {
         let question = serde_json::to_vec(&StoreRequest { digest, signature }).unwrap_or_default();
         let asked = others(&self.member).into_iter().map(|id| {
@@ -270,7 +273,7 @@ fn others(member: &Member) -> Vec<MemberId> {
     ids.filter(|id| *id != member.id()).collect()
 }
 
-/// Does work with files on a thread that may take long.
+/// Runs file work on a blocking thread.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, PluginsError> + Send + 'static,
 ) -> Result<T, PluginsError> {

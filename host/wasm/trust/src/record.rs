@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::digest::Digest;
 
-/// The records are in the space `plugins`, below this prefix, by the names of plugins.
+/// The key prefix of trust records in the space `plugins`. The plugin's name follows.
 pub(crate) const PREFIX: &str = "trusted/";
 
 pub(crate) fn key(plugin: &str) -> String {
@@ -18,24 +18,25 @@ pub(crate) fn key(plugin: &str) -> String {
 /// The version of a plugin that the group trusts: the only one that runs under its name.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Trusted {
-    /// The component.
+    /// The digest of the trusted component.
     pub digest: Digest,
-    /// The version in its manifest.
+    /// The version in the plugin's manifest.
     pub version: String,
     pub kind: PluginKind,
-    /// Its size in bytes.
+    /// The component's size in bytes.
     pub size: usize,
-    /// What it requests.
+    /// The hosts, credentials and settings schema that the manifest requests.
     pub asks: Asks,
-    /// The interfaces that it imports.
+    /// The interfaces that the component imports.
     pub imports: Vec<String>,
-    /// Who accepted it: a client, or the first user of the plugin.
+    /// Who accepted this version: an API client, or the first user of the plugin.
     pub by: String,
-    /// When. Milliseconds since 1970.
+    /// When this version was accepted, in milliseconds since 1970.
     pub at_ms: u64,
     /// The component that was trusted before.
     pub previous: Option<Digest>,
-    /// Whether an operator has preferred it to the version in the program. Included versions are not offered then.
+    /// Whether an operator chose this version over the one included in the program. If so, included versions do not
+    /// replace it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replaces_included: bool,
 }
@@ -60,7 +61,7 @@ impl Trusted {
         }
     }
 
-    /// What all members must have in order to read it.
+    /// The feature that all members must support to read this record.
     pub(crate) fn feature(&self) -> Feature {
         let has_path =
             self.asks.credentials.iter().any(|ask| ask.uses.contains(&CredentialUse::Path));
@@ -73,7 +74,7 @@ impl Trusted {
         }
     }
 
-    /// The state of the plugin on a member that does not have the component yet.
+    /// The plugin's status on a member that does not have the component yet.
     pub(crate) fn awaited(self, name: String, error: Option<Message>) -> PluginStatus {
         PluginStatus {
             name,

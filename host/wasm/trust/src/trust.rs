@@ -1,4 +1,4 @@
-//! The versions that the group trusts, for the sandbox and for operators.
+//! Tracks which plugin versions the group trusts: tells the sandbox which to run, and lets operators change them.
 
 mod trial;
 
@@ -20,7 +20,7 @@ use crate::record::key;
 use crate::users::list as users_in_words;
 use crate::{Adopter, BrokenUser, Digest, Holder, PluginsError, Trusted, Users, VersionDiff};
 
-/// The directory of components within a member's data directory. It has plugin files like any other one.
+/// The directory of stored components within a member's data directory. It has the same layout as a plugin directory.
 pub fn component_dir(data: &Path) -> PathBuf {
     data.join("plugins")
 }
@@ -29,10 +29,10 @@ pub fn component_dir(data: &Path) -> PathBuf {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum TrustMode {
-    /// The group: the version that was used first, until an operator accepts another one.
+    /// The group decides: the version that was used first runs until an operator accepts another one.
     #[default]
     Accepted,
-    /// Whatever file is in the plugin directory.
+    /// The file in the plugin directory decides.
     Directory,
 }
 
@@ -45,25 +45,26 @@ pub struct PluginTrust {
     pub(crate) mode: TrustMode,
     pub(crate) components: Arc<ComponentStore>,
     pub(crate) users: OnceLock<Arc<dyn Users>>,
-    /// Why this member cannot run the trusted versions of some plugins, by their names.
+    /// For each plugin whose trusted version this member cannot run, the reason.
     pub(crate) troubles: Arc<Mutex<BTreeMap<String, Message>>>,
 }
 
-/// A version that is trusted from now on.
+/// The result of accepting a plugin version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Accepted {
-    /// The plugin.
+    /// The plugin's name.
     pub name: String,
-    /// Its version.
+    /// The accepted version.
     pub version: String,
-    /// Its component.
+    /// The digest of the accepted component.
     pub digest: Digest,
     /// All members, and whether they have the component.
     pub members: Vec<Holder>,
 }
 
 impl PluginTrust {
-    /// Decides for `plugins` from now on. `data` is the member's data directory.
+    /// Creates the trust manager and lets it decide which versions of `plugins` run. `data` is the member's data
+    /// directory.
     pub fn new(member: Member, plugins: Plugins, mode: TrustMode, data: &Path) -> Arc<Self> {
         let trust = Arc::new(Self {
             store: Documents::new(member.clone(), Space::Plugins),
@@ -83,19 +84,21 @@ impl PluginTrust {
         trust
     }
 
-    /// The same, read and written through another handle.
+    /// A copy of this manager that reads and writes the store through the given member handle.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         Self { member: member.clone(), store: self.store.through(member), ..self.clone() }
     }
 
-    /// Names the users of plugins. Without them, nobody uses any.
+    /// Registers the source of the plugins' users, such as providers and webhooks. Until then, all plugins count as
+    /// unused.
     pub fn used_by(&self, users: Arc<dyn Users>) {
-        // Only the first call counts; there is no other.
+        // Later calls are ignored. The daemon calls this only once.
         let _ = self.users.set(users);
     }
 
-    /// What the users of plugins need. It does not know them, so they can hold it.
+    /// A handle with which the users of plugins adopt them. It has no reference back to the users, so they can hold it
+    /// without a cycle.
     pub fn adopter(&self) -> Adopter {
         Adopter(Some(Self { users: OnceLock::new(), ..self.clone() }))
     }
@@ -105,7 +108,7 @@ impl PluginTrust {
         self.plugins.component_bytes()
     }
 
-    /// Whether operators decide which versions run.
+    /// Checks that plugins are managed through the API, not as files.
     ///
     /// # Errors
     /// [`PluginsError::Directory`] if not.
@@ -116,13 +119,14 @@ impl PluginTrust {
         }
     }
 
-    /// The state of all plugins on this member, also of those that it does not have yet.
+    /// The status of all plugins on this member, including trusted ones that it does not have yet.
     pub async fn list(&self) -> Vec<PluginStatus> {
         if self.mode == TrustMode::Directory {
             return self.plugins.list();
         }
         let records = self.records(Consistency::Stale).await.unwrap_or_default();
-        // Before the list: a plugin that begins to run between the two would be in neither.
+        // Find the awaited plugins before listing. In the other order, a plugin that starts running in between would be
+        // missed by both.
         let awaited = Vec::from_iter(records.keys().map(|it| self.plugins.is_awaited(it)));
         let mut list = self.plugins.list();
         for ((name, trusted), is_awaited) in records.into_iter().zip(awaited) {
@@ -142,13 +146,14 @@ impl PluginTrust {
         list
     }
 
-    /// Whether this is an included plugin that nothing uses. Members of different releases differ in these.
+    /// Whether this is an included plugin that nothing uses. Members of different releases may differ in such plugins
+    /// without harm.
     pub fn is_spare(&self, status: &PluginStatus) -> bool {
         let is_in_program = status.included && status.file.is_empty();
         is_in_program && status.error.is_none() && self.digest(&status.name).is_none()
     }
 
-    /// Whether all members are of a release that includes plugins.
+    /// Whether all members run a release that has included plugins.
     pub fn is_included_everywhere(&self) -> bool {
         self.member.has_feature(Feature::IncludedPlugins)
     }
@@ -160,7 +165,7 @@ impl PluginTrust {
         decode(&key, &record.value).ok()
     }
 
-    /// What would change if a held version were accepted; none for others.
+    /// What would change if a held version were accepted. `None` if the version is not held.
     pub async fn held(&self, status: &PluginStatus) -> Option<VersionDiff> {
         if status.state != PluginState::Held {
             return None;
@@ -172,8 +177,8 @@ impl PluginTrust {
         Some(VersionDiff { breaks: self.broken_by(&version).await.unwrap_or_default(), ..held })
     }
 
-    /// Has the group run this version of a plugin, once a majority has it. `force` also accepts a version that does
-    /// not work for everybody who uses the plugin. After an error, the version before it goes on.
+    /// Makes the group run this version of a plugin, once a majority of the voters has the component. `force` accepts
+    /// the version even if it breaks some users of the plugin. After an error, the previous version keeps running.
     pub async fn accept(
         self: &Arc<Self>,
         name: &str,
@@ -186,7 +191,7 @@ impl PluginTrust {
         self.install(name, package, by, force).await
     }
 
-    /// As [`PluginTrust::accept`], with a component that no member needs to have yet.
+    /// Like [`PluginTrust::accept`], but takes the component itself, so no member needs to have it yet.
     pub async fn install(
         self: &Arc<Self>,
         name: &str,
@@ -197,7 +202,7 @@ impl PluginTrust {
         self.check_mode()?;
         let trust = Arc::clone(self);
         let (name, by) = (name.to_owned(), by.to_owned());
-        // To compile it can take longer than a client waits. The work goes on then.
+        // Spawn the work, so that it continues if compiling takes longer than the client waits.
         let work = async move { trust.take_in(&name, package, (&by, force), None).await };
         let done = tokio::spawn(work).await;
         done.unwrap_or_else(|error| Err(PluginsError::Failed(Message::verbatim(error))))
@@ -221,13 +226,14 @@ impl PluginTrust {
         self.accept(name, previous, by, force).await
     }
 
-    /// Trusts no version of a plugin any more. Files in plugin directories stay where they are.
+    /// Removes a plugin's trust record, so that no version of it is trusted. Files in plugin directories are not
+    /// deleted.
     ///
     /// # Errors
     /// [`PluginsError::InUse`] with its users.
     pub async fn remove(&self, name: &str) -> Result<(), PluginsError> {
         self.check_mode()?;
-        // From here on, this member knows of all users that were acknowledged before.
+        // After this linearizable read, this member knows every user of the plugin that was acknowledged earlier.
         let trusted = self.load(name).await?.ok_or_else(|| not_trusted(name))?;
         if let Some(users) = self.all_users().await?.remove(name) {
             let name = name.to_owned();
@@ -242,7 +248,8 @@ impl PluginTrust {
         Ok(())
     }
 
-    /// With `expected`, it fails if an operator has decided otherwise meanwhile.
+    /// Checks, distributes and trusts a plugin version. With `expected`, it fails if the trust record has changed
+    /// meanwhile.
     pub(crate) async fn take_in(
         &self,
         name: &str,
@@ -263,7 +270,7 @@ impl PluginTrust {
                 asked: name.to_owned(),
             });
         }
-        // From here on, this member knows of all users that were acknowledged before.
+        // After this linearizable read, this member knows every user of the plugin that was acknowledged earlier.
         let before = self.load(name).await?;
         if expected.is_some() && expected != before.as_ref().map(|it| &it.document) {
             return Err(not_trusted(name));
@@ -290,7 +297,7 @@ impl PluginTrust {
         let replaces_included =
             included.is_some_and(|it| it != version.digest()) && self.is_included_everywhere();
         let trusted = match &before {
-            // To accept the version that runs declines the included one.
+            // Accepting the version that already runs declines the included version.
             Some(before) if known == Some(digest) => {
                 Trusted { replaces_included, ..before.document.clone() }
             }
@@ -300,7 +307,8 @@ impl PluginTrust {
         };
         if before.as_ref().is_none_or(|it| it.document != trusted) {
             let read = before.map_or(Revision::ZERO, |before| before.modified);
-            // A client that has waited too long sends its request again, and both end together.
+            // Tolerate a failed write if the same version has just been accepted: a client that timed out repeats its
+            // request, and both finish together.
             if let Err(error) = self.put(name, &trusted, read).await
                 && self
                     .load(name)
@@ -309,14 +317,15 @@ impl PluginTrust {
             {
                 return Err(error);
             }
-            // A follower that has not applied the record yet would go back to the version before.
+            // Wait until this member has applied the record. Otherwise a follower would switch back to the previous
+            // version.
             let _ = self.load(name).await;
         }
         self.plugins.choose(version.clone());
         Ok(Accepted { name: name.to_owned(), version: manifest.version.clone(), digest, members })
     }
 
-    /// Trusts the version that a plugin's first user has found. Does nothing if the group trusts one already.
+    /// Trusts the version that runs when a plugin is first used. Does nothing if the group already trusts a version.
     pub(crate) async fn settle(&self, version: &Plugin, by: &str) -> Result<(), PluginsError> {
         let name = &version.manifest().name;
         let is_settled = self.member.peek(Space::Plugins, &key(name)).is_some();
@@ -329,7 +338,7 @@ impl PluginTrust {
         self.obtain(digest).await?;
         let trusted = Trusted::new(version, digest, by);
         match self.put(name, &trusted, Revision::ZERO).await {
-            // Somebody else was first.
+            // Another request has already stored a trust record.
             Err(error) if error.is_lost_race() => return Ok(()),
             settled => settled?,
         }
@@ -337,7 +346,7 @@ impl PluginTrust {
         Ok(())
     }
 
-    /// An older member could not load a provider with attributes.
+    /// Refuses a provider plugin with record attributes while the group has older members, which could not load it.
     fn check_level(&self, version: &Plugin) -> Result<(), PluginsError> {
         match version.has_attributes() && !self.member.has_feature(Feature::RecordAttributes) {
             true => Err(PluginsError::Upgrading),
@@ -395,13 +404,13 @@ impl Trust for PluginTrust {
         let key = key(name);
         let record = self.member.peek(Space::Plugins, &key)?;
         let trusted = decode::<Trusted>(&key, &record.value);
-        // A record that cannot be read trusts nothing: no component has an empty digest.
+        // If the record cannot be decoded, trust no version: return an empty digest, which matches no component.
         Some(trusted.map_or_else(|_| String::new(), |it| it.digest.to_string()))
     }
 
     fn admit(&self, version: Plugin) -> Verdict<'_> {
         Box::pin(async move {
-            // Elsewhere, a new version waits for an operator.
+            // In the mode `Accepted`, always admit the file: its version is held until an operator accepts it.
             if self.mode == TrustMode::Accepted {
                 return Ok(());
             }
@@ -432,7 +441,7 @@ mod tests {
 
     use super::*;
 
-    /// A user of `alidns`, until it is gone.
+    /// A fake user of the plugin `alidns`. It exists while the flag is true.
     struct Ali(Mutex<bool>);
 
     #[async_trait]
@@ -467,7 +476,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_component_without_the_required_signature_is_neither_installed_nor_given() {
+    async fn unsigned_component_is_neither_installed_nor_served_if_required() {
         let home = tempfile::tempdir().unwrap();
         let data = home.path().join("data");
         let member = start_ready(&data).await;
@@ -476,7 +485,7 @@ mod tests {
         let trust = trust_signed(&member, TrustMode::Accepted, &data, signers).await;
         let unsigned = Package { component: b"a component".to_vec(), signature: None };
         let digest = Digest::of(&unsigned.component);
-        // It was kept before signatures were required.
+        // Store the component as if from before signatures were required.
         trust.keep(digest, unsigned.clone()).await.unwrap();
         let missing = LoadError::Unsigned(SignatureError::Missing);
         let refused = trust.obtain(digest).await;
@@ -525,7 +534,7 @@ mod tests {
         let lost = group.obtain(trusted.digest).await.unwrap_err().to_string();
         assert!(lost.starts_with("no member has the component"), "{lost}");
 
-        // Where files decide, the record means nothing.
+        // In the mode `Directory`, the trust record is ignored.
         let files = trust(&member, TrustMode::Directory, &data).await;
         assert_eq!(files.digest("alidns"), None);
         let refused = files.remove("alidns").await.unwrap_err().to_string();

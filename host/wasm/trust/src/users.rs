@@ -1,4 +1,4 @@
-//! The port to the users of plugins.
+//! The trait for finding the users of plugins, such as providers and webhooks.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +11,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::PluginsError;
 
-/// Knows who uses plugins. It reads the store through the given handle.
+/// Finds the users of plugins, such as providers and webhooks. Its methods read the store through the given member
+/// handle.
 #[async_trait]
 pub trait Users: Send + Sync {
     /// The users of each plugin that has any, such as `the provider ali`, as far as this member knows.
     async fn all(&self, member: &Member) -> Result<BTreeMap<String, Vec<Message>>, PluginsError>;
 
-    /// Tries a version of a plugin for all users of that plugin, without any request to the outside. Returns
-    /// those for whom it does not work.
+    /// Checks a plugin version against all users of that plugin, without any network request. Returns the users for
+    /// which it does not work.
     async fn broken_by(
         &self,
         member: &Member,
@@ -26,13 +27,13 @@ pub trait Users: Send + Sync {
     ) -> Result<Vec<BrokenUser>, PluginsError>;
 }
 
-/// A user of a plugin for whom a version does not work.
+/// A user of a plugin, such as a provider, that would not work with a new version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Broken")]
 pub struct BrokenUser {
-    /// Who: `the provider ali`.
+    /// A description of the user, such as `the provider ali`.
     pub user: Message,
-    /// Why.
+    /// Why the version does not work for this user.
     pub reason: Message,
 }
 
@@ -44,7 +45,7 @@ impl ToMessage for BrokenUser {
 
 portolan_types::display_message!(BrokenUser);
 
-/// `the provider ali (settings.url: …), the provider b (…)`
+/// Lists the broken users with their reasons: `the provider ali (settings.url: …), the provider b (…)`.
 pub(crate) fn list(broken: &[BrokenUser]) -> Message {
     broken.joined(", ")
 }

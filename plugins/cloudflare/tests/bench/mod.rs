@@ -1,4 +1,4 @@
-//! The provider and a stand-in for the service.
+//! The test bench: the provider connected to a stub of the service.
 
 use portolan_cloudflare::Cloudflare;
 use portolan_vendors::CloudflareStub;
@@ -15,7 +15,7 @@ pub(crate) async fn bench_with(zones: &[&str]) -> Bench {
     Bench::new(CloudflareStub::start("token-of-a-test", zones).await)
 }
 
-/// The number of batches since then. Nothing else writes.
+/// The number of batch requests since the request number `since`. Asserts that there were no other writes.
 pub(crate) fn batches(bench: &Bench, since: usize) -> usize {
     let writes = bench.writes(since);
     assert!(writes.iter().all(|name| name == "batch"), "{writes:?}");

@@ -1,4 +1,4 @@
-//! How replies are interpreted.
+//! Tests how the client interprets replies.
 
 use portolan_plugin::testing::TestHost;
 use serde_json::json;

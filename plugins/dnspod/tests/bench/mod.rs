@@ -1,4 +1,4 @@
-//! The provider, bound to a stand-in.
+//! The test bench: the provider connected to a stub of the service.
 
 use portolan_dnspod::Dnspod;
 use portolan_vendors::{DnspodStub, bench::Bench};

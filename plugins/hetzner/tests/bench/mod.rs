@@ -1,4 +1,4 @@
-//! The provider, bound to a stand-in for the service.
+//! The test bench: the provider connected to a stub of the service.
 
 use portolan_hetzner::Hetzner;
 use portolan_vendors::{Front, Hetzner as Service, HetznerRecord, HetznerRrSet};
@@ -11,7 +11,7 @@ pub(crate) async fn bench() -> Bench {
     Bench::new(Front::start(Service::new()).await)
 }
 
-/// A set in the service's form, with comments on its records; `""` for none.
+/// Builds a set in the service's form from values and their comments. `""` means no comment.
 pub(crate) fn commented(name: &str, rtype: &str, records: &[(&str, &str)]) -> HetznerRrSet {
     let record = |&(value, comment): &(&str, &str)| HetznerRecord {
         value: value.to_owned(),
@@ -34,7 +34,7 @@ pub(crate) fn records(service: &Service, name: &str, rtype: &str) -> Vec<String>
     records.map(shown).collect()
 }
 
-/// The requests since then that change something: method, and path below the zone.
+/// The write requests since the request number `since`, each as its method and its path below the zone.
 pub(crate) fn writes(bench: &Bench, since: usize) -> Vec<String> {
     let writes = bench.writes(since).into_iter();
     writes.map(|name| name.replace("/v1/zones/example.com/rrsets", "")).collect()

@@ -1,4 +1,4 @@
-//! The provider, bound to the stand-in.
+//! The test bench: the provider connected to a stub of the service.
 
 use portolan_huaweicloud::HuaweiCloud;
 use portolan_vendors::{Front, Huawei, bench::Bench};

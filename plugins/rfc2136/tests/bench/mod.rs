@@ -1,4 +1,4 @@
-//! The provider, bound to a server.
+//! The test bench: the provider connected to a real DNS server.
 
 use portolan_rfc2136::Rfc2136;
 use portolan_tests::NameServer;

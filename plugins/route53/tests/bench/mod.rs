@@ -1,4 +1,4 @@
-//! The provider, bound to its own moto.
+//! The test bench: the provider connected to its own instance of moto, the AWS mock server.
 
 use portolan_route53::Route53;
 use portolan_vendors::{Moto, bench::Bench};

@@ -2,7 +2,7 @@
 
 use super::{Budget, Move, Plan, Rejected, SlotMap, SlotRange};
 
-/// The most rejected moves that a plan shows.
+/// The maximum number of rejected moves that a plan lists.
 const MOST_REJECTED: usize = 100;
 
 /// Collects moves and keeps them within the budget.
@@ -17,9 +17,9 @@ pub struct Draft {
 
 /// Why a move is proposed.
 pub struct Why {
-    /// Higher priorities move first.
+    /// The move's priority. Moves with a higher priority run first.
     pub priority: u32,
-    /// A reason code.
+    /// A short, stable code for the reason, such as `drain`.
     pub code: &'static str,
     /// The reason in a sentence, with numbers.
     pub text: String,

@@ -32,7 +32,7 @@ impl SlotRange {
 }
 
 impl fmt::Display for SlotRange {
-    /// `5-9`, or `5` for a single slot.
+    /// Formats the range as `5-9`, or as `5` for a single slot.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.first == self.last {
             write!(f, "{}", self.first)

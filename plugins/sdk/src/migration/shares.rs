@@ -1,26 +1,27 @@
 //! How many slots each shard should have.
 
-/// The slots of one shard, and whether they may change.
+/// The input to `apportion` for one shard: its weight, its slot count, and how far that may change.
 #[derive(Clone, Copy, Debug)]
 pub struct Share {
-    /// Relative to the other shards; 0 or more.
+    /// The shard's weight relative to the other shards; 0 or more.
     pub weight: f64,
-    /// The slots that the shard owns.
+    /// The number of slots that the shard owns.
     pub have: usize,
-    /// How many of these must stay: all of them if the shard cannot give any.
+    /// How many of the shard's slots must stay on it: all of them if the shard cannot give any.
     pub keep: usize,
     /// Whether the shard can take more slots.
     pub takes: bool,
 }
 
-/// The steps of the search for the level: more than a float has bits.
+/// The number of bisection steps when searching for the level (slots per unit of weight). It exceeds the number of bits
+/// in a float.
 const STEPS: usize = 200;
 
 /// Distributes the slots of all shards by weight, as far as `keep` and `takes` allow: every shard gets
 /// `level * weight`, with one level for all.
 ///
-/// Each result is rounded up or down, whichever is nearer to what the shard has, so the fewest slots
-/// move. The result is stable: it stays the same after some or all of the slots have moved.
+/// Each result is rounded towards the shard's current slot count, so that the fewest slots move. The result is stable:
+/// it stays the same after some or all of the slots have moved.
 pub fn apportion(shares: &[Share]) -> Vec<usize> {
     let mut goals: Vec<Option<usize>> = vec![None; shares.len()];
     loop {
@@ -33,9 +34,8 @@ pub fn apportion(shares: &[Share]) -> Vec<usize> {
         }
         let slots: usize = open().map(|(_, share)| share.have).sum();
         let level = level(open().map(|(_, share)| share), slots as f64);
-        // A shard that is due more but cannot take it keeps what it has, and the others divide the rest.
-        // A fraction of a slot does not count, because it would come out differently once slots have
-        // moved.
+        // A shard that should grow but cannot take slots keeps what it has, and the others divide the rest. A shortfall
+        // of less than one slot is ignored, because it would come out differently once slots have moved.
         let stuck: Vec<usize> = open()
             .filter(|(_, share)| !share.takes && due(share, level) >= (share.have + 1) as f64)
             .map(|(at, _)| at)
@@ -58,7 +58,7 @@ fn due(share: &Share, level: f64) -> f64 {
     (level * share.weight).max(share.keep as f64)
 }
 
-/// The level at which the dues of all shards add up to `slots`.
+/// Finds the level (slots per unit of weight) at which the shares of all shards add up to `slots`.
 fn level<'a>(shares: impl Iterator<Item = &'a Share>, slots: f64) -> f64 {
     let shares: Vec<&Share> = shares.collect();
     let lightest = shares.iter().map(|share| share.weight);
@@ -76,12 +76,12 @@ fn level<'a>(shares: impl Iterator<Item = &'a Share>, slots: f64) -> f64 {
     low
 }
 
-/// Rounds the dues to whole numbers.
+/// Rounds the shards' shares to whole numbers of slots that add up to `slots`.
 fn round(shares: Vec<(usize, &Share)>, level: f64, slots: usize) -> Vec<(usize, usize)> {
     struct Seat {
         at: usize,
         goal: usize,
-        /// The upper limit of rounding.
+        /// The highest slot count that rounding may give this shard.
         most: usize,
         has_more: bool,
         part: f64,
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_go_by_weight_and_the_rest_where_slots_are() {
+    fn slots_are_shared_by_weight_and_remainders_stay_in_place() {
         let equal = [share(100.0, 0), share(100.0, 6), share(100.0, 10)];
         assert_eq!(apportion(&equal), [5, 6, 5]);
         let weighted = [share(100.0, 16), share(300.0, 0)];
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_must_stay_stays_and_who_cannot_take_does_not() {
+    fn apportion_respects_kept_slots_and_shards_that_cannot_take() {
         let stays = Share { keep: 10, ..share(100.0, 12) };
         assert_eq!(apportion(&[stays, share(100.0, 4), share(100.0, 0)]), [10, 3, 3]);
         let full = Share { takes: false, ..share(100.0, 1) };
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn the_answer_to_the_answer_is_the_same() {
+    fn goals_stay_the_same_while_slots_move() {
         let mut dice = Dice(7);
         for _ in 0..20_000 {
             let count = dice.below(7);
@@ -186,7 +186,7 @@ mod tests {
             for (share, goal) in shares.iter().zip(&goals) {
                 assert!(*goal >= share.keep && (share.takes || *goal <= share.have), "{shares:?}");
             }
-            // After all moves, and after the first one.
+            // The goals must be the same after all moves are made, and after only the first one.
             let pairs = shares.iter().zip(&goals);
             let there: Vec<Share> = pairs.map(|(share, &have)| Share { have, ..*share }).collect();
             assert_eq!(apportion(&there), goals, "{shares:?}");

@@ -17,20 +17,20 @@ pub struct SlotMap<'a> {
 /// Why a slot must not move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hold {
-    /// The operator has excluded it.
+    /// The operator has excluded the slot from moving.
     Excluded,
-    /// It is being moved.
+    /// The slot is being moved.
     Active,
-    /// It moved recently.
+    /// The slot moved recently and is in its cool-down.
     CoolingDown,
-    /// This plan already moves it.
+    /// This plan already moves the slot.
     Planned,
 }
 
 /// Why a shard cannot give or take slots.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Obstacle {
-    /// A reason code.
+    /// A short, stable code for the reason, such as `unreachable`.
     pub code: &'static str,
     /// The reason in a sentence.
     pub text: String,
@@ -97,13 +97,13 @@ impl<'a> SlotMap<'a> {
         }
     }
 
-    /// Moves a range. It cannot be moved again.
+    /// Assigns a range to the shard `to`, and marks it as planned so that it cannot be moved again.
     pub(super) fn relocate(&mut self, range: SlotRange, to: usize) {
         self.give(range, to);
         self.hold(range, Hold::Planned);
     }
 
-    /// What the slot map was made from.
+    /// The snapshot that the slot map was made from.
     pub fn snapshot(&self) -> &'a Snapshot {
         self.snapshot
     }
@@ -207,7 +207,7 @@ impl<'a> SlotMap<'a> {
     }
 }
 
-/// A metric for each slot. The number of a range is spread evenly over its slots.
+/// The value of a metric for each slot. The value for a range is spread evenly over its slots.
 pub fn per_slot(snapshot: &Snapshot, metric: Metric) -> Vec<Option<f64>> {
     let mut slots = vec![None; SLOTS];
     for statistics in &snapshot.statistics {
@@ -227,8 +227,8 @@ pub fn per_slot(snapshot: &Snapshot, metric: Metric) -> Vec<Option<f64>> {
     slots
 }
 
-/// Prefix sums, to sum over any range. For each slot: the sum of all slots before it, and how many of
-/// those have no number.
+/// Prefix sums of a per-slot metric, to sum it over any range. For each slot: the sum of all slots before it, and how
+/// many of those have no value.
 struct Sums(Vec<(f64, usize)>);
 
 impl Sums {
@@ -243,7 +243,7 @@ impl Sums {
         Self(sums)
     }
 
-    /// The sum, or `None` if a number is missing.
+    /// The sum over a range, or `None` if one of its slots has no value.
     fn over(&self, range: SlotRange) -> Option<f64> {
         let (before, unknown) = self.0.get(usize::from(range.first))?;
         let (sum, missing) = self.0.get(usize::from(range.last) + 1)?;

@@ -1,12 +1,12 @@
-//! Turns numbers of slots into moves.
+//! Turns the target slot counts of shards into moves.
 
 use super::{Draft, SlotMap, SlotRange, Why};
 
 /// Proposes moves until every shard has as many slots as `goals` says, or the budget is used up.
 /// `givers` are the shards that have too many, the most urgent first.
 ///
-/// A giver's slots go to the shard that lacks the most, in the longest ranges that fit. Among those, the
-/// best range splits no other, and then costs the least.
+/// A giver's slots go to the shard that lacks the most, in the longest ranges that fit. Among equally long ranges, the
+/// one that fragments the slot map least is chosen, and then the cheapest.
 pub fn spread(
     map: &mut SlotMap,
     draft: &mut Draft,
@@ -57,7 +57,7 @@ fn pick(
     let count = count.min(longest);
     let mut best: Option<(Rank, SlotRange)> = None;
     for range in movable {
-        // Only from the ends: a hole in the middle would split the giver's range.
+        // Take slots only from the ends of a range, because a hole in the middle would split the giver's range.
         let ends = [SlotRange::head, SlotRange::tail];
         for end in ends {
             let Some(range) = largest(map, draft, range, count, end) else {
@@ -86,7 +86,8 @@ fn largest(
     if affordable(&most) {
         return end(range, most);
     }
-    // A longer range never costs less, unless a slot without statistics makes its size unknown.
+    // Binary search works because a longer range never has fewer bytes, unless a slot without statistics makes its size
+    // unknown.
     let (mut fits, mut too_many) = (0, most);
     while fits + 1 < too_many {
         let middle = usize::midpoint(fits, too_many);
@@ -102,7 +103,7 @@ fn largest(
 /// How well a range suits a move.
 struct Rank {
     slots: usize,
-    /// How many more ranges both shards have afterwards.
+    /// By how much the move increases the number of slot ranges of the two shards together.
     torn: i32,
     cost: f64,
 }

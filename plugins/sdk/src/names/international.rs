@@ -1,11 +1,11 @@
 //! The A-label form of names, for services that return them in Unicode.
 
-/// The size of the alphabet.
+/// The number of Punycode digits (`base` in RFC 3492).
 const BASE: u32 = 36;
 /// The lowest and the highest threshold (RFC 3492, 5).
 const T_MIN: u32 = 1;
 const T_MAX: u32 = 26;
-/// The first character that is not ASCII.
+/// The first code point that is not ASCII (`initial_n` in RFC 3492).
 const BEYOND_ASCII: u32 = 0x80;
 
 /// The name with each label in lower case and in A-label form. Labels in Unicode are expected in lower
@@ -30,7 +30,7 @@ pub fn to_a_labels(name: &str) -> String {
     labels
 }
 
-/// Whether a name has an A-label. A service that keeps it in Unicode may not find it by this form.
+/// Whether a name has an A-label (`xn--`). A service that stores the name in Unicode may not find it by this form.
 pub fn is_international(name: &str) -> bool {
     name.split('.').any(|label| label.starts_with("xn--"))
 }

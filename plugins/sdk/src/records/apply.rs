@@ -1,4 +1,4 @@
-//! Makes changes, one call after the other.
+//! Applies changes to a service with single records, one API call at a time.
 
 use super::{
     Failure, Record, Records,
@@ -50,7 +50,7 @@ impl<R: Records> Apply<'_, R> {
         let mut throttled: Option<Error> = None;
         for index in order {
             results[index] = match (&throttled, &changes[index]) {
-                // The service throttles: more calls would only make it worse.
+                // After throttling, fail the remaining changes without calling the service.
                 (Some(error), _) | (None, Err(error)) => Err(error.clone()),
                 (None, Ok(change)) => self.one(change, &zone),
             };
@@ -147,14 +147,14 @@ impl<R: Records> Apply<'_, R> {
             (Step::Add { value }, Some(after)) => service.write(host, zone, None, after, value),
             (Step::Switch { record, enabled }, _) => service.switch(host, zone, record, *enabled),
             (Step::Delete { record }, _) => service.delete(host, zone, record),
-            // Only a desired set has values to write.
+            // This cannot occur: only a change with a desired set has values to write.
             (Step::Update { .. } | Step::Add { .. }, None) => Ok(()),
         }
     }
 }
 
-/// The order in which to make changes. They are ordered by rank; within a rank, the default line is
-/// written before the other lines of its name, and deleted after them.
+/// The indices of the changes in the order in which to apply them: by `sets::rank`, and within a rank, the default line
+/// is written before the other lines of its name and deleted after them.
 fn order(changes: &[Change]) -> Vec<usize> {
     let goes = |change: &Change| change.after.is_none();
     let after_its_lines = |change: &Change| {

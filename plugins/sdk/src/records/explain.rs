@@ -1,9 +1,9 @@
-//! Why a service has refused a step, judged by the zone and not by the service's error code. Pure.
+//! Works out why a service refused a write from the zone's contents, for services with vague error codes. Pure: no I/O.
 
 use super::{Failure, Record, Step};
 use crate::dns::{Error, RecordKey};
 
-/// The meaning of the refusal of `step` in the set `key`. `records` are those of its name, read afterwards.
+/// Classifies the refusal of `step` in the set `key`. `records` are the records at that name, read after the refusal.
 pub(super) fn explain(error: Error, key: &RecordKey, step: &Step, records: &[Record]) -> Failure {
     let text = error.text().to_owned();
     let is_new = matches!(step, Step::Add { .. });
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn the_zone_tells_a_duplicate_a_clash_and_a_deleted_record_from_other_refusals() {
+    fn refusal_is_classified_as_duplicate_conflict_or_gone_from_the_zone() {
         let ours = record("1", "A", "CT", "192.0.2.1");
         let refusal = Error::Invalid("refused".to_owned());
         let unexplained = Failure::Other(refusal.clone());

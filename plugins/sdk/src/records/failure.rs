@@ -2,20 +2,20 @@
 
 use crate::dns::Error;
 
-/// Why a call failed, as far as the next step depends on it.
+/// Why a call that changes a record failed, classified by how `apply` must react.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Failure {
     /// The same record already exists.
     Duplicate(Error),
     /// The record no longer exists.
     Gone(Error),
-    /// Anything else.
+    /// Any other error.
     Other(Error),
 }
 
 impl Failure {
-    /// The same failure, after something was already changed: it must not read as "nothing was changed".
-    /// `done` says how far the change came: `after 1 of 2 steps`.
+    /// Marks a failure that occurred after part of the change was made, so that it does not imply that nothing changed.
+    /// `done` says how far the change got: `after 1 of 2 steps`.
     #[must_use]
     pub fn after(self, done: &str) -> Self {
         Self::Other(half_made(self.into(), done))
@@ -36,14 +36,14 @@ impl From<Failure> for Error {
     }
 }
 
-/// The same error, after something was changed or may have been: it must not read as "nothing was
-/// changed". `done` says how far the change came: `after 1 of 2 steps`.
+/// Marks an error that occurred after part of a change was or may have been made: a transient error becomes an unknown
+/// outcome. `done` says how far the change got: `after 1 of 2 steps`.
 pub fn half_made(mut error: Error, done: &str) -> Error {
     if let Error::Transient(text) = error {
         error = Error::UnknownOutcome(text);
     }
     match &mut error {
-        // These texts stay as they are.
+        // Denials and throttling errors keep their text, without the prefix.
         Error::Denied(_) | Error::Throttled(_) => {}
         Error::Auth(text)
         | Error::NotFound(text)

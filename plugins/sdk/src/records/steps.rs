@@ -1,11 +1,11 @@
 //! Which records to change, and in which order, to turn one set into another. Pure.
 //!
-//! New values come first, deletions last.
+//! The steps add new values first and delete old ones last.
 
 use super::Record;
 use crate::dns::{RecordSet, RecordValue};
 
-/// One call.
+/// One API call that changes a single record.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step<'a> {
     /// Writes this value and the set's TTL to a record. The record stays enabled or disabled, as `value`
@@ -13,7 +13,7 @@ pub enum Step<'a> {
     Update {
         /// The existing record.
         record: &'a Record,
-        /// Its new value.
+        /// The record's new value.
         value: RecordValue,
     },
     /// Adds a record with this value and the set's TTL.
@@ -25,7 +25,7 @@ pub enum Step<'a> {
     Switch {
         /// The existing record.
         record: &'a Record,
-        /// Whether to enable it.
+        /// Whether to enable the record.
         enabled: bool,
     },
     /// Deletes a record.
@@ -73,7 +73,8 @@ pub fn steps<'a>(standing: &[&'a Record], wanted: Option<&'a RecordSet>) -> Vec<
                 && crate::attributes::are_met(set, Some(&value.content), &record.extras)
         });
         if !fits_set || record.value.weight != value.weight {
-            // This comes after records are enabled and before others are disabled.
+            // In-place updates run after records are enabled and before others are disabled, so the record is enabled
+            // then if either state is.
             in_place.push(update(record, value, was_enabled || value.enabled));
         }
         let enabled = value.enabled;
@@ -84,7 +85,7 @@ pub fn steps<'a>(standing: &[&'a Record], wanted: Option<&'a RecordSet>) -> Vec<
         }
     }
 
-    // Prefer a record that is enabled or disabled like the new value: then no switch is needed.
+    // Reuse a spare record whose enabled state matches the new value, so that no switch is needed.
     missing.retain(|value| {
         let Some(at) = spare.iter().position(|record| record.value.enabled == value.enabled) else {
             return true;
@@ -100,7 +101,8 @@ pub fn steps<'a>(standing: &[&'a Record], wanted: Option<&'a RecordSet>) -> Vec<
             continue;
         };
         let switch = Step::Switch { record, enabled };
-        // The old content must not be served once it is unwanted, nor the new one before it is wanted.
+        // Update the record while it is disabled, so that neither the old content nor the new one is served when it
+        // should not be.
         side.extend(if enabled {
             [update(record, value, false), switch]
         } else {
@@ -179,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_new_comes_before_what_goes() {
+    fn additions_come_before_deletions() {
         assert_eq!(from_to(&[], &["192.0.2.1", "-192.0.2.2"]), ["add 192.0.2.1", "add -192.0.2.2"]);
         assert_eq!(from_to(&["192.0.2.1"], &["192.0.2.1", "192.0.2.2"]), ["add 192.0.2.2"]);
         assert_eq!(
@@ -190,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_switched_on_before_another_is_switched_off() {
+    fn one_value_is_enabled_before_another_is_disabled() {
         assert_eq!(
             from_to(&["192.0.2.1", "-192.0.2.2"], &["-192.0.2.1", "192.0.2.2"]),
             ["on 2", "off 1"]

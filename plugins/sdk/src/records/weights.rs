@@ -9,7 +9,7 @@ use crate::{
     sets::show,
 };
 
-/// The weight of a value that was given none, where it needs one.
+/// The default weight, for a value that needs a weight but was given none.
 pub const PLAIN_WEIGHT: u32 = 1;
 
 /// Whether records of this type can have weights.
@@ -17,7 +17,8 @@ pub fn takes_weight(rtype: &str) -> bool {
     matches!(rtype, "A" | "AAAA" | "CNAME")
 }
 
-/// A desired set in which all values have a weight or none has, or why the service cannot hold its weights.
+/// Gives every value of a desired set a weight if any value has one, and checks that the weights are in `range`. The
+/// error says why the service cannot store them.
 pub fn weighted(mut set: RecordSet, range: RangeInclusive<u32>) -> Result<RecordSet, Error> {
     if set.values.iter().all(|value| value.weight.is_none()) {
         return Ok(set);
@@ -37,8 +38,8 @@ pub fn weighted(mut set: RecordSet, range: RangeInclusive<u32>) -> Result<Record
     )))
 }
 
-/// The same records in another order, without the weights of the sets in which they mean nothing. `matter` decides
-/// that for each set that has weights.
+/// Returns the records sorted by key, with the weights removed from the sets in which they have no effect. `matter`
+/// decides that for each set that has weights.
 pub fn hide_weights(
     records: &[Record],
     matter: &mut dyn FnMut(&[&Record]) -> Result<bool, Error>,

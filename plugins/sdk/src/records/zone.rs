@@ -7,16 +7,16 @@ use crate::{
     pages::Item,
 };
 
-/// A zone as its service lists it. It travels as the zone's handle, so later calls know it without a request.
+/// A zone as its service lists it. It is encoded in the zone's handle, so later calls have it without a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostedZone {
-    /// In A-labels or in Unicode.
+    /// The zone's name, in A-labels or in Unicode.
     pub name: String,
-    /// How requests address it.
+    /// The id by which requests address the zone.
     pub id: String,
-    /// A number for its edition, which only the plugin interprets.
+    /// A number for the zone's edition (its paid plan), which only the plugin interprets.
     pub edition: u32,
-    /// The smallest TTL of that edition, in seconds.
+    /// The smallest TTL that the zone's edition allows, in seconds.
     pub min_ttl: u32,
 }
 
@@ -56,7 +56,8 @@ impl HostedZone {
         }
     }
 
-    /// The result of [`Provider::normalize`]: that of [`Provider::normal`], with TTLs that the edition allows.
+    /// Implements [`Provider::normalize`]: clamps each set's TTL to what the zone's edition allows, and then calls
+    /// [`Provider::normal`].
     pub fn normalize(
         &self,
         provider: &impl Provider,

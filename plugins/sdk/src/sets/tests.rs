@@ -19,7 +19,7 @@ fn change(before: Option<&RecordSet>, after: Option<&RecordSet>) -> Change {
 }
 
 #[test]
-fn a_wanted_set_is_spelled_canonically_and_stays_so() {
+fn normalize_is_canonical_and_idempotent() {
     let wanted = set("www.example.com", "A", &["192.0.2.2", "192.0.2.1", " 192.0.2.2"]);
     let once = normalize("example.com", wanted, &caps(Features::empty())).unwrap();
     let contents: Vec<&str> = once.values.iter().map(|v| v.content.as_str()).collect();
@@ -28,7 +28,7 @@ fn a_wanted_set_is_spelled_canonically_and_stays_so() {
 }
 
 #[test]
-fn what_the_provider_cannot_hold_is_refused() {
+fn unsupported_sets_are_refused() {
     let refuse =
         |set: RecordSet| normalize("example.com", set, &caps(Features::empty())).unwrap_err();
     let plain = || set("www.example.com", "A", &["192.0.2.1"]);
@@ -61,7 +61,7 @@ fn what_the_provider_cannot_hold_is_refused() {
 }
 
 #[test]
-fn one_value_cannot_be_on_and_off() {
+fn one_value_cannot_be_both_enabled_and_disabled() {
     let mut wanted = set("www.example.com", "A", &["192.0.2.1", "192.0.2.1"]);
     wanted.values[1].enabled = false;
     let refused = normalize("example.com", wanted, &caps(Features::DISABLE));
@@ -69,7 +69,7 @@ fn one_value_cannot_be_on_and_off() {
 }
 
 #[test]
-fn a_change_is_made_only_where_the_zone_stands_as_it_was_read() {
+fn change_is_made_only_if_the_set_is_unchanged_since_the_read() {
     let old = set("www.example.com", "A", &["192.0.2.1"]);
     let new = set("www.example.com", "A", &["192.0.2.2"]);
     let update = change(Some(&old), Some(&new));
@@ -87,7 +87,7 @@ fn a_change_is_made_only_where_the_zone_stands_as_it_was_read() {
 }
 
 #[test]
-fn equal_contents_under_another_handle_have_moved() {
+fn same_contents_under_another_handle_count_as_changed() {
     let mut old = set("www.example.com", "A", &["192.0.2.1"]);
     old.handle = "1".to_owned();
     let new = set("www.example.com", "A", &["192.0.2.2"]);
@@ -97,7 +97,7 @@ fn equal_contents_under_another_handle_have_moved() {
 }
 
 #[test]
-fn deletes_come_last_save_for_what_stands_in_the_way() {
+fn deletions_come_last_unless_they_block_a_write() {
     let on_line = |line: &str, set: RecordSet| {
         let key = RecordKey::new(set.key.name, set.key.rtype, line);
         RecordSet { key, ..set }

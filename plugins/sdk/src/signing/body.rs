@@ -14,7 +14,7 @@ impl Body {
         self.field(name, &serde_json::to_vec(value).unwrap_or_default())
     }
 
-    /// An object whose only field is this one.
+    /// Wraps this object in a new object, as its only field `name`.
     #[must_use]
     pub fn within(self, name: &'static str) -> Self {
         Self::default().field(name, &self.to_bytes())

@@ -8,11 +8,11 @@ use crate::{
     http::{Effect, Method, PartsRequest, Request, Response},
 };
 
-/// The credential that is the public half of an access key.
+/// The name of the credential with an access key's id.
 pub const KEY_ID: &str = "access-key-id";
-/// The credential that is its secret half.
+/// The name of the credential with an access key's secret.
 pub const SECRET: &str = "secret-access-key";
-/// The credential that a temporary key has beside these.
+/// The name of the credential with the session token of a temporary access key.
 pub const SESSION_TOKEN: &str = "session-token";
 
 /// A request to a JSON API, in the order and spelling that signatures want. All its headers are signed.
@@ -20,13 +20,13 @@ pub const SESSION_TOKEN: &str = "session-token";
 pub struct Draft<'a> {
     origin: &'a str,
     method: Method,
-    /// Percent-encoded.
+    /// The request's path, percent-encoded.
     pub path: &'a str,
-    /// Sorted and percent-encoded, without the `?`.
+    /// The query string, sorted and percent-encoded, without the `?`.
     pub query: String,
-    /// Sorted by their names, which are in lower case. A value may be a credential.
+    /// The headers, sorted by their lower-case names. A value may be a credential.
     pub headers: Vec<(&'a str, Part)>,
-    /// Empty for none.
+    /// The request's body. Empty if there is none.
     pub body: Vec<u8>,
 }
 
@@ -87,7 +87,8 @@ impl<'a> Draft<'a> {
         names.join(";")
     }
 
-    /// 32 hexadecimal digits that only the same request in the same nanosecond has, too. The sandbox has no randomness.
+    /// A nonce of 32 hexadecimal digits, hashed from the request and the time in nanoseconds, because the sandbox has
+    /// no randomness.
     pub fn nonce(&self, host: &dyn Host) -> String {
         let (now, body) = (host.now(), sha256_hex(&self.body));
         let (method, path, query) = (self.method(), self.path, &self.query);
@@ -97,7 +98,7 @@ impl<'a> Draft<'a> {
         nonce
     }
 
-    /// Sends the request with the header `authorization`: `before`, [`KEY_ID`], `after`.
+    /// Sends the request. Its header `authorization` consists of `before`, the credential [`KEY_ID`], and `after`.
     pub fn send(
         self,
         host: &dyn Host,

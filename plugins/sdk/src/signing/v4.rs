@@ -10,21 +10,22 @@ use crate::{
 
 /// A variant of Signature Version 4, for one service in one region.
 ///
-/// The secret needs the use `hmac`. A credential in a header needs the use `digest`, too, because it is part of the
-/// canonical request. The path is signed as it is sent; AWS itself wants it encoded once more.
+/// In the manifest, the secret key needs the use `hmac`. A credential in a header also needs the use `digest`, because
+/// it is part of the canonical request. The path is signed as it is sent, whereas AWS itself requires it to be encoded
+/// a second time.
 #[derive(Clone, Copy, Debug)]
 pub struct V4<'a> {
-    /// Such as `AWS4-HMAC-SHA256`.
+    /// The name of the signature algorithm, such as `AWS4-HMAC-SHA256`.
     pub algorithm: &'a str,
-    /// What precedes the secret in the first key, such as `AWS4`.
+    /// The text that is put before the secret in the first HMAC key, such as `AWS4`.
     pub prefix: &'a str,
-    /// The end of the scope, such as `aws4_request`.
+    /// The last component of the credential scope, such as `aws4_request`.
     pub terminator: &'a str,
     /// The header that has the time, such as `x-amz-date`.
     pub date_header: &'a str,
-    /// Such as `us-east-1`.
+    /// The region in the credential scope, such as `us-east-1`.
     pub region: &'a str,
-    /// Such as `route53`.
+    /// The service in the credential scope, such as `route53`.
     pub service: &'a str,
 }
 

@@ -1,5 +1,5 @@
-//! Clusters to plan for: short forms, generators for property tests, and the rules for every plan of
-//! every policy.
+//! Test clusters for migration policies: constructors, generators for property tests, and the rules that every plan
+//! must obey.
 
 use proptest::{collection::vec, option, prelude::*, sample::select};
 
@@ -66,7 +66,7 @@ pub fn master(index: u32) -> Node {
     }
 }
 
-/// Statistics of a range, without any numbers.
+/// Statistics for a range in which every metric is unknown.
 pub fn unknown(range: SlotRange) -> SlotStatistics {
     SlotStatistics {
         range,
@@ -102,10 +102,9 @@ fn owners(snapshot: &Snapshot) -> Vec<Option<u64>> {
     owners
 }
 
-/// Checks the rules for every plan. No slot is lost or moved twice. No slot moves that its giver does
-/// not own, or that is excluded, on its way or cooling down. No shard takes slots that is draining or
-/// has no reachable master. The plan keeps the budget and the limits, and its scores agree with its
-/// moves.
+/// Checks the rules that every plan must obey. No slot is lost or moved twice. A moved slot belongs to its source
+/// shard, and is not excluded, already moving or cooling down. No target shard is draining or lacks a reachable master.
+/// The plan keeps the budget and the limits, and its scores agree with its moves.
 pub fn sound(snapshot: &Snapshot, budget: &Budget, plan: &Plan) -> Result<(), String> {
     let mut owners = owners(snapshot);
     let now = snapshot.sampled_at_ms + snapshot.sample_age_ms;
@@ -186,7 +185,7 @@ pub fn config() -> ProptestConfig {
     ProptestConfig { failure_persistence: None, ..ProptestConfig::default() }
 }
 
-/// Any budget, from nothing to more than enough.
+/// Generates arbitrary budgets, from zero to unlimited.
 pub fn budgets() -> impl Strategy<Value = Budget> {
     let budget = (0..12_u32, 0..9_000_u32, option::of(0..4_000_000_u64));
     let budget = budget.prop_map(|(max_moves, max_slots, max_bytes)| Budget {
@@ -249,7 +248,8 @@ fn statistics() -> impl Strategy<Value = SlotStatistics> {
     )
 }
 
-/// Weight, draining, reachable, and how full it is.
+/// A generated shard: its weight, whether it is draining, whether its master is reachable, and its disk usage in
+/// percent.
 type AnyShard = (u32, bool, bool, Option<u64>);
 /// Values, each with the slot at which its range begins.
 type Pieces<T> = Vec<(u16, T)>;
@@ -268,7 +268,7 @@ fn assemble(
     let count = shards.len();
     let mut owners: Vec<Option<usize>> = vec![Some(0); SLOTS];
     for (range, owner) in laid_out(pieces) {
-        // One more than there are shards: these slots are unassigned.
+        // An owner index equal to the number of shards means that the slots are unassigned.
         owners[range.indices()].fill((owner < count).then_some(owner));
     }
     let slots: Vec<Vec<SlotRange>> =
@@ -317,7 +317,7 @@ fn assemble(
     snapshot
 }
 
-/// Each value with its range, which ends where the next one begins.
+/// Gives each value its slot range, which ends where the next value's range begins.
 fn laid_out<T>(mut pieces: Pieces<T>) -> Vec<(SlotRange, T)> {
     pieces.sort_by_key(|(first, _)| *first);
     pieces.dedup_by_key(|(first, _)| *first);

@@ -1,4 +1,4 @@
-//! The types of the interface `credentials`, as the daemon's own code takes them.
+//! Converts the types of the interface `credentials` to those of the daemon's credential code.
 
 use portolan_credentials::{Algorithm, CredentialError, Encoding, Hash, HmacChain, Part, Word};
 

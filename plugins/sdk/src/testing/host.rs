@@ -28,17 +28,17 @@ const NANOSECONDS: u32 = 1_000_000_000;
 
 type Transport = dyn Fn(&RawRequest) -> Result<RawResponse, SendError>;
 
-/// A host that answers requests from a function or from a server on loopback, holds credentials, and has
-/// a clock. Only the test and pauses move the clock, apart from one nanosecond at each reading.
+/// A host for tests that answers requests from a function or from a server on loopback, holds credentials, and has a
+/// fake clock. The clock advances only through `set_time` and `sleep`, and by one nanosecond at each reading.
 ///
-/// It inserts credentials, signs and keeps tokens with the daemon's own code, and records every
-/// request as it was sent. DNS messages always go to a server on loopback, with the real time.
+/// The test host inserts credentials, signs and keeps tokens with the daemon's own code, and records every request as
+/// it was sent. DNS messages always go to a server on loopback, and are signed with the real time.
 pub struct TestHost {
     transport: Box<Transport>,
     credentials: Credentials,
-    /// Stands for 1970, in the lifetimes of tokens.
+    /// The `Instant` that stands for 1970 on the fake clock, for computing when tokens expire.
     epoch: Instant,
-    /// Values, with the second in which they expire.
+    /// The plugin's cached values, each with the second in which it expires.
     cache: RefCell<BTreeMap<String, (String, u64)>>,
     now: RefCell<Clock>,
     requests: RefCell<Vec<RawRequest>>,
@@ -133,7 +133,8 @@ impl TestHost {
         Ok(String::from_utf8_lossy(&self.credentials.join(parts, place)?).into_owned())
     }
 
-    /// Sends a request that has its credentials, which were in these parts.
+    /// Sends a request whose credentials are already inserted. `parts` are its original parts, from which the tokens to
+    /// forget after a 401 are taken.
     fn transport(
         &self,
         request: RawRequest,
@@ -241,7 +242,7 @@ impl Host for TestHost {
         *now
     }
 
-    /// Only advances the clock.
+    /// Advances the fake clock without waiting.
     fn sleep(&self, pause: Duration) {
         let mut now = self.now.borrow_mut();
         let nanoseconds = now.nanoseconds + pause.subsec_nanos();
@@ -321,7 +322,7 @@ mod tests {
         let host = TestHost::on_loopback().manifest(manifest).unwrap();
         let host = host.credential("key", "Jefe");
         let key = [Part::secret("key", Encoding::Raw)];
-        // RFC 2202, 2, and RFC 1321, A.5.
+        // The test vectors are from RFC 2202, section 2, and RFC 1321, appendix A.5.
         let step = HmacStep {
             message: vec!["what do ya want for nothing?".into()],
             encoding: Encoding::Hex,

@@ -34,9 +34,9 @@ pub(super) fn converse(
             )));
         }
     };
-    // Servers check the time, so it is the real one, whatever the test's clock says.
+    // Sign with the real time rather than the test's clock, because servers check the time.
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    // Any id is fine that differs between requests.
+    // Any message id works, as long as it differs between requests.
     let id = now.subsec_micros() as u16;
     let (mut dialogue, bytes) = Dialogue::open(&request.message, key, id, now.as_secs(), expect)
         .map_err(|error| invalid(&error))?;

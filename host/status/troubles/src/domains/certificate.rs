@@ -1,4 +1,4 @@
-//! The certificates that a member presents to the others and to its clients.
+//! Troubles with the certificates that a member presents to other members and to clients.
 
 use std::convert::Infallible;
 use std::ops::Range;
@@ -11,11 +11,12 @@ use crate::conditions::{ConditionSource, Conditions};
 
 const HOUR_S: u64 = 3_600;
 const DAY_S: u64 = 24 * HOUR_S;
-/// Without this limit, an authority of ten years would be in trouble for a whole year.
+/// A certificate is reported at most this long before it expires. Otherwise a ten-year CA certificate would be reported
+/// for a whole year.
 const EARLIEST_S: u64 = 30 * DAY_S;
 
-/// A certificate is in trouble in the last part of its lifetime, one of this many. Tools renew theirs when a third
-/// is left, whether that is hours or months.
+/// A certificate is reported in the last `1 / LAST_OF` of its lifetime. Renewal tools act earlier, when a third is
+/// left, whether that is hours or months.
 const LAST_OF: u64 = 10;
 
 /// The trouble with this member's certificate, if there is one.
@@ -65,7 +66,7 @@ impl ConditionSource for ApiCertificate {
     }
 }
 
-/// When a certificate ends, in words; none if that is far away for its lifetime.
+/// Describes when a certificate expires. Returns `None` if expiry is still far off relative to its lifetime.
 pub(super) fn near_end(valid_s: Range<u64>, now_s: u64) -> Option<Message> {
     let lifetime_s = valid_s.end.saturating_sub(valid_s.start);
     match valid_s.end.saturating_sub(now_s) {
@@ -89,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn soon_depends_on_the_lifetime() {
+    fn expiry_warning_depends_on_the_certificate_lifetime() {
         let end = |days, now_s| near_end(0..days * DAY_S, now_s);
         assert_eq!(end(1, 21 * HOUR_S), None);
         assert_eq!(end(1, 22 * HOUR_S).unwrap(), "ends within 2 h: replace it");

@@ -1,4 +1,4 @@
-//! Clusters: nodes, their data and their topology, and migrations.
+//! Troubles of database clusters: their nodes, data, topology and migrations.
 
 mod certificates;
 pub(crate) mod sites;
@@ -16,10 +16,10 @@ use portolan_types::{MemberId, Message, Trouble, TroubleKind, message, now_ms};
 
 use crate::conditions::{ConditionSource, Conditions};
 
-/// A migration that has not advanced for this long, and says why, is a trouble.
+/// A migration is reported as stalled when it has made no progress for this long and has recorded a reason.
 const STALLED_MINUTES: u64 = 5;
 
-/// The view has the clusters by `namespace/cluster`.
+/// The view maps `namespace/cluster` to each cluster.
 impl ConditionSource for Shards {
     const SUBJECT: &'static str = "clusters";
     type View = BTreeMap<String, ClusterView>;
@@ -184,12 +184,12 @@ fn behind(node: &NodeView) -> Option<(TroubleKind, Message)> {
     Some((TroubleKind::ReplicaBehind, text))
 }
 
-/// A replica that is linked, and that the leader has taken from the readers for its lag.
+/// Reports a replica whose replication link is up, but which the leader no longer offers to readers because it lags.
 fn lagging(node: &NodeView) -> Option<(TroubleKind, Message)> {
     let (Some(NodeStatus::Up(report)), Some(Outage::Behind)) = (&node.status, &node.outage) else {
         return None;
     };
-    // The stored outage outlasts its cause by a probe.
+    // The stored outage is cleared one probe after the lag ends, so check the current lag too.
     report.replication.as_ref()?.lag.filter(|lag| *lag > 0)?;
     let text = message!(
         "status-replica-lags-more-than-replica",
@@ -321,7 +321,7 @@ mod tests {
         }
     }
 
-    /// A cluster at version 4.
+    /// A cluster of one node, at topology version 4.
     pub(super) fn view(node: NodeView) -> ClusterView {
         let shard = ShardView {
             nodes: vec![node],
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_well_or_its_trouble_has_a_kind() {
+    fn each_node_fault_maps_to_its_trouble_kind() {
         assert_eq!(found(node(up(4)), vec![]), []);
         assert_eq!(found(node(up(3)), vec![]), [], "it is about to be told");
         assert_eq!(found(node(None), vec![]), [], "nobody asked it");
@@ -396,14 +396,14 @@ mod tests {
     }
 
     #[test]
-    fn a_migration_is_trouble_once_it_was_given_up() {
+    fn only_a_failed_migration_is_a_trouble() {
         let under_way = ["queued", "running", "paused", "done", "cancelled"].map(job);
         assert_eq!(found(node(up(4)), under_way.into()), []);
         assert_eq!(found(node(up(4)), vec![job("failed")]), [TroubleKind::MigrationFailed]);
     }
 
     #[test]
-    fn a_migration_that_says_for_minutes_why_it_does_not_advance_is_stalled() {
+    fn migration_blocked_for_minutes_is_reported_as_stalled() {
         let for_minutes =
             |minutes: u64| JobView { elapsed_ms: Some(minutes * 60_000), ..job("running") };
         let stalled = for_minutes(STALLED_MINUTES);

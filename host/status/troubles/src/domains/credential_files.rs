@@ -1,4 +1,4 @@
-//! The files with the rotating credentials of providers.
+//! Troubles with the files from which providers read rotating credentials.
 
 use std::convert::Infallible;
 
@@ -7,7 +7,7 @@ use portolan_types::{MemberId, Trouble, TroubleKind, message};
 
 use crate::conditions::{ConditionSource, Conditions};
 
-/// Those on this member.
+/// The providers' credential files on this member, as a source of troubles.
 pub(crate) struct CredentialFiles<'a>(pub(crate) &'a Steering);
 
 impl ConditionSource for CredentialFiles<'_> {
@@ -16,7 +16,7 @@ impl ConditionSource for CredentialFiles<'_> {
     type Error = Infallible;
 
     async fn conditions(&self, member: MemberId) -> Result<(Self::View, Conditions), Self::Error> {
-        // A member that cannot read its store is in trouble for that already.
+        // Ignore a failure to read the store: it is reported as a trouble elsewhere.
         let faults = self.0.connections.credential_faults().await;
         let troubles = faults.into_iter().flatten().map(|(binding, fault)| {
             let text = message!(

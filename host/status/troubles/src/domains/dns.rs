@@ -1,4 +1,5 @@
-//! Sites, services and zones, and the lines files of the embedded DNS server.
+//! Troubles of sites, services and zones, and of the files that map client addresses to lines for the embedded DNS
+//! server.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -12,7 +13,7 @@ use portolan_types::{Joined as _, MemberId, Message, Trouble, TroubleKind, messa
 
 use crate::conditions::{ConditionSource, Conditions};
 
-/// Steering, and the store from which the embedded DNS server answers.
+/// The source of DNS troubles: DNS steering, and the member whose store the embedded DNS server answers from.
 pub(crate) struct Dns<'a>(pub(crate) &'a Steering, pub(crate) &'a Member);
 
 impl ConditionSource for Dns<'_> {
@@ -44,7 +45,7 @@ impl ConditionSource for Dns<'_> {
     }
 }
 
-/// None on a member that answers no DNS queries.
+/// The lines files as a source of troubles. The option is `None` on a member that answers no DNS queries.
 impl ConditionSource for Option<LinesView> {
     const SUBJECT: &'static str = "lines files";
     type View = ();
@@ -85,7 +86,7 @@ fn watched_zones(steering: &Steering) -> Option<Message> {
     })
 }
 
-/// Checks that releases up to 0.2.0 have stored without a name.
+/// Warns about health checks that have no host name. Releases up to 0.2.0 stored such checks.
 fn nameless_checks(steering: &Steering) -> Option<Message> {
     let snapshot = steering.store.snapshot();
     let services = snapshot.services.values().map(|it| &it.document);

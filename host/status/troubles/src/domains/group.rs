@@ -1,4 +1,4 @@
-//! The group and its members: their own reports, and what the leader hears.
+//! Troubles of the Raft group and its members, derived from the members' reports and the leader's view of them.
 
 use portolan_consensus::{GroupView, MemberId, MemberView};
 use portolan_types::{Message, Trouble, TroubleKind, message};
@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 use super::store;
 use crate::report::{Report, Reports};
 
-/// Many heartbeat intervals, even between distant members.
+/// A member counts as silent after this long. This spans many heartbeat intervals, even between distant members.
 pub(crate) const SILENT_AFTER_MS: u64 = 10_000;
-/// The longest that the leader lets a write take to reach a majority.
+/// A member counts as behind when it lags by this long. This is also the longest that the leader waits for a write to
+/// reach a majority.
 const BEHIND_AFTER_MS: u64 = 30_000;
 
 /// The leader's report or, without it, that of the answering member.
@@ -25,7 +26,7 @@ pub(super) fn best_report<'a>(own: &'a Report, reports: &'a Reports) -> &'a Repo
 pub(crate) fn own(report: &Report) -> Vec<Trouble> {
     let mut troubles = of_member(report);
     if report.removed.is_none() {
-        // All members have the same store, so it is reported once.
+        // All members have the same store, so a full store is reported only from the answering member's report.
         troubles.extend(report.room.and_then(store::trouble));
     }
     troubles
@@ -37,11 +38,11 @@ fn of_member(report: &Report) -> Vec<Trouble> {
     if let Some(reason) = &report.removed {
         return vec![Trouble::new(TroubleKind::MemberRemoved, id, reason.clone())];
     }
-    // It is why the member is not ready, and why there is no leader.
+    // Divergence also causes "not ready" and "no leader", so report only the divergence.
     if let Some(reason) = &report.divergence {
         return vec![Trouble::new(TroubleKind::Diverged, "group", reason.clone())];
     }
-    // A disk that fails is why its member is not ready: one trouble, not two.
+    // If a disk trouble is reported, omit "not ready", which is its consequence.
     let is_reported = troubles.iter().any(|it| it.kind == TroubleKind::Disk);
     if let Some(reason) = report.not_ready.as_ref().filter(|_| !is_reported) {
         let text = message!("status-member-not-ready", "member {id} is not ready: {reason}");
@@ -63,7 +64,7 @@ fn of_member(report: &Report) -> Vec<Trouble> {
 pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
     let mut troubles = own(asked);
     if asked.removed.is_some() || asked.divergence.is_some() {
-        // Its view of the group is out of date.
+        // A removed or diverged member has an outdated view of the group.
         return troubles;
     }
     let view = &best_report(asked, reports).group;
@@ -103,7 +104,7 @@ pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
         }
     }
     for behind in view.members.iter().filter_map(|it| behind(view, it)) {
-        // That is why it is not ready: one trouble, not two.
+        // A member that is behind is also not ready. Report only that it is behind.
         troubles
             .retain(|it| it.kind != TroubleKind::MemberNotReady || it.subject != behind.subject);
         troubles.push(behind);
@@ -111,7 +112,8 @@ pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
     troubles
 }
 
-/// What to add to a sentence about a missing majority while the membership is joint.
+/// During a joint-consensus membership change, a sentence that names both voter sets, for messages about a missing
+/// majority. Otherwise empty.
 fn changing(view: &GroupView) -> Message {
     match &view.voters[..] {
         [old, new] => message!(
@@ -174,36 +176,36 @@ impl MemberRole {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Member")]
 pub struct MemberStatus {
-    /// Its id.
+    /// The member's id.
     pub id: MemberId,
-    /// Where the other members reach it.
+    /// The address at which the other members reach this member.
     pub address: String,
-    /// What it does in the group.
+    /// The member's role in the Raft group.
     pub role: MemberRole,
-    /// How many log entries it lacks; none if the leader has not answered.
+    /// How many log entries the member is behind the leader. None if the leader has not answered.
     pub lag: Option<u64>,
-    /// How long ago the leader heard it.
+    /// How long ago the leader last heard from the member, in milliseconds.
     pub heard_ms: Option<u64>,
-    /// The round trip from the leader.
+    /// The round-trip time from the leader to the member, in milliseconds.
     pub round_trip_ms: Option<f64>,
-    /// None if it does not answer.
+    /// The version of Portolan that the member runs. None if the member does not answer.
     pub version: Option<String>,
-    /// The commit that it was built from; none if it does not answer, or does not say.
+    /// The commit that the member's program was built from. None if the member does not answer or does not report it.
     pub commit: Option<String>,
-    /// The feature level that it has; the group gets the lowest of all.
+    /// The feature level that the member supports. The group uses the lowest level among its members.
     pub features: Option<u32>,
-    /// When its certificate expires. Milliseconds since 1970.
+    /// When the member's certificate expires, in milliseconds since 1970.
     pub certificate_until_ms: Option<u64>,
-    /// Whether it can serve.
+    /// Whether the member can serve requests.
     pub ready: bool,
-    /// `ready`, or why it is not.
+    /// `ready`, or the reason why the member is not ready.
     pub state: Message,
-    /// When it made its newest automatic backup, in milliseconds since 1970.
+    /// When the member made its newest automatic backup, in milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup_ms: Option<u64>,
 }
 
-/// All members.
+/// The status of each member of the group.
 pub(crate) fn members(asked: &Report, reports: &Reports) -> Vec<MemberStatus> {
     let view = &best_report(asked, reports).group;
     let members = view.members.iter().map(|member| {
@@ -218,7 +220,7 @@ pub(crate) fn members(asked: &Report, reports: &Reports) -> Vec<MemberStatus> {
         let version = report.map(|report| report.version.clone());
         let state = match answer.map(|report| &report.not_ready) {
             Ok(None) => Message::word("ready"),
-            // The trouble says the rest.
+            // Keep this short: the divergence trouble gives the details.
             Ok(Some(_)) if report.is_some_and(|it| it.divergence.is_some()) => {
                 message!("status-not-ready-group", "not ready: the group has two histories")
             }
@@ -248,7 +250,8 @@ pub(crate) fn members(asked: &Report, reports: &Reports) -> Vec<MemberStatus> {
 mod tests {
     use super::*;
 
-    /// Three voters and a learner; the leader, 1, heard each so long ago.
+    /// The report of leader 1 in a group of three voters and a learner. `heard` is how many milliseconds ago it heard
+    /// from each other member.
     fn leads(heard: [Option<u64>; 3]) -> Report {
         let heard = [None].into_iter().chain(heard);
         let members = (1..).zip(heard).map(|(id, heard_ms)| MemberView {
@@ -287,7 +290,7 @@ mod tests {
     const FINE: [Option<u64>; 3] = [Some(90), Some(100), Some(50)];
 
     #[test]
-    fn a_group_that_is_well_is_in_no_trouble_whoever_is_asked() {
+    fn healthy_group_has_no_trouble_on_leader_or_follower() {
         assert_eq!(found(&leads(FINE), &all_well()), []);
         let mut reports = all_well();
         reports.insert(1, Ok(leads(FINE)));
@@ -295,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_of_one_is_well_however_long_nobody_answers_it() {
+    fn single_member_group_has_no_trouble() {
         let mut alone = leads([None; 3]);
         alone.group.members.truncate(1);
         alone.group.voters = vec![[1].into()];
@@ -340,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_without_a_majority_says_so() {
+    fn leader_without_a_majority_reports_no_quorum() {
         let mut reports = all_well();
         reports.insert(2, Err("gone".into()));
         reports.insert(3, Err("gone".into()));
@@ -349,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_was_taken_out_says_that_alone() {
+    fn removed_member_reports_only_its_removal() {
         let mut asked = follows(1, None);
         asked.not_ready = Some("no leader".into());
         asked.removed = Some("ask the group at m2:1".into());
@@ -358,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_fails_is_told_once() {
+    fn failing_disk_is_reported_once() {
         let mut reports = all_well();
         let mut faulty = follows(2, Some(1));
         faulty.not_ready = Some("its directory is gone".into());
@@ -369,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_leader_that_is_said_once_and_who_is_not_ready_each_time() {
+    fn missing_leader_is_reported_once_beside_member_troubles() {
         let mut reports: Reports = [(2, Ok(follows(2, None))), (3, Err("gone".into()))].into();
         reports.insert(4, Ok(follows(4, None)));
         let mut asked = follows(1, None);

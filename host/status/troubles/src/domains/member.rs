@@ -1,4 +1,4 @@
-//! This member: its identity, certificate, disk and workers.
+//! Troubles of the local member: its identity, certificate, disk and workers.
 
 use std::convert::Infallible;
 
@@ -28,7 +28,7 @@ impl ConditionSource for Member {
             )
         });
         let disk = disk.or_else(|| store::disk(id, self.lifecycle().disk_room(), self.quota()));
-        // The workers of a member that is not ready fail for the same reason: one trouble, not many.
+        // While the member is not ready, its workers fail for that same reason, so do not report them separately.
         let failing = match &not_ready {
             None => workers::failing(id, &self.workers(), now_ms()),
             Some(_) => Vec::new(),

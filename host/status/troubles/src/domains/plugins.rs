@@ -1,4 +1,4 @@
-//! Plugins that do not run, members that do not have the same ones, and versions that wait for an operator.
+//! Plugin troubles: plugins that do not run, that differ between members, or whose new version waits for an operator.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use crate::conditions::{ConditionSource, Conditions};
 use crate::report::Reports;
 
-/// For so long after the group has trusted a version, members may differ in it: they apply that, and are asked, one after
-/// another. Milliseconds.
+/// For this many milliseconds after the group trusts a plugin version, differences between members are not reported:
+/// the members apply the change, and are queried, at different moments.
 const SPREADS_MS: u64 = 10_000;
 
 impl ConditionSource for PluginTrust {
@@ -31,7 +31,7 @@ impl ConditionSource for PluginTrust {
             is_new: is_new(&status.name),
             ..status.into()
         });
-        // An older member would take spare ones for a difference.
+        // Omit unused bundled plugins while the group has an older member, which would report them as a difference.
         let are_spares_known = self.is_included_everywhere();
         let facts = facts.filter(|fact| are_spares_known || !fact.is_spare);
         let installed: Vec<PluginFact> = facts.collect();
@@ -47,18 +47,18 @@ pub struct PluginFact {
     version: Option<String>,
     /// The digest of the component that runs.
     digest: Option<String>,
-    /// Why the current file does not run.
+    /// Why the plugin's current file does not run.
     error: Option<Message>,
-    /// Whether it is being compiled or fetched: it will run, or get an error.
+    /// Whether the plugin is still being compiled or fetched. It then either runs or gets an error.
     #[serde(default)]
     is_compiling: bool,
-    /// Whether it does not run because the group trusts another version.
+    /// Whether this version is held back because the group trusts another version.
     #[serde(default)]
     is_held: bool,
-    /// Whether it is included in the program, and unused.
+    /// Whether the plugin is bundled with the program and unused.
     #[serde(default)]
     is_spare: bool,
-    /// Whether the group has only just trusted a version of it.
+    /// Whether the group trusted a version of this plugin within the last few seconds.
     #[serde(default)]
     is_new: bool,
 }
@@ -112,11 +112,11 @@ fn failed(member: MemberId, plugins: &[PluginFact]) -> Vec<Trouble> {
     failed.collect()
 }
 
-/// Plugins that differ between members or are missing on some. The behaviour would depend on which member
-/// leads. A member that is compiling a plugin has not decided yet.
+/// Reports plugins that differ between members or are missing on some, because behaviour would then depend on which
+/// member leads. Members that are still compiling the plugin are left out.
 pub(crate) fn differing(members: &BTreeMap<MemberId, &[PluginFact]>) -> Vec<Trouble> {
     let running = |plugins: &'_ [PluginFact], name: &str| {
-        // A file that is broken may stand beside the version that runs.
+        // A plugin can be listed twice, as a broken file and as the running version. Pick the entry with a digest.
         let mut plugins = plugins.iter().filter(|plugin| plugin.runs_as(name));
         plugins.find_map(|plugin| Some((plugin.digest.clone()?, plugin.version.clone())))
     };
@@ -164,7 +164,7 @@ pub(crate) fn differing(members: &BTreeMap<MemberId, &[PluginFact]>) -> Vec<Trou
     troubles
 }
 
-/// The beginning of a digest, for people.
+/// The first 12 characters of a digest, for display.
 pub fn short_digest(digest: &str) -> &str {
     digest.get(..12).unwrap_or(digest)
 }
@@ -195,19 +195,19 @@ pub(crate) fn held(members: &BTreeMap<MemberId, &[PluginFact]>) -> Vec<Trouble> 
     held.collect()
 }
 
-/// What another member runs under the name of a plugin.
+/// The version of a plugin that another member runs, where it differs from this member's.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Elsewhere")]
 pub struct DifferingPlugin {
     /// The member.
     pub member: MemberId,
-    /// None if it runs no version.
+    /// The plugin version on that member. None if the member runs no version of the plugin.
     pub version: Option<String>,
-    /// The digest of that version.
+    /// The digest of the plugin version on that member.
     pub digest: Option<String>,
 }
 
-/// The members that do not run the version that this one has.
+/// Lists the other members that do not run the same version of the plugin as this member.
 pub fn differing_from(status: &PluginStatus, reports: &Reports) -> Vec<DifferingPlugin> {
     let others = reports.iter().filter_map(|(member, report)| {
         let plugins = &report.as_ref().ok()?.plugins;
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn members_have_the_same_plugins_or_are_named() {
+    fn plugin_differences_name_the_members() {
         let good = [plugin("a", Some("aa"), None), plugin("b", Some("bb"), None)];
         let other = [plugin("a", Some("cc"), None), plugin("b", Some("bb"), None)];
         let same = BTreeMap::from([(1, &good[..]), (2, &good[..])]);
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_has_not_heard_of_a_new_version_yet_is_no_difference() {
+    fn newly_trusted_version_is_not_reported_as_a_difference() {
         let (new, old) = (
             [PluginFact { is_new: true, ..plugin("a", Some("bb"), None) }],
             [plugin("a", Some("aa"), None)],
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_that_waits_is_told_once_with_the_command_and_is_no_difference() {
+    fn held_version_is_reported_once_with_the_accept_command() {
         let mut both = [plugin("a", Some("aa"), None), plugin("a", Some("bb"), None)];
         both[0].is_held = true;
         let one = [plugin("a", Some("bb"), None)];
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn unused_included_plugins_differ_only_from_files() {
+    fn unused_bundled_plugin_differs_only_from_an_installed_one() {
         let spare = |digest| PluginFact { is_spare: true, ..plugin("a", Some(digest), None) };
         let included = [spare("aa")];
         let troubles = |other: &[PluginFact]| {

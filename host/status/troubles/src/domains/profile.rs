@@ -8,13 +8,13 @@ use portolan_types::{Joined as _, Message, Trouble, TroubleKind, message};
 use super::group::best_report;
 use crate::report::{Report, Reports};
 
-/// A heartbeat interval must have room for this many round trips: within one, a broken connection to a member
-/// is opened again.
+/// A heartbeat interval must be at least this many round trips long, so that a broken connection to a member can be
+/// reopened within one interval.
 const ROUND_TRIPS: u64 = 4;
 
 pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
     if asked.removed.is_some() {
-        // Its view of the group is out of date.
+        // A removed member has an outdated view of the group.
         return Vec::new();
     }
     let too_far = too_far(best_report(asked, reports));
@@ -22,7 +22,7 @@ pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
     texts.map(|text| Trouble::new(TroubleKind::RaftProfile, "group", text)).collect()
 }
 
-/// What to do if the member that is farthest from the leader is too far away for the timing.
+/// Recommends Raft timing options if the round trip to the farthest member is too long for the heartbeat interval.
 fn too_far(leader: &Report) -> Option<Message> {
     let (heartbeat_ms, _) = leader.timing?;
     let members = leader.group.members.iter();
@@ -58,7 +58,7 @@ fn too_far(leader: &Report) -> Option<Message> {
     ))
 }
 
-/// The members' heartbeat intervals, if their timing is not the same.
+/// Returns a message that lists each member's heartbeat interval, if the members' Raft timings differ.
 fn differing(asked: &Report, reports: &Reports) -> Option<Message> {
     let others = reports.values().filter_map(|report| report.as_ref().ok());
     let mut members: BTreeMap<_, Vec<MemberId>> = BTreeMap::new();
@@ -96,7 +96,7 @@ mod tests {
     const LAN: (u64, (u64, u64)) = (100, (300, 350));
     const WAN: (u64, (u64, u64)) = (500, (2_000, 2_500));
 
-    /// A leader whose farthest member is this far away.
+    /// The report of a leader whose round trip to the farthest member takes `round_trip_us`.
     fn leads(timing: (u64, (u64, u64)), round_trip_us: u64) -> Report {
         let member = |id, round_trip_us| MemberView { id, round_trip_us, ..MemberView::default() };
         Report {
@@ -141,7 +141,7 @@ mod tests {
             let found = found(&far, &nobody);
             assert!(found.len() == 1 && found[0].contains(part), "{found:?}");
         }
-        // Whoever is asked, the leader's measurements count.
+        // A follower also reports the trouble, using the leader's measurements.
         let asked = follows(2, LAN);
         let reports = Reports::from([(1, Ok(leads(LAN, 62_500)))]);
         assert_eq!(found(&asked, &reports).len(), 1);

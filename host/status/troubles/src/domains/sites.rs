@@ -1,4 +1,4 @@
-//! Whole sites: whether they can be lost, the plans that move them, and their resources.
+//! Troubles of whole sites: the risk of losing a site, evacuation and return plans, and site resources.
 
 use portolan_site_model::{
     Alarm, Direction, LossRecord, Plan, PlanState, Readiness, SitesError, SitesStatus,
@@ -8,7 +8,7 @@ use portolan_types::{MemberId, Message, Trouble, TroubleKind, message};
 
 use crate::conditions::{ConditionSource, Conditions};
 
-/// The kinds that are found here.
+/// The trouble kinds that this module reports.
 pub(crate) const KINDS: [TroubleKind; 10] = [
     TroubleKind::SiteAtRisk,
     TroubleKind::SiteEvacuated,
@@ -93,7 +93,8 @@ pub(crate) fn evacuated(site: &str) -> Trouble {
     Trouble::new(TroubleKind::SiteEvacuated, site, text)
 }
 
-/// It lasts while the plan waits, too, so that its end tells webhooks of the plan's end.
+/// The notice that a plan is moving a site. It persists while the plan waits, so that webhooks see it end only when the
+/// plan ends.
 pub(crate) fn moving(plan: &Plan) -> Trouble {
     let (id, site) = (plan.id, &plan.scenario.site);
     let text = match plan.direction() {
@@ -142,7 +143,7 @@ fn halted(plan: &Plan) -> Option<Trouble> {
         }
         _ => return None,
     };
-    // With the step in its subject, each of two approvals in a row is an alarm of its own.
+    // Put the step in the subject, so that two consecutive approvals raise separate alarms.
     let step =
         plan.current().map(|(_, step)| step.name()).filter(|_| plan.state != PlanState::Paused);
     let words = Vec::from_iter([subject(plan)].into_iter().chain(step));
@@ -195,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_run_names_its_step_and_after_its_end_its_window() {
+    fn failed_plan_names_its_step_while_open_and_its_window_afterwards() {
         let run = plan(PlanState::Failed);
         assert_eq!(found(Some(run), vec![]), ["site-plan-failed sh plan 7 dba"]);
         assert_eq!(found(None, vec![plan(PlanState::RolledBack)]), ["site-window-failed sunday"]);

@@ -1,4 +1,4 @@
-//! Room in the store and on the disk.
+//! Troubles with free space in the store and on the disk.
 
 use portolan_consensus::{DiskRoom, Quota};
 use portolan_types::{MemberId, Trouble, TroubleKind, message};

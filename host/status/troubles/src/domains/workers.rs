@@ -3,10 +3,10 @@
 use portolan_consensus::{MemberId, WorkerView};
 use portolan_types::{Trouble, TroubleKind, age_ms, message};
 
-/// How long a worker must fail: it retries, and many errors end by themselves.
+/// How long a worker must keep failing before it is reported. Workers retry, and many errors are transient.
 const LASTS_MS: u64 = 30_000;
 
-/// The workers of a member that have been failing for so long.
+/// Reports the workers of a member that have been failing for at least `LASTS_MS`.
 pub(crate) fn failing(member: MemberId, workers: &[WorkerView], now_ms: u64) -> Vec<Trouble> {
     let failing = workers.iter().filter_map(|worker| {
         let (name, error) = (&worker.name, worker.error.as_ref()?);

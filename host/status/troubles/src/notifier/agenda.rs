@@ -1,7 +1,8 @@
-//! What one webhook is to be told. Pure.
+//! Decides which messages one webhook gets. Pure: no I/O.
 //!
-//! An incident is one alarm, with the kind and the subject of its cause. A webhook for all kinds gets that in place of
-//! the troubles which the incident explains. One that names kinds gets each trouble of them, too.
+//! An incident is sent as one alarm, with the kind and subject of its cause. A webhook that subscribes to all kinds
+//! gets the incident instead of the troubles that it explains. A webhook that lists kinds also gets each trouble of
+//! those kinds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,41 +18,42 @@ use crate::onsets::{is_confirmed, is_of_sites};
 use crate::recorder::Bulletin;
 use crate::site_alarms::SiteAlarm;
 
-/// The kind of the alarms for lines that have moved outside of an incident.
+/// The alarm kind for a DNS line that moved to another site outside of an incident.
 pub(crate) const LINE_MOVED: &str = "line-moved";
-/// How many characters of each line of an incident's account are sent.
+/// The maximum number of characters sent for each line of an incident's details.
 const DETAIL: usize = 400;
 
-/// What is wrong now. The alarms of a part that is unknown stay as they are.
+/// The current troubles and incidents. Where a field is `None`, that source is unknown and its alarms stay unchanged.
 #[derive(Default)]
 pub(crate) struct Findings {
-    /// The troubles of steering.
+    /// The troubles that DNS steering has confirmed.
     pub(crate) confirmed: Vec<Trouble>,
-    /// Those of whole sites.
+    /// The troubles of whole sites. `None` if they could not be read.
     pub(crate) sites: Option<Vec<SiteAlarm>>,
-    /// All that have lasted.
+    /// The troubles of all domains that have persisted long enough to be reported. `None` if they are not known yet.
     pub(crate) lasting: Option<Arc<[Trouble]>>,
     pub(crate) bulletin: Arc<Bulletin>,
 }
 
-/// The alarms that were reported to a webhook. They are stored, so that the next leader goes on from here.
+/// The alarms that were reported to a webhook. They are stored, so that a new leader continues from the same state.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ReportedAlarms {
     alarms: Alarms,
-    /// The last announcement that it has got of each recent incident or notice. From feature level 3.
+    /// For each recent incident or notice, the number of the last announcement that the webhook received. Stored from
+    /// feature level 3.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     heard: BTreeMap<String, u32>,
 }
 
 impl Document for ReportedAlarms {}
 
-/// An incident or a notice. It is told even if it is over.
+/// An incident or a notice. It is sent to webhooks even if it has already ended.
 struct Occasion<'a> {
     id: String,
     announcement: u32,
     condition: Condition,
     case: Option<&'a Case>,
-    /// When it ended, if it has.
+    /// The store revision at which the incident or notice ended, if it has.
     ended: Option<Revision>,
 }
 
@@ -72,11 +74,12 @@ fn worst(condition: &Condition, case: Option<&Case>) -> Severity {
 pub(super) struct Agenda<'a> {
     pub(super) reported: ReportedAlarms,
     webhook: &'a Webhook,
-    /// When the webhook was added. It does not hear of what had ended by then.
+    /// The revision at which the webhook was added. Incidents and notices that ended earlier are not sent to it.
     added: Revision,
     context: Context,
     findings: &'a Findings,
-    /// What each alarm stands for: the oldest occasion that the webhook has not heard of, or else the latest.
+    /// For each alarm, the incident or notice that it represents: the oldest one not yet sent to the webhook, or else
+    /// the latest.
     occasions: BTreeMap<Identity, Occasion<'a>>,
 }
 
@@ -110,7 +113,8 @@ impl<'a> Agenda<'a> {
             for (at, (kind, subject)) in case.announced_as.iter().enumerate() {
                 all.push(Occasion {
                     id: format!("incident {} {at}", incident.number),
-                    // An earlier name is only kept open for those who know it.
+                    // An incident's earlier kind and subject get no new announcement. They stay open only for webhooks
+                    // that already received them.
                     announcement: if at + 1 == case.announced_as.len() {
                         case.announcements
                     } else {
@@ -154,7 +158,7 @@ impl<'a> Agenda<'a> {
         }
     }
 
-    /// The messages that are due.
+    /// Returns the messages that are due for the webhook.
     pub(super) fn due(&mut self, options: &AlarmOptions, now_ms: u64) -> Vec<Alert> {
         let mut open = self.troubles(now_ms);
         for occasion in self.occasions.values() {
@@ -164,7 +168,7 @@ impl<'a> Agenda<'a> {
             } else if !is_heard || occasion.ended.is_some() {
                 continue;
             }
-            // After the troubles, so that it takes the place of its cause.
+            // Push incidents after the troubles, so that an incident replaces the trouble that caused it.
             open.push(occasion.condition.clone());
         }
         let (alarms, webhook) = (&mut self.reported.alarms, self.webhook);
@@ -172,7 +176,8 @@ impl<'a> Agenda<'a> {
         let due = alarms.step(&open, options, now_ms).into_iter();
         let mut due =
             Vec::from_iter(due.map(|alert| Alert { context: self.context_of(&alert), ..alert }));
-        // People need no end of a move, and only one end of an incident that has had several causes.
+        // Webhooks read by people get no "resolved" message for a line move, and only one for an incident that had
+        // several causes.
         let mut ended = BTreeSet::new();
         let is_needless = |it: &mut Alert| {
             it.state == MessageState::Resolved
@@ -186,7 +191,7 @@ impl<'a> Agenda<'a> {
         due
     }
 
-    /// The troubles that it is to be told of by themselves.
+    /// The troubles that are sent to the webhook as separate alarms, not as part of an incident.
     fn troubles(&self, now_ms: u64) -> Vec<Condition> {
         let Findings { confirmed, sites, lasting, bulletin } = self.findings;
         let of_sites = sites.iter().flatten().filter(|it| self.added <= it.until);
@@ -202,7 +207,8 @@ impl<'a> Agenda<'a> {
         let is_own = |it: &Trouble, risks| {
             let is_told = self.reported.alarms.has_told(it.kind.name(), &it.subject);
             match bulletin.is_cause(it) {
-                // Its incident goes on with the alarm, and ends it.
+                // A trouble that causes an incident keeps its own alarm only if that was already sent, and only until
+                // the incident takes the alarm over.
                 true => {
                     is_told
                         && !self

@@ -1,4 +1,4 @@
-//! What the notifier needs to know of incidents.
+//! The summary of incidents that the recorder publishes for the notifier.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,24 +14,26 @@ use portolan_types::{Trouble, age_ms, now_ms};
 
 use super::services::Services;
 
-/// The status sees the end of a trouble later than the recorder does, and a site's risks are evaluated later still.
+/// How long an incident still explains its troubles after they end. The status sees a trouble end later than the
+/// recorder does, and a site's risks are evaluated later still.
 const LINGERS_MS: u64 = 60_000;
-/// An incident that keeps changing delays the alert about a risk by no more than this.
+/// The longest that an incident which keeps changing can delay the alert about a site's risk.
 const SETTLES_WITHIN_MS: u64 = 3 * LINGERS_MS;
 
 type Identity = (TroubleKind, String);
 
-/// The default is that of a leader which records nothing.
+/// The recent incidents and the troubles that they explain. The default value means that the leader is not recording.
 #[derive(Default)]
 pub(crate) struct Bulletin {
     pub(crate) is_known: bool,
     /// The recent incidents that were announced, oldest first, each with the revision at which it was seen to be over.
     pub(crate) cases: Vec<(Case, Option<Revision>)>,
     pub(crate) notices: Vec<(Notice, Revision)>,
-    /// The troubles that are the cause of an incident, and all that belong to one, now or a moment ago.
+    /// The troubles that cause an incident (`causes`) and all that belong to one (`explained`), including those that
+    /// ended recently.
     causes: BTreeSet<Identity>,
     explained: BTreeSet<Identity>,
-    /// The risks of sites are in flux until this time, because an incident has just begun or changed.
+    /// Until this time the risks of sites are considered unstable, because an incident has just begun or changed.
     settles_ms: u64,
     snapshot: Option<Arc<SteeringSnapshot>>,
 }
@@ -42,7 +44,8 @@ impl Bulletin {
         self.causes.contains(&(trouble.kind, trouble.subject.clone()))
     }
 
-    /// Whether a risk only says that a service which has lost a server has no spare. Its subject is the service or one of its sites.
+    /// Whether a risk is only the consequence of a service that has lost a server and so has no spare. The risk's
+    /// subject is the service or one of its sites.
     fn follows_from_failed_service(&self, risk: &Risk) -> bool {
         let subject = risk.subject.as_str();
         let runs_there = |service: &str| {
@@ -62,7 +65,8 @@ impl Bulletin {
                 .any(|it| it == subject || runs_there(it) == Some(true))
     }
 
-    /// Whether an incident tells of this trouble. `risks` are those of a site that is at risk, if all are known.
+    /// Whether an incident already covers this trouble. For a `SiteAtRisk` trouble, `risks` lists the site's risks, if
+    /// all are known.
     pub(crate) fn explains(&self, trouble: &Trouble, risks: Option<&[Risk]>) -> bool {
         let has = |kind, subject: Option<&str>| {
             subject.is_some_and(|it| self.explained.contains(&(kind, it.to_owned())))
@@ -87,18 +91,19 @@ impl Bulletin {
     }
 }
 
-/// Makes the bulletins of one recording.
+/// Builds the bulletin for the notifier at each recording step.
 #[derive(Default)]
 pub(super) struct Editor {
     last: Option<Arc<Bulletin>>,
-    /// Until when each still counts, once it is over.
+    /// For each trouble, the time until which it stays in the bulletin after it has ended.
     causes: BTreeMap<Identity, u64>,
     explained: BTreeMap<Identity, u64>,
-    /// When the first of these times comes.
+    /// When the next ended trouble expires from the bulletin, which must then be rebuilt.
     again_ms: u64,
 }
 
-/// Adds those that are present, gives the others their time, and returns all that count.
+/// Adds the `present` troubles to `known`, gives those that have ended an expiry time, and returns all that have not
+/// expired.
 fn linger(
     known: &mut BTreeMap<Identity, u64>,
     present: impl Iterator<Item = Identity>,
@@ -121,7 +126,8 @@ impl Editor {
         if let Some(last) = self.last.as_ref().filter(|_| !has_news && now_ms < self.again_ms) {
             return Arc::clone(last);
         }
-        // What was over before this leader began is not told to a webhook that has been added since.
+        // Date incidents that ended before this leader began to the ledger's revision, so that a webhook added since
+        // then does not get them.
         let (last, earlier) = match &self.last {
             Some(last) => (Arc::clone(last), revision),
             None => (Arc::default(), ledger.revision()),

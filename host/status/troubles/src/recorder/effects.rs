@@ -1,4 +1,4 @@
-//! What users feel of an incident, with the names that they know. Alerts and pages lead with it.
+//! Describes an incident's impact on users, by domain and database name. Alerts and pages use this as their headline.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use super::services::{Services, Victims};
 
 /// Providers take up to a minute or so to serve a change. A name that has not moved after this long is down.
 const MOVES_WITHIN_MS: u64 = 120_000;
-/// How many names a headline has.
+/// The maximum number of names listed in a headline.
 const NAMED: usize = 3;
 
 /// The domain name of a service.
@@ -60,7 +60,7 @@ impl Situation<'_> {
         Effect { severity, headline, all_clear, wrong: wrong.into_iter().flatten().collect() }
     }
 
-    /// The headline if the incident ends now, unless no client has felt it.
+    /// The headline to send if the incident ends now. `None` if no client was affected.
     fn all_clear(&self) -> Option<Message> {
         let (down, served): (Vec<_>, Vec<_>) =
             self.case.incident.service_names.iter().partition(|it| self.services.is_stranded(it));
@@ -99,7 +99,8 @@ impl Situation<'_> {
         names.filter_map(|it| self.service(it.as_ref()).map(known_as)).collect()
     }
 
-    /// Lengthens a list by the services that the incident only counts.
+    /// Pads `names` with a blank for each service that the incident counts but does not name, so that the list's total
+    /// is right.
     fn with_unnamed(&self, mut names: Vec<Message>) -> Vec<Message> {
         if names.len() >= NAMED {
             let incident = &self.case.incident;
@@ -118,7 +119,7 @@ impl Situation<'_> {
             .filter_map(|it| it.subject.split(' ').next())
     }
 
-    /// The headline while clients are not served.
+    /// The headline for an incident while clients are not being served. `None` if they are.
     fn outage(&self, victims: &Victims) -> Option<Message> {
         let (of_sites, of_databases): (Vec<_>, Vec<_>) =
             victims.stranded.iter().partition(|it| self.is_of_sites(it));
@@ -159,7 +160,7 @@ impl Situation<'_> {
         Some(Vec::from_iter(down.chain(lost))).filter(|it| !it.is_empty()).map(|it| it.joined("; "))
     }
 
-    /// The sites that serve a service now, if it has left the incident's place.
+    /// The sites that serve a service now, if it has moved away from the site of the incident.
     fn refuge(&self, name: &str) -> Option<BTreeSet<&str>> {
         let owners = self.snapshot.owners.get(name)?.document.each();
         let sites = BTreeSet::from_iter(owners.flat_map(|it| &it.2.sites).map(|it| it.as_str()));
@@ -167,13 +168,13 @@ impl Situation<'_> {
             .then_some(sites)
     }
 
-    /// The headline once clients are served, or if they always were.
+    /// The headline for an incident whose clients are served again, or were never cut off.
     fn disturbance(&self, victims: &Victims, cause: &Message) -> Message {
         let incident = &self.case.incident;
         let failed_over = BTreeSet::from_iter(incident.failed_over.iter().map(String::as_str));
         let (mut sites, [mut moved, mut switched, mut interrupted]) =
             (BTreeSet::new(), <[Vec<Message>; 3]>::default());
-        // Another incident tells of the services that are down now.
+        // Skip the services that are down now: another incident reports them.
         let served = incident.service_names.iter().filter(|it| !self.services.is_stranded(it));
         for service in served.filter_map(|it| self.service(it)) {
             let name = service.name.as_str();

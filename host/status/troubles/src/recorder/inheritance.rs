@@ -1,7 +1,8 @@
-//! Who served each line when the timeline was last written, as a follower has it.
+//! Tracks, on a follower, which sites served each line when the timeline was last written.
 //!
-//! A new leader may move lines before its first step of recording, and the former one may have died between a move and its
-//! record. Either way, only the owners from before tell which clients got a dead answer.
+//! A new leader may move lines before its first recording step, and the old leader may have died between a move and
+//! recording it. In both cases, only the earlier owners of the lines show which clients got the address of a dead
+//! server.
 
 use std::sync::Arc;
 
@@ -15,21 +16,23 @@ use tokio::time::sleep;
 use super::INTERVAL;
 use crate::monitor::Domains;
 
-/// How many changes of owners are remembered, and for how long.
+/// How many changes of line owners are remembered, and for how many milliseconds.
 const REMEMBERED: (usize, u64) = (16, 3_600_000);
 
-/// The last changes of owners, oldest first: the snapshots before and after each, and its time.
+/// The latest changes of the sites that serve lines, oldest first: the snapshots before and after each change, and its
+/// time.
 pub(super) type FormerOwners = Vec<(Arc<SteeringSnapshot>, Arc<SteeringSnapshot>, u64)>;
 
 #[derive(Default)]
 pub(super) struct Inheritance {
-    /// With the revision that the timeline had then.
+    /// The steering snapshot from when the timeline was last written, and the timeline's revision at that time.
     recorded: Mutex<Option<(Arc<SteeringSnapshot>, Revision)>>,
     pub(super) former_owners: Mutex<FormerOwners>,
 }
 
 impl Inheritance {
-    /// To be called as a term begins.
+    /// Takes the steering snapshot from when the timeline was last written. Call it when this member becomes the
+    /// leader.
     pub(super) fn take(&self) -> Option<Arc<SteeringSnapshot>> {
         self.recorded.lock().take().map(|it| it.0)
     }
@@ -44,7 +47,7 @@ impl Inheritance {
         }
     }
 
-    /// Keeps it up to date while another member leads. It never returns.
+    /// Keeps the remembered line owners up to date while another member leads. Never returns.
     pub(super) async fn follow(&self, Domains { member, steering, .. }: &Domains) {
         let mut last = steering.store.snapshot();
         loop {

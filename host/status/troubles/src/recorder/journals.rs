@@ -1,4 +1,5 @@
-//! Copies to the timeline what other domains have stored with their changes: events, sent records, plans and the audit.
+//! Copies entries that other domains have stored to the timeline: events, DNS records sent to providers, plans and the
+//! audit log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,11 +16,11 @@ use portolan_steering_store::{History, keys};
 use portolan_timeline::{Entry, EntryKind, Fault, Ledger, StepKind};
 use portolan_types::{Joined as _, Message, Trouble, TroubleKind, message};
 
-/// So many entries end a step; the other journals wait for the next.
+/// A step stops copying once it has this many entries. The remaining journals wait for the next step.
 const AT_ONCE: usize = 1_000;
-/// An older failover belongs to no incident: it was stored before there was a timeline. Milliseconds.
+/// Events older than this many milliseconds are attached to no incident: they were stored before the timeline existed.
 const RECENT_MS: u64 = 600_000;
-/// How many record sets an entry names.
+/// The maximum number of record sets named in one timeline entry.
 const NAMED: usize = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,9 +29,9 @@ enum Source {
     Clusters,
     Records,
     Plans,
-    /// Site resources, and the hooks of losses.
+    /// Events of site resources, and of the hooks that run when a site is lost.
     Sites,
-    /// Each of its entries has a key of its own.
+    /// The audit log, which stores each entry under its own key.
     Audit,
 }
 
@@ -52,14 +53,14 @@ impl Source {
 
 #[derive(Default)]
 pub(super) struct Journals {
-    /// None while it must list all keys.
+    /// One store watch for each source. `None` means that all keys of the source must be listed again.
     watches: [Option<Watch>; Source::ALL.len()],
-    /// The keys that have changed, each with the revision of that.
+    /// The journal keys that have changed and are not copied yet, each with the revision of the change.
     changed: BTreeMap<(Source, String), Revision>,
 }
 
 impl Journals {
-    /// Returns the new events about the records of watched zones.
+    /// Copies new journal entries to the ledger. Returns the new what-if events about the records of watched zones.
     pub(super) fn copy(
         &mut self,
         ledger: &mut Ledger,
@@ -159,7 +160,8 @@ fn unread(
         Source::Records => {
             let sent = Vec::from(read::<History>(key, &record.value)?.entries);
             let rounds = sent.chunk_by(|one, other| one.at_ms == other.at_ms);
-            // The order of the rounds counts, because the clock may have been set back between two.
+            // Find the last copied round by position rather than by comparing times, because the clock may have been
+            // set back.
             let last = rounds.clone().position(|it| Some(it[0].at_ms) == copied);
             let rounds = rounds.skip(last.map_or(0, |it| it + 1));
             rounds.map(|it| (it[0].at_ms, records_sent(name, it))).collect()
@@ -167,7 +169,8 @@ fn unread(
         Source::Plans => {
             let (plan, mut position) = (read::<Plan>(key, &record.value)?, 0);
             let (id, site) = (plan.id, &plan.scenario.site);
-            // A long plan loses lines from its middle, so they are counted from their times.
+            // A long plan report drops lines from its middle, so derive each line's position from its time, not its
+            // index.
             let each = plan.report.timeline.iter().filter_map(|it| {
                 position = (it.at_ms * 1_000).max(position + 1);
                 let text =
@@ -191,7 +194,8 @@ fn unread(
     Some(entries.into_iter().map(|it| it.1).collect())
 }
 
-/// Adds a failover, a loss, or what Portolan would have done to its incident. Returns the incident that an event belongs to.
+/// Adds a cluster event (a failover, lost writes, or a what-if) to its incident. Returns the incident that the event
+/// belongs to.
 fn tell_incident(ledger: &mut Ledger, name: &str, event: &Event) -> Option<u64> {
     if event.at_ms + RECENT_MS < ledger.clock_ms() {
         return None;
@@ -224,7 +228,8 @@ fn tell_incident(ledger: &mut Ledger, name: &str, event: &Event) -> Option<u64> 
     Some(number)
 }
 
-/// `journal` is `resource/NAME` or `site/NAME`. Another active instance after an outage, and a hook, are actions in an incident.
+/// Converts an event of the journal `resource/NAME` or `site/NAME` to a timeline entry. Resource failovers and hooks
+/// are also recorded as actions in an incident.
 fn of_site(ledger: &mut Ledger, journal: &str, event: JournalEvent<SiteEvent>) -> Entry {
     let (owner, name) = journal.split_once('/').unwrap_or_default();
     let (kind, text, mut incident) = match owner {
@@ -261,21 +266,21 @@ fn of_site(ledger: &mut Ledger, journal: &str, event: JournalEvent<SiteEvent>) -
     Entry { incident, ..Entry::new(event.at_ms, (kind, event.kind), name, text) }
 }
 
-/// `sent` is what one round has sent, and is not empty.
+/// The timeline entry for the records that one round sent to the provider. `sent` must not be empty.
 fn records_sent(zone: &str, sent: &[HistoryEntry]) -> Entry {
     let each = sent.iter().take(NAMED).map(|it| match &it.after {
         Some(data) => Message::verbatim(format!("{} → {data}", it.key)),
         None => message!("timeline-record-deleted", "{key} is deleted", key = it.key),
     });
-    // The history keeps only the last of a large round, so they are not counted.
+    // Give no count of the other records: the history keeps only the end of a large round.
     let more = (sent.len() > NAMED).then(|| message!("timeline-and-others", "and others"));
     let records = Vec::from_iter(each.chain(more)).joined("; ");
     let text = message!("timeline-records-sent", "sent to the provider: {records}");
     Entry::new(sent[0].at_ms, (EntryKind::Record, Entry::RECORDS_SENT), zone, text)
 }
 
-/// The operators' changes among these entries of the audit, unless they were copied. Members store theirs with a delay, so
-/// that goes by the revision.
+/// Returns the operators' changes among the audit entries at `keys`, except those already copied. Progress is tracked
+/// by revision rather than time, because members store audit entries with a delay.
 fn changes(ledger: &mut Ledger, state: &State, keys: &[String]) -> Vec<Entry> {
     let (space, prefix) = Source::Audit.keys();
     let copied = (!keys.is_empty()).then(|| ledger.copied(space, prefix, Revision::ZERO)).flatten();

@@ -1,4 +1,4 @@
-//! Who leads, who joins and leaves, and which members fall silent.
+//! Records leader changes, members that join or leave, and members that stop answering.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -16,9 +16,10 @@ use crate::expected::evacuated_members;
 use crate::monitor::Domains;
 
 pub(super) struct Members {
-    /// Since when this leader waits for each member's first answer.
+    /// Since when this leader has been waiting for each member's first answer.
     awaited_ms: BTreeMap<MemberId, u64>,
-    /// The same for those that are there at first.
+    /// The start of the wait for the members present at the first step: the time since which no leader has observed
+    /// them.
     blind_ms: Option<u64>,
 }
 
@@ -83,7 +84,7 @@ impl Members {
             let heard_ms = member.heard_ms.map_or(awaited_ms, |ago| now_ms.saturating_sub(ago));
             let subject = member.id.to_string();
             if member.id == view.id || member.heard_ms.is_some_and(|ago| ago <= QUORUM_MS) {
-                // An answer from before the failure was found does not end it.
+                // Only an answer received after the outage began ends the outage.
                 let is_later =
                     ledger.open(MemberSilent, &subject).is_some_and(|it| it.since_ms < heard_ms);
                 if member.id == view.id || is_later {
@@ -99,7 +100,7 @@ impl Members {
     }
 }
 
-/// None for a member that has left, or may be switched off.
+/// The fault for a member that does not answer. `None` if the member has left the group or is at an evacuated site.
 async fn fault(domains: &Domains, id: MemberId, heard_ms: u64, detected_ms: u64) -> Option<Fault> {
     let address = domains.member.addresses().remove(&id)?;
     if domains.sites.status().await.is_ok_and(|it| evacuated_members(&it).contains(&id)) {
@@ -115,7 +116,7 @@ async fn fault(domains: &Domains, id: MemberId, heard_ms: u64, detected_ms: u64)
     })
 }
 
-/// The site that names a member or has its address, or else its host.
+/// The location of a member: the site that lists the member or has its address, or else the member's host.
 fn place(snapshot: &SteeringSnapshot, id: MemberId, address: &str) -> String {
     let host = address.rsplit_once(':').map_or(address, |it| it.0).trim_matches(['[', ']']);
     let mut sites = snapshot.sites.values().map(|it| &it.document);

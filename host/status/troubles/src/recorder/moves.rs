@@ -1,4 +1,5 @@
-//! Lines that move: a step of an incident, a notice, or an operator's doing.
+//! Records DNS lines that move between sites: as a step of an incident, as a notice, or not at all if an operator
+//! caused the move.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +9,8 @@ use portolan_types::{Message, message};
 
 use super::effects::{known_as, listed};
 
-/// The moves of one step, each with its services, and with whether Portolan has chosen it although nothing fails.
+/// The line moves of one recording step. Each has its services, and a flag for whether Portolan may have chosen the
+/// move without any failure.
 #[derive(Default)]
 pub(super) struct Moves(BTreeMap<LineMove, (Vec<Message>, bool)>);
 
@@ -22,7 +24,7 @@ impl Moves {
                 [from, to].map(|sites| sites.iter().map(ToString::to_string).collect());
             LineMove { line: line.to_string(), from, to, services: 0 }
         });
-        // Both families make one move.
+        // Deduplicate, so that IPv4 and IPv6 count as one move.
         for moved in BTreeSet::from_iter(each) {
             let (services, is_chosen) = self.0.entry(moved).or_default();
             services.push(known_as(service));
@@ -30,7 +32,8 @@ impl Moves {
         }
     }
 
-    /// `is_ordered` if an operator has just changed sites or services, or an evacuation is under way.
+    /// Records the moves in the ledger. `is_ordered` is true if an operator has just changed sites or services, or an
+    /// evacuation is under way.
     pub(super) fn record(self, ledger: &mut Ledger, is_ordered: bool) {
         let mut notices = BTreeMap::<String, Vec<_>>::new();
         for (moved, (names, is_chosen)) in self.0 {

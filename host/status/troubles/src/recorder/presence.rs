@@ -1,7 +1,8 @@
-//! Until when a leader has observed, as far as this member knows.
+//! Tracks the last time at which a leader was observing the system, as far as this member knows.
 //!
-//! An idle group stores nothing, so the store cannot say when all members were stopped. Each member notes the time in the
-//! file `observed` of its own directory instead. Without that file, all since the last write counts as unobserved.
+//! An idle group writes nothing, so the store cannot show when all members were stopped. Instead, each member notes the
+//! time in the file `observed` in its data directory. Without that file, all time since the last write counts as
+//! unobserved.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
@@ -15,21 +16,22 @@ use portolan_types::now_ms;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-/// How often the file is written. It is not synced: an older time only makes more of the past unknown.
+/// How often the file `observed` is written. It is not synced: a stale time only makes the unobserved period look
+/// longer.
 const INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct LastLeader {
-    /// None if this member has known none since its start.
+    /// The last known leader. `None` if this member has known no leader since it started.
     pub(super) leader: Option<MemberId>,
-    /// Milliseconds since 1970.
+    /// The last time at which a leader was known to be active, in milliseconds since 1970.
     pub(super) until_ms: u64,
 }
 
-/// How this member has become the leader.
+/// When this member became the leader, and whether it replaced a failed one.
 pub(super) struct Takeover {
     pub(super) at_ms: u64,
-    /// The leader before it and when that was last heard, if it has fallen silent and did not hand over.
+    /// The previous leader and when it was last heard, if it fell silent instead of handing over.
     pub(super) lost: Option<(MemberId, u64)>,
 }
 
@@ -56,12 +58,13 @@ impl Presence {
         *last
     }
 
-    /// This member has observed as the leader.
+    /// Notes that this member, as the leader, observed the system at `at_ms`.
     pub(super) fn observe(&self, member: &Member, at_ms: u64) {
         *self.last.lock() = LastLeader { leader: Some(member.id()), until_ms: at_ms };
     }
 
-    /// To be called as a term begins. Nobody campaigns before the election timeout, unless the leader has handed over.
+    /// Call this when the member becomes the leader. The previous leader counts as lost if it was silent for the
+    /// election timeout, because only a handover starts an election sooner.
     pub(super) fn takeover(&self, member: &Member) -> Takeover {
         let (LastLeader { leader, until_ms }, at_ms) = (self.last(member), now_ms());
         let (_, (_, election_ms)) = member.timing();
@@ -70,7 +73,7 @@ impl Presence {
         Takeover { at_ms, lost: lost.map(|it| (it, until_ms)) }
     }
 
-    /// Keeps the file up to date. It never returns.
+    /// Keeps the time in the file `observed` up to date. Never returns.
     pub(super) async fn follow(&self, member: &Member) {
         let file = File::options().write(true).create(true).truncate(false).open(&self.path);
         let (file, mut leadership, mut written_ms) =
@@ -78,7 +81,7 @@ impl Presence {
         loop {
             let until_ms = self.last(member).until_ms;
             if let Some(file) = file.clone().filter(|_| until_ms != written_ms) {
-                // A disk that fails has a trouble of its own.
+                // Ignore write errors: a failing disk is reported as its own trouble.
                 drop(spawn_blocking(move || {
                     file.write_all_at(format!("{until_ms:020}\n").as_bytes(), 0)
                 }));

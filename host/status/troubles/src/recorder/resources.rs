@@ -1,4 +1,4 @@
-//! Site resources that have no active instance, or have got another.
+//! Records site resources that lose their active instance or switch to another instance.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,12 +13,12 @@ use super::shards::{EndedStall, FIRST_PROBES_MS, Stall};
 use crate::domains::sites::of_resource;
 
 pub(super) struct Resources {
-    /// Since when no leader had looked, and when this one began to.
+    /// The start and end, in milliseconds, of the period before this leader in which no leader observed the resources.
     blind: (u64, u64),
     seen: BTreeMap<String, ResourceState>,
-    /// The resources whose plugins see them.
+    /// The resources whose plugin reports an active instance and no error.
     pub(super) observed: BTreeSet<String>,
-    /// The sites whose instance is no longer active, while that is no outage yet.
+    /// The sites whose resource instance has stopped being active, but does not count as an outage yet.
     pub(super) doubts: BTreeSet<String>,
 }
 
@@ -32,7 +32,7 @@ impl Resources {
         }
     }
 
-    /// Returns the resources that have gone down or come up.
+    /// Records the outages of resources. Returns a stall for each resource that has gone down or come up.
     pub(super) async fn look(&mut self, ledger: &mut Ledger, member: &Member) -> Vec<Stall> {
         let Ok(all) = states::all(member).await else {
             return Vec::new();
@@ -74,7 +74,8 @@ impl Resources {
         stalls
     }
 
-    /// An instance that a new leader finds dead beside the former leader has died with that.
+    /// Opens the outage of a resource. If a new leader finds the instance dead at the same site as a silent member, the
+    /// outage is dated to the loss of the previous leader.
     fn begin(&self, ledger: &mut Ledger, mut trouble: Trouble, state: &ResourceState) {
         let site = state.last_active().and_then(|it| it.site.as_deref());
         let (place, (blind_ms, started_ms)) =
@@ -91,7 +92,8 @@ impl Resources {
         ledger.begin_as(Fault { trouble, detected_ms: ledger.now_ms(), place, shard }, brief);
     }
 
-    /// The stall that has just ended, for a resource with an active instance. A switch is one, however quick it was.
+    /// For a resource with an active instance, returns the interruption that has just ended, if any. Every switch of
+    /// instance counts as an interruption, however short.
     fn end(
         &self,
         ledger: &mut Ledger,

@@ -1,5 +1,6 @@
-//! The time in which the clients of a service can get a dead answer: from the failure of an address in its records until
-//! that is up again, or until the name servers give a new answer and the TTL of the old one is over.
+//! Records how long the clients of a service can get a dead answer, that is, the address of a failed server. The period
+//! starts at the failure. It ends when the server recovers, or when the name servers give a new answer and the old
+//! one's TTL has expired.
 
 mod answers;
 mod exposure;
@@ -26,36 +27,36 @@ use super::moves::Moves;
 use super::shards::Stall;
 use super::sites::has_same_health;
 
-/// For so long after an operator's change, lines that move are taken for its effect. Milliseconds.
+/// Lines that move within this many milliseconds of an operator's change are attributed to that change.
 const ORDERED_MS: u64 = 10_000;
 
-/// What the other parts have found in this step.
+/// The results of the recorder's other modules in the current step.
 pub(super) struct Findings<'a> {
     pub(super) stalls: &'a [Stall],
-    /// The troubles that have just begun to count.
+    /// The troubles that have just lasted long enough to be recorded.
     pub(super) troubles: &'a [Trouble],
     pub(super) observed_resources: &'a BTreeSet<String>,
-    /// Since when the servers have passed their checks that have just been found to be up.
+    /// For servers that have just been declared up, the time since which they have passed their checks.
     pub(super) passing_ms: Option<u64>,
 }
 
-/// The services whose name servers give a dead answer because of one incident.
+/// The services whose name servers give the address of a dead server because of one incident.
 #[derive(Default)]
 pub(super) struct Victims {
-    /// The services that have nowhere to go.
+    /// The services that have no healthy server to move to.
     pub(super) stranded: Vec<String>,
-    /// Whether any of those has no living server for any client.
+    /// Whether any stranded service is down for all of its clients, not only for some.
     pub(super) is_total: bool,
-    /// The services whose new records are on their way, and since when.
+    /// The services whose new records the name servers do not serve yet, each with the time of the change.
     pub(super) moving: Vec<(String, u64)>,
 }
 
 #[derive(Default)]
 pub(super) struct Services {
     pub(super) seen: Option<Arc<SteeringSnapshot>>,
-    /// It has the owners that the first look of a term compares with.
+    /// The snapshot from before this leader's term. The first step compares the current line owners with it.
     pub(super) inherited: Option<Arc<SteeringSnapshot>>,
-    /// The owners that resolvers may still know at the first look.
+    /// Earlier owners of lines, whose addresses resolvers may still have cached at this leader's first step.
     pub(super) former_owners: FormerOwners,
     exposures: BTreeMap<String, Exposure>,
     answers: Answers,
@@ -82,7 +83,7 @@ fn servers_of(service: &Service, snapshot: &SteeringSnapshot) -> Servers {
     }
 }
 
-/// Whether clients get all addresses of `before` from `after`, too.
+/// Whether `after` still gives clients every address that `before` gave them.
 fn is_kept(before: &Owners, after: &Owners) -> bool {
     before.each().all(|(line, family, was)| {
         after.of(line, family).is_some_and(|is| {
@@ -97,7 +98,7 @@ impl Services {
         self.victims.values().flat_map(|it| &it.stranded)
     }
 
-    /// Whether a server that is chosen for a service is dead.
+    /// Whether a server currently chosen for the service is dead.
     pub(super) fn is_stranded(&self, name: &str) -> bool {
         self.exposures.get(name).is_some_and(|it| it.present.cause.is_some())
     }
@@ -173,7 +174,7 @@ impl Services {
             exposure.lead_to(servers_of(service, snapshot), replaced, is_watched, now_ms);
             let wrong_ms =
                 (!wrong.is_empty()).then(|| wrong.get(service.domain().ok()?.as_str())).flatten();
-            // Name servers that are late with a known change give a known answer.
+            // A wrong answer is no new outage while the name servers are only late with a known change.
             if let Some(since_ms) = wrong_ms.filter(|_| !exposure.awaits_name_servers()) {
                 ledger.set(&subject(name), *since_ms, Condition::Down);
                 exposure.lose(Cause::new(*since_ms, None), replaced);
@@ -216,7 +217,8 @@ impl Services {
         self.watched_names.extend(exposed);
     }
 
-    /// Adds what Portolan would have done at a name to the name's incident, if that is still open.
+    /// Adds each what-if event (what Portolan would have done in a watched zone) to the incident of its domain name, if
+    /// that is still open.
     pub(super) fn tell_what_if(&self, ledger: &mut Ledger, events: Vec<JournalEvent<EventKind>>) {
         for JournalEvent { at_ms, text, .. } in events {
             let name = text.datum("key").and_then(|key| key.split(' ').next());
@@ -226,7 +228,8 @@ impl Services {
         }
     }
 
-    /// Has the replaced answers expire that the name servers no longer give. Returns whether there were any.
+    /// Starts the TTL countdown for each replaced answer that the name servers have stopped giving. Returns whether
+    /// there were any.
     fn take_answers(&mut self, ledger: &mut Ledger, snapshot: &SteeringSnapshot) -> bool {
         let taken = self.answers.take();
         for (name, revision, (at_ms, is_confirmed)) in &taken {
@@ -277,7 +280,8 @@ impl Services {
         }
     }
 
-    /// A line is down while any service on it is, because of a site.
+    /// Records the availability of each line. A line is down while a site failure leaves any service on it with a dead
+    /// address.
     fn record_lines(&self, ledger: &mut Ledger, snapshot: &SteeringSnapshot) {
         let mut down = BTreeMap::<&LineCode, (u64, u64)>::new();
         let dead = self.exposures.values().flat_map(Exposure::dead);

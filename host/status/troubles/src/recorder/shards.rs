@@ -1,4 +1,4 @@
-//! Nodes that fail, shards that take no writes, and what they have lost.
+//! Records failed nodes, shards that accept no writes, and lost writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use portolan_types::{Message, Trouble, message};
 
 use crate::monitor::Domains;
 
-/// A shard or a resource that has begun or ceased to take no writes.
+/// The start or the end of a period in which a shard or a resource accepts no writes.
 pub(super) struct Stall {
     pub(super) cluster: String,
     pub(super) index: usize,
@@ -24,14 +24,14 @@ pub(super) struct Stall {
 pub(super) struct EndedStall {
     pub(super) from_ms: u64,
     pub(super) until_ms: u64,
-    /// None if the stall was planned.
+    /// The incident that the stall belongs to. `None` if the stall was planned.
     pub(super) incident: Option<u64>,
-    /// Whether the master has another address now.
+    /// Whether the master's address changed during the stall.
     pub(super) has_moved: bool,
 }
 
 impl Stall {
-    /// Whether a service points to this master.
+    /// Whether the service points to the master that stalled.
     pub(super) fn concerns(&self, service: &Service) -> bool {
         let target = &service.target;
         target.is_of_nodes()
@@ -42,18 +42,19 @@ impl Stall {
 }
 
 pub(super) struct Shards {
-    /// When a failure may have begun that this leader has found in its first probes, and when it began to look.
+    /// The start time assumed for failures that this leader finds in its first probes. `started_ms` is when it began
+    /// recording.
     blind_ms: u64,
     started_ms: u64,
-    /// By cluster: the places of its failures that are not confirmed yet.
+    /// For each cluster, the locations of its failures that are not confirmed yet.
     doubts: BTreeMap<String, BTreeSet<String>>,
-    /// By cluster: the ids of its shards, which their labels were written for.
+    /// For each cluster, the shard ids from when the shards' labels were last written.
     ids: BTreeMap<String, Vec<u64>>,
-    /// By the label of a shard that takes no writes: the host of the master that has failed.
+    /// For each shard that accepts no writes, by its label, the host of the failed master.
     failed_hosts: BTreeMap<String, String>,
 }
 
-/// How long after its start a leader has probed each cluster. Milliseconds.
+/// The time within which a new leader has probed every cluster once, in milliseconds.
 pub(super) const FIRST_PROBES_MS: u64 = 10_000;
 
 fn exists(ledger: &Ledger, cluster: &str) -> bool {
@@ -97,7 +98,8 @@ impl Shards {
     pub(super) fn look(&mut self, ledger: &mut Ledger, domains: &Domains) -> Vec<Stall> {
         let mut stalls = Vec::new();
         for sighting in domains.shards.sightings().take() {
-            // Rounds also end with their leader's term.
+            // An empty sighting can also mean that the leader's term ended, so accept one only if the cluster was
+            // deleted.
             if !sighting.shards.is_empty() || !exists(ledger, &sighting.cluster) {
                 self.take_in(ledger, &sighting, &mut stalls);
             }
@@ -124,7 +126,7 @@ impl Shards {
         let ids = Vec::from_iter(shards.iter().map(|it| it.id));
         let has_other_shards = self.ids.insert(cluster.clone(), ids.clone()).as_ref() != Some(&ids);
         let mut present = BTreeSet::new();
-        // The nodes first: their failure is the cause of the others.
+        // Record node failures first, because they cause the shard's other failures.
         let faults =
             shards.iter().enumerate().flat_map(|(index, it)| self.faults(sighting, index, it));
         let mut faults = Vec::from_iter(faults);
@@ -258,7 +260,7 @@ impl Shards {
     }
 }
 
-/// Ends the failures of clusters whose subjects begin with `prefix`, unless they are present.
+/// Ends the open cluster failures whose subjects begin with `prefix`, except those for which `is_present` is true.
 fn end_others(
     ledger: &mut Ledger,
     prefix: &str,

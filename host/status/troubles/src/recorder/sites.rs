@@ -1,4 +1,4 @@
-//! Sites and services that are down.
+//! Records the outages of sites, and of services at a site.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ pub(super) struct Sites {
     seen: Option<Arc<SteeringSnapshot>>,
 }
 
-/// Whether the same addresses are up and down in both, apart from those that only a new service has checked.
+/// Whether both snapshots have the same addresses up and down, ignoring addresses that only a new service has checked.
 pub(super) fn has_same_health(one: &SteeringSnapshot, other: &SteeringSnapshot) -> bool {
     one.sites.ptr_eq(&other.sites)
         && one.detected.ptr_eq(&other.detected)
@@ -26,7 +26,8 @@ pub(super) fn has_same_health(one: &SteeringSnapshot, other: &SteeringSnapshot) 
 }
 
 impl Sites {
-    /// Returns since when the servers have passed their checks that it has just found to be up.
+    /// Records the outages of sites and services. If any have just recovered, returns since when they have passed their
+    /// checks.
     pub(super) fn look(
         &mut self,
         ledger: &mut Ledger,
@@ -106,8 +107,8 @@ impl Sites {
     }
 }
 
-/// The site and the service in a subject, which is `sh`, `sh 192.0.2.1`, `sh on CT` or `all on CT` for a site, and `www at sh`
-/// for a service.
+/// Parses the site code and the service from a trouble's subject. The subject is `sh`, `sh 192.0.2.1`, `sh on CT` or
+/// `all on CT` for a site, and `www at sh` for a service.
 fn failing<'a>(
     snapshot: &'a SteeringSnapshot,
     kind: TroubleKind,
@@ -124,7 +125,7 @@ fn failing<'a>(
     }
 }
 
-/// The failure, and its cause in few words. None for a service at a site that is down as a whole.
+/// The fault for an outage, and a short description of its cause. `None` for a service whose whole site is down.
 fn fault(
     steering: &Steering,
     view: &SnapshotHealth<'_>,
@@ -157,7 +158,7 @@ fn fault(
     Some((Fault { trouble, detected_ms, place: code.to_ascii_lowercase(), shard: None }, brief))
 }
 
-/// Whether a site fails its check here, and has no verdict of that yet.
+/// Whether this member's check of a site is failing, while the site is not yet declared down.
 pub(super) fn is_in_doubt(steering: &Steering, snapshot: &SteeringSnapshot, place: &str) -> bool {
     snapshot.site(place).is_some_and(|site| {
         let addresses = snapshot.addresses_at([site]);
@@ -168,7 +169,7 @@ pub(super) fn is_in_doubt(steering: &Steering, snapshot: &SteeringSnapshot, plac
     })
 }
 
-/// Whether a site, or a service there, is up again, and waits for its lines.
+/// Whether a site, or a service at the site, is up again and waits to get its lines back.
 pub(super) fn is_returning(snapshot: &SteeringSnapshot, place: &str) -> bool {
     snapshot.site(place).is_some_and(|site| {
         let addresses = snapshot.addresses_at([site]);

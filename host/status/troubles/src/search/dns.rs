@@ -1,4 +1,4 @@
-//! Zones, record sets, services and sites.
+//! Searches zones, record sets, services and sites.
 
 use futures_util::future::join_all;
 use portolan_access::Scope;
@@ -10,13 +10,13 @@ use portolan_types::ToMessage as _;
 use crate::search::results::{Hit, HitGroup, HitKind};
 use crate::search::searcher::{Searcher, Unreadable};
 
-/// So many zones share one confirmation by the leader.
+/// How many zones are read concurrently, so that they share one read confirmation by the leader.
 const ZONES_AT_ONCE: usize = 64;
 /// How many values a hit shows of its record set.
 const SHOWN_VALUES: usize = 4;
 
 impl Searcher<'_> {
-    /// Also those that only a provider lists, and that have no desired records yet.
+    /// Lists the zones that the client may read, including provider zones that have no desired records yet.
     pub(crate) async fn zones(&self) -> Result<Vec<Hit>, Unreadable> {
         let store = &self.steering.store;
         let mut zones = store.desired_zones(Stale).await?;
@@ -51,7 +51,8 @@ impl Searcher<'_> {
         hits.collect()
     }
 
-    /// By name or value. Those of services are left out: the search finds the service, or the site.
+    /// Searches record sets by name or value. Record sets generated for services are skipped, because the search finds
+    /// the service or site itself.
     pub(crate) async fn record_sets(&self) -> Result<HitGroup, Unreadable> {
         let mut zones = self.steering.store.desired_zones(Stale).await?;
         zones.retain(|zone| self.may_read(Scope::Dns, zone.as_str()));

@@ -1,4 +1,5 @@
-//! The names of the users' keys. Values are never searched: the audit would have to record that as an export.
+//! Searches the names of the users' keys. Values are never searched, because the audit log would have to record that as
+//! an export.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +11,8 @@ use portolan_types::message;
 use crate::search::results::{Hit, HitGroup, HitKind};
 use crate::search::searcher::{Searcher, Unreadable};
 
-/// How many keys are looked at for a part of their name, and how many more that begin with the text. No index has
-/// the parts of names, and a store can have millions of keys.
+/// The most keys scanned for a substring match, and the most further keys found by prefix. Substrings are not indexed,
+/// and a store can have millions of keys.
 const MOST_KEYS: usize = 100_000;
 
 impl Searcher<'_> {
@@ -49,7 +50,7 @@ fn names<'a>(state: &'a State, prefix: &'a str) -> impl Iterator<Item = Key> {
     state.list(Space::User, prefix).map(|row| row.key)
 }
 
-/// The keys that a role may read: prefixes, of which none begins another, and single keys.
+/// The keys that a role may read, as non-overlapping prefixes and single keys.
 fn readable(role: &Role) -> (Vec<String>, Vec<String>) {
     let (mut prefixes, mut singles) = (Vec::new(), Vec::new());
     let rules = role.rules.iter();
@@ -72,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_key_is_looked_at_for_two_prefixes() {
+    fn readable_prefixes_do_not_overlap() {
         let rules = ["keys:read:ab*", "keys:read:a*", "keys:read:b", "keys:write:c*"];
         let role = Role {
             description: String::new(),

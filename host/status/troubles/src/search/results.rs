@@ -1,27 +1,27 @@
-//! What a search has found.
+//! The result types of a search.
 
 use portolan_dns::RecordKey;
 use portolan_types::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a search has found.
+/// The results of a search.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct SearchResults {
-    /// One for each kind that has hits, or was not searched to its end.
+    /// One group for each kind that has hits or was not searched completely.
     pub groups: Vec<HitGroup>,
 }
 
 /// The hits of one kind.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct HitGroup {
-    /// What they are.
+    /// The kind of the hits in this group.
     pub kind: HitKind,
-    /// How many there are.
+    /// The total number of hits of this kind.
     pub total: usize,
-    /// The first of them. Those whose name is the text itself come before the others.
+    /// The first hits, up to the limit. Hits whose name equals the search text come first.
     pub hits: Vec<Hit>,
-    /// Why there may be more than `total`.
+    /// Set if this kind was not searched completely: the reason why there may be more hits than `total`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub incomplete: Option<Message>,
 }
@@ -49,14 +49,14 @@ pub enum HitKind {
 /// One thing that was found.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Hit {
-    /// Its name, code, id or address.
+    /// The name, code, id or address of the item that was found.
     pub name: String,
     /// The zone of a record set, or the `namespace/cluster` of a node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub parent: Option<String>,
-    /// What else identifies it, such as addresses or values; can be empty.
+    /// Further text that identifies the item, such as addresses or values. Can be empty.
     pub detail: String,
-    /// Which record set it is, if it is one.
+    /// The key of the record set, if the hit is a record set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub set: Option<RecordKey>,
 }

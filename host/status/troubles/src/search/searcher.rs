@@ -13,16 +13,16 @@ use portolan_types::Message;
 use crate::Webhooks;
 use crate::search::results::{Hit, HitGroup, HitKind, SearchResults};
 
-/// Why a domain cannot be read. Only its text is of use.
+/// The error when a domain cannot be searched. Only its text is used.
 pub(crate) type Unreadable = Box<dyn Error + Send + Sync>;
 
-/// The kinds in the order of the results, each with the scope and the target that a client must be allowed to read.
-/// Where that target is not all, each hit is decided on by itself.
+/// The kinds of hits in the order of the results, each with the scope and target that the client must be allowed to
+/// read. Unless the target is `All`, permission is checked for each hit.
 const KINDS: [(HitKind, Scope, Target<'static>); 14] = [
     (HitKind::Zone, Scope::Dns, Target::Unread),
     (HitKind::Service, Scope::Dns, Target::Unread),
     (HitKind::Record, Scope::Dns, Target::Unread),
-    // Whoever has a zone may read the sites, to choose among them.
+    // A client with access to any zone may read the sites, because it has to choose among them.
     (HitKind::Site, Scope::Dns, Target::Unread),
     (HitKind::Provider, Scope::Dns, Target::All),
     (HitKind::LineSource, Scope::Dns, Target::All),
@@ -36,29 +36,30 @@ const KINDS: [(HitKind, Scope, Target<'static>); 14] = [
     (HitKind::Role, Scope::Access, Target::All),
 ];
 
-/// One search: where, for whom, and for what.
+/// One search: the domains to search, the client, and the search text.
 pub struct Searcher<'a> {
-    /// The members, and the store with the users' keys.
+    /// Provides the list of members and the store with the users' keys.
     pub member: &'a Member,
     /// Tokens and roles.
     pub access: &'a Access,
-    /// DNS.
+    /// Provides the zones, record sets, services, sites and providers.
     pub steering: &'a Steering,
     /// Clusters and their nodes.
     pub shards: &'a Shards,
     /// This member's plugins.
     pub plugins: &'a PluginTrust,
     pub webhooks: &'a Webhooks,
-    /// The client. Nothing is found or counted that it may not read.
+    /// The client. Items that it may not read are neither returned nor counted.
     pub identity: &'a Identity,
-    /// What it looks for.
+    /// The text to search for.
     pub text: &'a str,
-    /// The most hits of each kind.
+    /// The maximum number of hits returned for each kind.
     pub limit: usize,
 }
 
 impl Searcher<'_> {
-    /// Searches all kinds. One that cannot be read says so, and hides no others.
+    /// Searches all kinds of items. A kind that cannot be read is marked as incomplete, and the others are still
+    /// returned.
     pub async fn run(&self) -> SearchResults {
         let mut groups = Vec::new();
         for (kind, scope, target) in KINDS {
@@ -108,7 +109,7 @@ impl Searcher<'_> {
             }
             HitKind::Plugin => {
                 let mut all = self.plugins.list().await;
-                // A version that is held has the name of the one that runs.
+                // List each plugin once: a held version has the same name as the running one.
                 all.sort_by(|one, other| one.name.cmp(&other.name));
                 all.dedup_by(|one, other| one.name == other.name);
                 let all = all.into_iter();
@@ -128,7 +129,7 @@ impl Searcher<'_> {
         Ok(self.first_of(kind, hits.len(), hits))
     }
 
-    /// The group that shows the first of these hits.
+    /// Builds a group from the first `limit` hits, with exact name matches first.
     pub(crate) fn first_of(&self, kind: HitKind, total: usize, mut hits: Vec<Hit>) -> HitGroup {
         hits.sort_by_key(|hit| !hit.name.eq_ignore_ascii_case(self.text));
         hits.truncate(self.limit);

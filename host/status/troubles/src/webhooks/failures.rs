@@ -1,4 +1,5 @@
-//! The webhooks whose last delivery has failed. Only a success ends that: a change of the webhook proves nothing.
+//! Tracks the webhooks whose last delivery failed. Only a successful delivery clears the failure; editing the webhook
+//! does not.
 
 use portolan_alerts::SendError;
 use portolan_consensus::documents::{DocumentError, PutDocument as _, revision_of};
@@ -18,7 +19,7 @@ pub(super) fn key(name: &str) -> String {
     format!("{PREFIX}{name}")
 }
 
-/// The first of the deliveries that have failed in a row. From feature level 3.
+/// The time and reason of the first in a series of failed deliveries. Stored from feature level 3.
 #[derive(Serialize, Deserialize)]
 struct Failure {
     since_ms: u64,
@@ -28,7 +29,7 @@ struct Failure {
 impl Document for Failure {}
 
 impl Webhooks {
-    /// Stores that a delivery has failed, or has not, if the last one did otherwise.
+    /// Stores or clears a webhook's delivery failure. Writes only if the outcome differs from the previous one.
     pub(crate) async fn note_outcome(
         &self,
         name: &str,

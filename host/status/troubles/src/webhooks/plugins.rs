@@ -1,4 +1,4 @@
-//! Webhooks as users of plugins.
+//! Checks webhooks against the notifier plugins that they use.
 
 use portolan_alerts::{Webhook, WebhookError};
 use portolan_consensus::{Consistency, Feature};
@@ -10,7 +10,7 @@ use super::{PREFIX, Webhooks};
 use crate::error::WebhooksError;
 
 impl Webhooks {
-    /// Each webhook that has a plugin, as a user such as `the webhook ops`, after the name of its plugin.
+    /// For each webhook that uses a plugin, the plugin's name and a description such as `the webhook ops`.
     pub async fn plugin_users(&self) -> Result<Vec<(String, Message)>, WebhooksError> {
         let webhooks = self.load_readable().await?;
         let users = webhooks.iter().filter_map(|webhook| {
@@ -20,8 +20,8 @@ impl Webhooks {
         Ok(users.collect())
     }
 
-    /// Tries a version of a plugin for all of its webhooks, without any request to the outside. Returns the users for
-    /// whom it does not work, and why.
+    /// Checks a plugin version against all webhooks that use the plugin, without any network request. Returns the
+    /// webhooks for which it fails, each with the reason.
     pub async fn try_plugin(
         &self,
         version: &Plugin,
@@ -36,8 +36,8 @@ impl Webhooks {
         Ok(broken)
     }
 
-    /// Checks a webhook against its plugin, if it has one, and has the group trust that from now on. `version` stands
-    /// in for the one that runs.
+    /// If the webhook uses a plugin, checks the webhook against it and makes the group trust the plugin. If `version`
+    /// is given, it is checked instead of the running version.
     pub(super) async fn admit(
         &self,
         webhook: &Webhook,
@@ -58,7 +58,8 @@ impl Webhooks {
         self.adopter.adopt(&binding.plugin, &user(webhook), refusal).await
     }
 
-    /// A webhook that was sealed with another key sends nothing, so it must not stand in the way of a plugin.
+    /// Loads all webhooks except those sealed with another cluster key. Such a webhook sends nothing, so it must not
+    /// block changes to a plugin.
     async fn load_readable(&self) -> Result<Vec<Webhook>, WebhooksError> {
         let stored = self.documents.list(PREFIX, Consistency::Stale).await?;
         let opened = stored.into_iter().map(|(name, it)| self.open(&name, &it?.document));

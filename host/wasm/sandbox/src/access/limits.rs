@@ -7,15 +7,15 @@ use serde::{Deserialize, Serialize};
 use super::AccessError;
 use crate::{LimitAsks, Limits};
 
-/// A call holds one of the member's slots for this long, at most.
+/// The highest time limit that a binding may set, because a running call occupies one of the member's call slots.
 const LONGEST_MS: u64 = 300_000;
 const MOST_REQUESTS: u64 = 10_000;
 const LEAST_MEMORY: u64 = 1 << 20;
 const MOST_BYTES: u64 = 4 << 30;
 
-/// Limits for each call of one binding, in place of the member's options with the same names. Times and requests may
-/// be higher than those. Bytes take the member's memory, so a higher value has no effect. A lower limit in the plugin's
-/// manifest still applies.
+/// Limits for each plugin call of one binding. They replace the member's options with the same names. Time and request
+/// limits may be higher than those options. Byte limits can only be lowered, because they protect the member's memory.
+/// A lower limit in the plugin's manifest still applies.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BindingLimits {
@@ -25,22 +25,22 @@ pub struct BindingLimits {
     /// The time for the whole response to one request. Milliseconds, up to 300,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_ms: Option<u64>,
-    /// HTTP requests and DNS messages, up to 10,000.
+    /// The maximum number of HTTP requests and DNS messages in one call, up to 10,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requests: Option<u32>,
-    /// Bytes of all requests.
+    /// The maximum total size of all requests in one call, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sent_bytes: Option<usize>,
-    /// Bytes of all responses.
+    /// The maximum total size of all responses in one call, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub received_bytes: Option<usize>,
-    /// Bytes of the plugin's memory, at least 1 MiB.
+    /// The maximum size of the plugin's memory, in bytes. At least 1 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_bytes: Option<usize>,
 }
 
 impl BindingLimits {
-    /// Whether it sets none.
+    /// Whether no limit is set.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -64,7 +64,8 @@ impl BindingLimits {
         Ok(())
     }
 
-    /// The limits of a call. `usual` are those of its plugin, which has asked for `asks`.
+    /// The effective limits of a call for this binding. `usual` are the plugin's limits, and `asks` are the limits in
+    /// its manifest.
     pub(crate) fn apply(&self, usual: &Limits, asks: &LimitAsks) -> Limits {
         fn instead<T: Ord + Copy>(own: Option<T>, usual: T, asked: Option<T>) -> T {
             own.map_or(usual, |own| asked.map_or(own, |asked| own.min(asked)))

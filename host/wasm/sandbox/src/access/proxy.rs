@@ -1,4 +1,4 @@
-//! The proxy of a binding, as an operator names it.
+//! The proxy settings of a binding.
 
 use std::{fmt, str::FromStr};
 
@@ -15,20 +15,21 @@ use crate::{Grants, server::DnsServer};
 const LONGEST_SOCKS_WORD: usize = 255;
 const LONGEST_LOGIN: usize = 4096;
 
-/// A proxy through which a binding reaches its hosts. Its grants still say which hosts those are.
+/// A proxy through which a binding connects. The binding's grants still decide which hosts it may reach.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(
     deny_unknown_fields,
     expecting = "an object such as {\"url\": \"http://proxy.example:3128\"}"
 )]
 pub struct Proxy {
-    /// `http://`, `https://`, `socks5://` or `socks5h://`, a host and a port.
+    /// The proxy's URL: `http://`, `https://`, `socks5://` or `socks5h://`, followed by a host and a port.
     #[schemars(with = "String")]
     pub url: ProxyUrl,
-    /// Whether the proxy's name may lead to a private address.
+    /// Whether the proxy's host name may resolve to a private address.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub private: bool,
-    /// Whether the proxy gets the names of hosts, as with `socks5h`. Their addresses are not checked then.
+    /// Whether the proxy resolves host names itself, as with `socks5h`. Portolan then cannot check the resolved
+    /// addresses.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub resolves: bool,
 }
@@ -68,7 +69,7 @@ impl Protocol {
 }
 
 impl Proxy {
-    /// Whether it is given names instead of addresses.
+    /// Whether the proxy is sent host names instead of resolved addresses.
     pub(crate) fn gets_names(&self) -> bool {
         self.resolves || self.url.protocol == Protocol::Socks5h
     }
@@ -118,14 +119,14 @@ impl fmt::Display for ProxyUrl {
     }
 }
 
-/// A user of a proxy.
+/// The user name and password for a proxy.
 pub(crate) struct Login {
     pub(crate) user: SecretString,
     pub(crate) password: SecretString,
 }
 
 impl Login {
-    /// The login of a binding, if it has one.
+    /// The proxy login of a binding, if it has one.
     pub(crate) fn of(grants: &Grants) -> Result<Option<Self>, AccessError> {
         let Some(login) = &grants.proxy_login else {
             return Ok(None);
@@ -160,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_proxy_is_a_protocol_a_host_and_a_port() {
+    fn proxy_url_needs_a_protocol_a_host_and_a_port() {
         for (text, shown) in [
             ("HTTP://Proxy.Example:80/", "http://proxy.example:80"),
             ("socks5h://[0::1]:1080", "socks5h://[::1]:1080"),

@@ -10,17 +10,17 @@ use serde::{Deserialize, Serialize};
 use super::AccessError;
 use crate::{Grants, Manifest};
 
-/// The most bytes of the name of a file, and of a field.
+/// The maximum length of a file name or field name, in bytes.
 const LONGEST_NAME: usize = 255;
 
-/// Credentials that something else renews, such as those of a security token service. Each member reads them from a
-/// JSON file of its own, before each call and all together.
+/// Credentials that another program renews, such as those from a security token service. Each member reads all of them
+/// together from a local JSON file before each call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RotatingCredentials {
     /// The file, relative to the member's `sandbox.credentials_dir`.
     pub file: String,
-    /// By the name of each credential, its field: a name such as `SessionToken`, or a JSON pointer such as
+    /// Maps each credential's name to its field in the file: a name such as `SessionToken`, or a JSON pointer such as
     /// `/Credentials/SessionToken`.
     pub fields: BTreeMap<String, String>,
 }

@@ -1,17 +1,17 @@
-//! The name under which a component's compiled code is kept.
+//! The cache key for a component's compiled code.
 
 use sha2::{Digest as _, Sha256};
 use wasmparser::{Parser, Payload};
 
 use crate::manifest;
 
-/// A digest of everything but the manifest, which does not change the code.
+/// A digest of the component without its manifest, because the manifest does not affect the compiled code.
 pub(crate) fn code_key(component: &[u8]) -> String {
     let mut hash = Sha256::new();
     for payload in Parser::new(0).parse_all(component) {
         let (tag, range) = match payload {
             Ok(Payload::CustomSection(it)) if it.name() == manifest::SECTION => continue,
-            // A nested module may hold the manifest. Its parts follow, between a header and an end.
+            // Hash only a tag for a nested module, which may contain the manifest. The parser yields its sections next.
             Ok(Payload::ModuleSection { .. }) => (b'M', 0..0),
             Ok(Payload::ComponentSection { .. }) => (b'C', 0..0),
             Ok(Payload::Version { range, .. }) => (b'(', range),
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_manifest_is_left_out_wherever_it_is() {
+    fn code_key_ignores_only_the_manifest_at_any_depth() {
         let key = |outer: &str, inner: &str| {
             code_key(
                 &wat::parse_str(format!("(component {outer} (core module (memory 1) {inner}))"))

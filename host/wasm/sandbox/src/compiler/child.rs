@@ -8,7 +8,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, nice, setrlimit};
 use super::{CODE, Job, MAX_CPU_SECONDS, MAX_MEMORY_BYTES, REFUSED, Urgency};
 use crate::{SandboxOptions, cache::OwnCode, sandbox::engine};
 
-/// The lowest priority.
+/// The nice value for the lowest priority.
 const LAST: i32 = 19;
 
 /// Compiles the component that a [`Compiler`](crate::Compiler) writes to standard input, and writes
@@ -33,7 +33,7 @@ pub fn compile_for_parent() -> io::Result<()> {
     drop(input);
     thread::Builder::new().spawn(end_with_parent)?;
 
-    // The engine reserves memory for each concurrent call, and there will be none.
+    // The engine reserves memory for each concurrent call. This process makes no calls, so reserve the minimum.
     let options = SandboxOptions {
         memory_bytes: job.memory_bytes,
         concurrency: 1,
@@ -54,13 +54,13 @@ pub fn compile_for_parent() -> io::Result<()> {
     output.flush()
 }
 
-/// Limits what this process can take. A system that does not allow one of these steps is no reason not to compile.
+/// Limits the resources of the compiler process. Errors are ignored: a system that forbids a limit can still compile.
 fn limit_itself() {
-    // If memory runs out, this process goes first.
+    // Make this process the first choice of the OOM killer.
     let _ = fs::write("/proc/self/oom_score_adj", "1000");
     limit(Resource::Data, MAX_MEMORY_BYTES);
     limit(Resource::Cpu, MAX_CPU_SECONDS);
-    // A core file would be as large as the memory.
+    // Disable core dumps, which would be as large as the process's memory.
     limit(Resource::Core, 0);
 }
 
@@ -71,8 +71,7 @@ fn limit(resource: Resource, most: u64) {
     let _ = setrlimit(resource, lowered);
 }
 
-/// The parent writes nothing more, and closes the pipe when it needs no answer. So a daemon that is
-/// killed leaves no compiler behind.
+/// Exits when the parent closes standard input, so that a killed daemon leaves no compiler process behind.
 fn end_with_parent() {
     let _ = io::copy(&mut io::stdin(), &mut io::sink());
     process::exit(1)

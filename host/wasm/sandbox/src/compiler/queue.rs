@@ -1,18 +1,19 @@
-//! Whose turn it is to compile.
+//! The queue that decides which component is compiled next.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// A component overtakes those that are being compiled if each is at least this many times as large.
+/// A waiting component need not wait for running compilations that are at least this many times its size.
 const MUCH_LARGER: usize = 3;
 
-/// How many may do so at the same time: one in Rust passes one in Go, which has passed one in Python.
+/// How many extra compilations may run because they overtake larger ones. Two lets a Rust plugin overtake a Go plugin
+/// that has overtaken a Python plugin.
 const OVERTAKING: usize = 2;
 
-/// Lets a few components be compiled at the same time. The smallest one is next, and does not wait for much larger
-/// ones to end. So a large one keeps nobody waiting but its like.
+/// Limits how many components are compiled at once. The smallest goes next and does not wait for much larger ones, so a
+/// large component delays only others of similar size.
 pub(crate) struct Queue {
     at_once: usize,
     state: Mutex<State>,
@@ -20,14 +21,14 @@ pub(crate) struct Queue {
 
 #[derive(Default)]
 struct State {
-    /// The sizes of those that have a permit.
+    /// The sizes of the components that are being compiled.
     compiling: Vec<usize>,
-    /// Those that wait, by size and then in the order in which they came.
+    /// The waiting components, ordered by size and then by arrival.
     waiting: BTreeMap<(usize, u64), oneshot::Sender<CompilePermit>>,
     came: u64,
 }
 
-/// The permission to compile one component. The next one gets it when this is dropped.
+/// The permission to compile one component. Dropping it lets the next component start.
 pub(crate) struct CompilePermit {
     queue: Arc<Queue>,
     size: usize,
@@ -39,8 +40,8 @@ impl Queue {
         Arc::new(Self { at_once, state })
     }
 
-    /// Joins the queue with a component of `size` bytes. The permit arrives at the receiver; who drops
-    /// that leaves the queue.
+    /// Joins the queue with a component of `size` bytes. The permit arrives on the returned receiver. Dropping the
+    /// receiver leaves the queue.
     pub(crate) fn join(self: &Arc<Self>, size: usize) -> oneshot::Receiver<CompilePermit> {
         let (sender, receiver) = oneshot::channel();
         let mut state = self.state.lock();
@@ -55,12 +56,12 @@ impl Queue {
     fn hand_out(self: &Arc<Self>) {
         while let Some((size, next)) = self.next() {
             let queue = self.clone();
-            // If that one has left the queue, the permit is dropped here, and goes to the one after it.
+            // If the waiter has left the queue, the permit is dropped here and passes to the next waiter.
             let _ = next.send(CompilePermit { queue, size });
         }
     }
 
-    /// Takes the smallest component that waits, if it may begin.
+    /// Removes the smallest waiting component from the queue, if it may start compiling.
     fn next(&self) -> Option<(usize, oneshot::Sender<CompilePermit>)> {
         let mut state = self.state.lock();
         let (&(size, _), _) = state.waiting.first_key_value()?;
@@ -95,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn the_smallest_component_is_next_whenever_it_came() {
+    fn smallest_component_goes_next_regardless_of_arrival() {
         let queue = Queue::new(1);
         let turn = has_turn(&mut queue.join(500)).unwrap();
         let mut large = queue.join(900);
@@ -129,14 +130,14 @@ mod tests {
     }
 
     #[test]
-    fn who_leaves_the_queue_keeps_no_turn() {
+    fn leaving_the_queue_releases_the_permit() {
         let queue = Queue::new(2);
         let first = queue.join(1);
         let second = queue.join(1);
         let gone = [queue.join(2), queue.join(3)];
         let mut last = queue.join(4);
         drop(gone);
-        // This one had its turn and never took it.
+        // `first` was sent a permit but never received it.
         drop(first);
         let turn = has_turn(&mut last).unwrap();
         drop((turn, second));

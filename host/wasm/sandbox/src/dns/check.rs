@@ -1,4 +1,4 @@
-//! Rejects results that cannot be valid.
+//! Validates the results of DNS provider plugins.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -56,7 +56,7 @@ pub(super) fn same_keys(
 }
 
 impl fmt::Display for RecordKey {
-    /// `name type`, or with a line or set id: `name type (line CT, set blue)`.
+    /// Formats the key as `name type`, or with a line or set id as `name type (line CT, set blue)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.name, self.rtype)?;
         match (self.line.as_str(), self.set_id.as_str()) {

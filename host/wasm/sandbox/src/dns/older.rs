@@ -17,7 +17,7 @@ pub(super) struct RecordSet {
 
 impl From<RecordSet> for super::RecordSet {
     fn from(RecordSet { key, ttl, values, comment, handle, extras }: RecordSet) -> Self {
-        // These versions have no other way to tell of a proxy.
+        // Interface versions before 0.3.0 mark a proxied record only by the first word of `extras`.
         let facts = Facts { proxied: extras.split(' ').next() == Some("proxied"), ..Facts::NONE };
         Self { key, ttl, values, comment, handle, extras, attributes: Vec::new(), facts }
     }
@@ -30,7 +30,7 @@ impl From<&super::RecordSet> for RecordSet {
     }
 }
 
-/// In 0.1.0, which has no `total`.
+/// A page of record sets in interface version 0.1.0, which has no `total`.
 #[derive(ComponentType, Lift)]
 #[component(record)]
 pub(super) struct PageV1 {
@@ -44,7 +44,7 @@ impl From<PageV1> for super::RecordPage {
     }
 }
 
-/// In 0.2.0.
+/// A page of record sets in interface version 0.2.0.
 #[derive(ComponentType, Lift)]
 #[component(record)]
 pub(super) struct PageV2 {
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn extras_that_begin_with_proxied_tell_of_a_proxy() {
+    fn extras_beginning_with_proxied_set_the_proxied_fact() {
         for (extras, is_proxied) in [("proxied comment", true), ("not proxied", false), ("", false)]
         {
             let key = RecordKey {

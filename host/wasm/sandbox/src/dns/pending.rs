@@ -1,4 +1,4 @@
-//! Waits for changes that a service makes later.
+//! Waits for changes that a DNS provider applies asynchronously.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::{CallError, ProviderError};
 const SHORTEST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 
-/// Polls the pending ones of these changes until all have ended, or for `patience`.
+/// Polls the pending changes until all have finished or `patience` has passed.
 pub(super) async fn settled<F: Future<Output = Result<Each<Progress>, CallError>>>(
     mut results: Each<Progress>,
     patience: Duration,
@@ -36,7 +36,7 @@ pub(super) async fn settled<F: Future<Output = Result<Each<Progress>, CallError>
                 pending.zip(polled).for_each(|(result, new)| *result = new);
                 (at_least, failure) = (SHORTEST_PAUSE, String::new());
             }
-            // That says nothing about the changes.
+            // A failed poll says nothing about the changes, so back off and poll again.
             Err(error) => {
                 at_least = match error.provider() {
                     Some(ProviderError::Throttled { retry_after: Some(wait), .. }) => {

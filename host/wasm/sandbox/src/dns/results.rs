@@ -1,4 +1,4 @@
-//! The results of a provider's functions, with our errors.
+//! Converts the results and errors of a DNS provider's functions to the host's types.
 
 use std::time::Duration;
 
@@ -25,16 +25,16 @@ pub enum Outcome {
     Stale,
 }
 
-/// What a function returns.
+/// The result of a DNS provider's function.
 pub(super) type Answer<T> = Result<T, Error>;
 
-/// What a function returns for a list of items.
+/// The result of a DNS provider's function for a list of items: one error for the whole call, or one result per item.
 pub(super) type Answers<T> = Answer<Vec<Answer<T>>>;
 
 /// One result per item.
 pub(super) type Each<T> = Vec<Result<T, ProviderError>>;
 
-/// The results for `count` items. Errors get the last denial of the call.
+/// Checks that there are `count` results, and adds the reason for the call's last denied request to each error.
 pub(super) fn each<T>(
     answer: Answers<T>,
     count: usize,

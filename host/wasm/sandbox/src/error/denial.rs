@@ -1,18 +1,18 @@
-//! Errors of calls to which the guard denied a request.
+//! Adds the reason for a denied request to the error of a plugin call.
 //!
-//! A denial ends in a command that the operator pastes, so its text is the one that the guard has
-//! recorded, never the plugin's. Many plugins could not pass it on anyway: `fetch` in JavaScript throws
-//! the same vague error for every request that fails.
+//! A denial message ends with a command for the operator to paste, so it must be the text that the guard recorded,
+//! never text from the plugin. Many plugins could not pass it on anyway: `fetch` in JavaScript throws the same vague
+//! error for every failed request.
 
 use portolan_types::{Message, message};
 
 use super::{CallError, ProviderError};
 
 impl CallError {
-    /// This error together with the last denial of its call, unless it names the denial already.
+    /// Adds the reason for the call's last denied request to this error, unless the error already contains it.
     pub(crate) fn with_denial(self, denial: Option<&Message>) -> Self {
         match (self, denial) {
-            // Callers match on the provider's own error, so the denial becomes a part of it.
+            // Callers match on the provider's own error, so put the denial inside that error instead of wrapping it.
             (CallError::Provider { at, error }, denial) => {
                 let error = error.with_denial(denial);
                 CallError::Provider { at, error }
@@ -26,7 +26,8 @@ impl CallError {
 }
 
 impl ProviderError {
-    /// The same for a provider's own error, for a call or for one change.
+    /// Adds the reason for the call's last denied request to a provider's error. A denial that the guard did not record
+    /// becomes a transient error.
     pub(crate) fn with_denial(mut self, denial: Option<&Message>) -> Self {
         let text = match &mut self {
             ProviderError::Denied(_) => {

@@ -1,4 +1,4 @@
-//! The limits of one call for requests.
+//! The limits on the network requests of one plugin call.
 
 use std::{
     sync::Arc,
@@ -13,8 +13,8 @@ use portolan_types::{Message, message};
 use super::HttpError;
 use crate::Limits;
 
-/// The remaining requests, bytes and time of one call, for all interfaces together, its credentials,
-/// and the last request that was denied to it.
+/// The remaining requests, bytes and time of one plugin call, shared by all interfaces. It also holds the call's
+/// credentials and the reason for its last denied request.
 pub(crate) struct Budget {
     pub(crate) credentials: Arc<Credentials>,
     requests: u32,
@@ -52,7 +52,7 @@ impl Budget {
         }
     }
 
-    /// For functions that must not send requests.
+    /// An empty budget, for plugin functions that must not send requests.
     pub(crate) fn none(credentials: Arc<Credentials>) -> Self {
         Self {
             credentials,
@@ -66,8 +66,8 @@ impl Budget {
         }
     }
 
-    /// Refuses every request of a function that must not send any. Comes before the grants, because
-    /// no grant would help.
+    /// Fails if the plugin function must not send requests at all. This is checked before the grants, because no grant
+    /// would help.
     pub(crate) fn check(&self) -> Result<(), HttpError> {
         if self.requests == 0 {
             return Err(HttpError::Limit(message!(
@@ -104,7 +104,7 @@ impl Budget {
         Ok(())
     }
 
-    /// Takes one signature from the budget. Signatures are for requests, and no scheme needs more than two for one.
+    /// Takes one signature from the budget, which allows two per request. No signing scheme needs more.
     pub(crate) fn signature(&self) -> Result<(), HttpError> {
         let (mut spent, most) = (self.spent.lock(), self.requests.saturating_mul(2));
         if spent.signatures >= most {
@@ -139,12 +139,12 @@ impl Budget {
         self.deadline.saturating_duration_since(Instant::now()) / 2
     }
 
-    /// Keeps a denial for the error of the call.
+    /// Remembers why a request was denied, so that the call's error can report it.
     pub(crate) fn deny(&self, denial: &Message) {
         *self.denial.lock() = Some(denial.to_owned());
     }
 
-    /// The last denial.
+    /// The reason why the call's last denied request was denied.
     pub(crate) fn denial(&self) -> Option<Message> {
         self.denial.lock().clone()
     }

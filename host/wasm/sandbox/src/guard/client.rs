@@ -1,4 +1,4 @@
-//! The HTTP client of a binding, and the settings that those of all bindings share.
+//! The HTTP client of a binding, and the client settings that all bindings share.
 
 use std::{
     error::Error,
@@ -30,7 +30,7 @@ pub(crate) struct ClientSetup {
     pub(super) tls: ClientConfig,
     pub(super) lookup: Arc<dyn Lookup>,
     pub(super) connect: Duration,
-    /// From the first byte sent to the last byte received.
+    /// The time limit for one request, from the first byte sent to the last byte received.
     pub(crate) request: Duration,
     pub(crate) redirects: u32,
     pub(crate) server: String,
@@ -38,17 +38,17 @@ pub(crate) struct ClientSetup {
     pub(crate) credential_files: CredentialFiles,
 }
 
-/// A client that connects only to what a binding's grants allow. It does not follow redirects, keep cookies, use the
-/// proxies of the environment, retry or decompress: the guard decides about each of these.
+/// An HTTP client that connects only where a binding's grants allow. It does not follow redirects, keep cookies, use
+/// proxy environment variables, retry or decompress: the guard controls all of that.
 pub(super) enum Client {
     Direct(reqwest::Client),
     Tunnelled(Box<TunnelClient>),
 }
 
-/// Why a request has no whole response.
+/// Why a request got no complete response.
 pub(super) enum SendError {
     Invalid(Box<dyn Error + Send + Sync>),
-    /// Only this rules out that the request was sent.
+    /// No connection was made. Only this variant guarantees that the request was not sent.
     NotConnected(Box<dyn Error + Send + Sync>),
     Interrupted(Box<dyn Error + Send + Sync>),
 }
@@ -58,7 +58,8 @@ impl ClientSetup {
         options: &SandboxOptions,
         lookup: Arc<dyn Lookup>,
     ) -> Result<Self, SetupError> {
-        // For libraries that use the process's default. An error means that there is one already.
+        // Install ring as the process's default crypto provider, for libraries that rely on one. An error means that
+        // one is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let tls = public_https(options.extra_ca_file.as_deref());
         Ok(Self {

@@ -1,7 +1,7 @@
-//! Credentials that this member reads from a file, again and again.
+//! Rotating credentials that this member reads from a file.
 //!
-//! The file is read before each call. That costs little beside a request, and unlike times of modification or
-//! notifications it misses no change on any file system.
+//! The file is read before each call. That is cheap compared with a request, and unlike modification times or file
+//! notifications, it misses no change on any file system.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::{File, OpenOptions};
@@ -20,29 +20,29 @@ use secrecy::{ExposeSecret as _, SecretString};
 
 use crate::RotatingCredentials;
 
-/// How many earlier contents of a file stay masked.
+/// How many earlier versions of a file's credentials are still masked in responses.
 const REPLACED: usize = 8;
 
-/// The most bytes of one value. The mask takes some dozen times as much.
+/// The maximum size of one credential value, in bytes. Masking it takes a few dozen times as much memory.
 const LONGEST_VALUE: usize = 16 << 10;
 
-/// How long a call waits for a file system that hangs.
+/// How long a call waits for the credentials file if the file system hangs.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// How long the values of a file are kept that no binding uses.
+/// How long the values of a credentials file stay cached once no binding uses the file.
 const KEPT_UNUSED: Duration = Duration::from_secs(3600);
 
 type Values = BTreeMap<String, SecretString>;
 
-/// The files of this member. They outlive connections, so that a binding that is changed while its file is unusable
-/// still has the last good values.
+/// This member's cached credentials files. They outlive bindings, so that a binding that is changed while its file is
+/// unusable keeps the last good values.
 pub(crate) struct CredentialFiles {
     dir: Option<PathBuf>,
-    /// Each with the time when it was last asked for.
+    /// The cached files, each with the time when it was last requested.
     files: Mutex<HashMap<RotatingCredentials, (Arc<CredentialFile>, Instant)>>,
 }
 
-/// Some fields of one file.
+/// The fields of one credentials file that a binding uses, with their cached values.
 pub(crate) struct CredentialFile {
     dir: Option<PathBuf>,
     wanted: RotatingCredentials,
@@ -51,12 +51,12 @@ pub(crate) struct CredentialFile {
     state: Mutex<FileState>,
 }
 
-/// What is known about a file.
+/// The cached values of a credentials file, and its last read error.
 #[derive(Clone, Default)]
 pub(crate) struct FileState {
-    /// Its last good content, and then those before it.
+    /// The file's last good values, followed by earlier ones, newest first.
     pub(super) contents: Arc<[Values]>,
-    /// Why the last read has failed.
+    /// Why the last read failed, if it did.
     pub(crate) fault: Option<Message>,
 }
 
@@ -84,7 +84,7 @@ impl CredentialFiles {
 }
 
 impl CredentialFile {
-    /// Reads the file unless there are values already. The error says why there are none.
+    /// Reads the file unless its values are already cached. Fails if there are still no values.
     pub(crate) fn read_once(&self) -> Result<(), Message> {
         if self.state.lock().contents.is_empty() {
             self.update();
@@ -92,7 +92,7 @@ impl CredentialFile {
         self.state.lock().usable()
     }
 
-    /// Reads the file.
+    /// Rereads the file on a blocking thread, with a time limit, and returns its state.
     pub(crate) async fn refresh(self: &Arc<Self>) -> FileState {
         let file = Arc::clone(self);
         let reading = tokio::task::spawn_blocking(move || file.update());
@@ -104,7 +104,7 @@ impl CredentialFile {
 
     fn update(&self) {
         match self.reading.try_lock_for(PATIENCE) {
-            // Kubernetes removes the old target of a link just after it has changed the link.
+            // Retry once: Kubernetes removes a symlink's old target just after it switches the link.
             Some(_reading) => self.note(self.read().or_else(|_| self.read())),
             None => self.note(Err(io::ErrorKind::TimedOut.into())),
         }
@@ -155,7 +155,7 @@ impl CredentialFile {
 }
 
 impl FileState {
-    /// The error says why there are no values.
+    /// Fails with the last read error if the file has never been read successfully.
     pub(super) fn usable(&self) -> Result<(), Message> {
         match self.contents.is_empty() {
             true => Err(self.fault.clone().unwrap_or_default()),
@@ -179,7 +179,7 @@ fn open_below(dir: &Path, name: &str) -> io::Result<File> {
             "it leads out of sandbox.credentials_dir"
         )));
     }
-    // Opening a named pipe would wait for its writer.
+    // Open without blocking, because opening a named pipe would wait for a writer.
     let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed();
     let file = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
     match file.metadata()?.is_file() {

@@ -1,4 +1,4 @@
-//! The credentials that a call gets.
+//! Provides the credentials for each plugin call.
 
 use std::sync::Arc;
 
@@ -9,13 +9,13 @@ use portolan_types::Message;
 use super::credential_file::{CredentialFile, CredentialFiles, FileState};
 use crate::Grants;
 
-/// The credentials of one binding. A call keeps those that it began with, so that it never signs with one key and
-/// sends the token of another.
+/// The credentials of one binding. A call keeps the credentials that it began with, so that it never signs with one key
+/// and sends the token of another.
 pub(super) struct CredentialSource {
     asks: Vec<CredentialAsk>,
     grants: Arc<Grants>,
     file: Option<Arc<CredentialFile>>,
-    /// With the state of the file from which they were made.
+    /// The latest credentials, and the state of the file that they were built from.
     latest: Mutex<(FileState, Arc<Credentials>)>,
 }
 
@@ -35,7 +35,7 @@ impl CredentialSource {
         }
     }
 
-    /// Those for a call that begins now. The error says why their file has never been read.
+    /// The credentials for a call that begins now. Fails if their file has never been read successfully.
     pub(super) async fn current(&self) -> Result<Arc<Credentials>, Message> {
         let Some(file) = &self.file else {
             return Ok(Arc::clone(&self.latest.lock().1));
@@ -50,11 +50,13 @@ impl CredentialSource {
         Ok(Arc::clone(&latest.1))
     }
 
-    /// Tokens that the service has handed out for earlier values are not carried over.
+    /// Builds the credentials from the stored values and the file's values. Tokens that the service issued for earlier
+    /// values are dropped.
     fn with(&self, state: &FileState) -> Credentials {
         let mut given = self.grants.credentials.clone();
         for (age, values) in state.contents.iter().enumerate() {
-            // No manifest can declare a name with a space, so replaced values are masked and cannot be used.
+            // Keep replaced values under a name with a space. They are still masked, but cannot be used, because no
+            // manifest can declare such a name.
             let key = |name: &String| match age {
                 0 => name.clone(),
                 _ => format!("{name} {age}"),

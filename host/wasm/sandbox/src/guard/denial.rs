@@ -35,7 +35,8 @@ impl Guard {
             from = origin(from)
         );
         let is_http = matches!(to.scheme(), "http" | "https");
-        // A credential with a `/` or a `:` in it would be cut in two, and its first half named as the host.
+        // Name the host only if masking leaves the origin unchanged. A credential that contains `/` or `:` would be
+        // split by the URL parser, and its first half shown as the host.
         let is_shown = from.join(shown).is_ok_and(|it| it.origin() == to.origin());
         HttpError::Denied(match is_http && is_shown {
             true => self.not_granted(&how, &origin(to)),
@@ -78,7 +79,7 @@ impl Guard {
         )
     }
 
-    /// A denial: the plugin, its request, and the command that grants it.
+    /// Builds a denial message that names the plugin, its request, and the command that grants it.
     fn denial(&self, what: &Message, command: &str) -> Message {
         let binding = &self.grants.binding;
         let server = match self.setup.server.as_str() {
@@ -122,7 +123,7 @@ impl Guard {
         DnsError::Denied(self.only_private(&server.to_string(), refused))
     }
 
-    /// The error for a granted origin to which the binding's proxy has opened no tunnel.
+    /// The error for a granted origin to which the binding's proxy could not open a tunnel.
     pub(super) fn no_tunnel(&self, origin: &str, error: &TunnelError) -> HttpError {
         match error {
             TunnelError::NotPublic(refused) => {
@@ -150,8 +151,8 @@ impl Guard {
     }
 }
 
-/// An origin as one word of a command. Of the characters that it can have, a shell interprets only the brackets of an
-/// IPv6 address.
+/// Quotes an origin for use in a shell command. The only special characters that an origin can contain are the brackets
+/// of an IPv6 address.
 fn for_shell(origin: &str) -> String {
     match origin.contains('[') {
         true => format!("'{origin}'"),

@@ -28,7 +28,7 @@ use crate::server::DnsServer;
 /// The size of the length field before each message (RFC 1035, section 4.2.2).
 const LENGTH: usize = 2;
 
-/// A message that a plugin wants to send.
+/// A DNS message that a plugin wants to send.
 pub(crate) struct DnsRequest {
     pub(crate) server: String,
     pub(crate) message: Vec<u8>,
@@ -36,14 +36,14 @@ pub(crate) struct DnsRequest {
     pub(crate) expect: Expect,
 }
 
-/// The key for signing a message.
+/// The TSIG key for signing a DNS message.
 pub(crate) struct TsigKey {
     pub(crate) name: String,
     pub(crate) algorithm: Algorithm,
     pub(crate) credential: String,
 }
 
-/// Why there is no response; `portolan:plugin/dns-message.error`.
+/// Why a DNS message got no response. Mirrors `portolan:plugin/dns-message.error`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{0}")]
 pub(crate) enum DnsError {
@@ -76,7 +76,7 @@ impl DnsError {
     }
 }
 
-/// Converts an error of the budget.
+/// Converts errors from the call's budget, which uses `HttpError`.
 impl From<HttpError> for DnsError {
     fn from(error: HttpError) -> Self {
         match error {
@@ -206,8 +206,7 @@ impl Guard {
             let dialling = TcpStream::connect(SocketAddr::new(ip, server.port));
             match timeout(limit, dialling).await {
                 Ok(Ok(stream)) => {
-                    // Without this, a message would wait for the acknowledgement of the previous
-                    // one.
+                    // Disable Nagle's algorithm, or a message would wait for the acknowledgement of the previous one.
                     let _ = stream.set_nodelay(true);
                     return Ok(Box::new(stream));
                 }

@@ -26,7 +26,7 @@ const OWN_HEADERS: [HeaderName; 8] =
 const LONGEST_HEADER: usize = 64 << 10;
 
 impl Guard {
-    /// The first hop of a request.
+    /// Builds the first hop of a request: checks the URL and headers, and inserts the credentials.
     pub(super) fn fill(&self, held: &Credentials, request: &Request) -> Result<Hop, HttpError> {
         let (shown, url) = self.url(held, &request.url)?;
         Ok(Hop {
@@ -44,8 +44,8 @@ impl Guard {
         Ok(Bytes::from_owner(joined.map_err(|error| self.explain(&error))?))
     }
 
-    /// What precedes the first credential decides where the request goes, and only that is quoted in errors.
-    /// Returns that, and the whole URL.
+    /// Checks a URL and inserts its credentials. Returns the part before the first credential, and the whole URL. Only
+    /// that first part may decide the destination or be quoted in errors.
     fn url(&self, held: &Credentials, parts: &[Part]) -> Result<(Url, Url), HttpError> {
         let first = parts.iter().position(is_secret);
         let plain = Part::outline(&parts[..first.unwrap_or(parts.len())]);
@@ -68,7 +68,8 @@ impl Guard {
         let whole = whole.map_err(|error| self.explain(&error))?;
         exact_url(&String::from_utf8_lossy(&whole))
             .ok()
-            // Parsers skip further slashes after the scheme, so what looks like a path may be the host.
+            // Compare the origins: URL parsers skip extra slashes after the scheme, so what looks like a path may be
+            // the host.
             .filter(|whole| whole.origin() == url.origin())
             .map(|whole| (url, whole))
             .ok_or_else(|| {
@@ -99,8 +100,8 @@ impl Guard {
                     "the header `{name}` has more than {LONGEST_HEADER} bytes"
                 )));
             }
-            // Credentials could not be masked in a compressed response, or in a part of one. Servers are free to
-            // ignore both headers, so clients do not depend on them.
+            // Drop `Accept-Encoding` and `Range`, because credentials could not be masked in a compressed or partial
+            // response. Servers may ignore both headers, so clients do not depend on them.
             let is_range = header.name == RANGE
                 && header.value.as_bytes().trim_ascii().to_ascii_lowercase().starts_with(b"bytes");
             if header.name != ACCEPT_ENCODING && !is_range {

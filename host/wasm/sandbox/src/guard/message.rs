@@ -1,4 +1,4 @@
-//! Requests and responses that pass through the guard, and the errors for those that may not.
+//! The HTTP requests, responses and errors that pass through the guard.
 
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method, StatusCode};
@@ -6,7 +6,7 @@ use portolan_credentials::Part;
 use portolan_types::{Message, ToMessage, message};
 use url::{Position, Url};
 
-/// The most headers of a request. Common servers take no more.
+/// The maximum number of headers in a request. Common servers accept no more.
 pub(super) const MOST_HEADERS: usize = 100;
 
 /// A request from a plugin.
@@ -18,7 +18,7 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    /// A request that has credentials only as `{{name}}` in its headers.
+    /// Builds a request whose credentials appear only as `{{name}}` placeholders in its headers.
     pub(crate) fn plain<'a>(
         method: Method,
         url: String,
@@ -34,13 +34,13 @@ impl Request {
         Ok(Self {
             method,
             url: vec![Part::Plain(url.into())],
-            // One too many is enough for the guard to refuse them.
+            // Keep one header over the limit, so that the guard still refuses a request with too many.
             headers: headers.take(MOST_HEADERS + 1).map(header).collect::<Result<_, _>>()?,
             body: vec![Part::Plain(body)],
         })
     }
 
-    /// The names of the credentials in it.
+    /// The names of the credentials that the request uses.
     pub(super) fn credentials(&self) -> impl Iterator<Item = &str> {
         let headers = self.headers.iter().flat_map(|(_, value)| value);
         headers.chain(&self.url).chain(&self.body).flat_map(Part::credentials)
@@ -56,7 +56,7 @@ pub(crate) struct Response {
 }
 
 impl Response {
-    /// The target of the redirect, if this is one.
+    /// The redirect target, if this response is a redirect.
     pub(super) fn redirection(&self) -> Option<String> {
         let redirects = matches!(self.status.as_u16(), 301 | 302 | 303 | 307 | 308);
         let (_, location) = self.headers.iter().find(|(name, _)| name == "location")?;
@@ -64,7 +64,7 @@ impl Response {
     }
 }
 
-/// One hop of a request: the part that goes to one server.
+/// One HTTP request on the wire: the original request, or one that follows a redirect.
 pub(super) struct Hop {
     pub(super) method: Method,
     pub(super) url: Url,
@@ -100,7 +100,7 @@ impl Hop {
     }
 }
 
-/// Why there is no response; `portolan:plugin/http.error`.
+/// Why an HTTP request got no response. Mirrors `portolan:plugin/http.error`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{0}")]
 pub(crate) enum HttpError {
@@ -112,7 +112,7 @@ pub(crate) enum HttpError {
 }
 
 impl HttpError {
-    /// The same error with another text.
+    /// Applies `change` to the error's text.
     pub(super) fn map(mut self, change: impl FnOnce(&str) -> String) -> Self {
         let (Self::Denied(text)
         | Self::Invalid(text)
@@ -120,7 +120,7 @@ impl HttpError {
         | Self::NotSent(text)
         | Self::Interrupted(text)) = &mut self;
         let changed = change(text);
-        // A text that had a secret loses its arguments too.
+        // If the text changed, it contained a secret. Drop the message's arguments too, which still contain it.
         if *text != changed {
             *text = Message::verbatim(changed);
         }

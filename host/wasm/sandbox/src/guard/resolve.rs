@@ -73,7 +73,7 @@ pub(super) fn addresses(
     checked(open, lookup, host)
 }
 
-/// The addresses of a name, if all of them are public, or if private ones are `open` to it.
+/// Resolves a name. Fails if any of its addresses is not public, unless `open` allows private addresses.
 pub(super) fn checked(
     open: bool,
     lookup: &dyn Lookup,

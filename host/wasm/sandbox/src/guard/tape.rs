@@ -11,23 +11,23 @@ use serde::{Deserialize, Serialize};
 
 use super::message::{HttpError, Request, Response};
 
-/// How many of the last signatures are masked.
+/// How many of the most recent signatures are masked in a recording.
 const SIGNATURES: usize = 4;
 
 /// A request without its headers, and its response. Credentials and signatures are masked in both.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Exchange {
-    /// Method, URL and body, with spaces between them. In a replay, `…` stands for any text.
+    /// The method, URL and body, separated by spaces. In a replay, `…` matches any text.
     pub request: String,
     /// The status of the response.
     pub status: u16,
     pub headers: Vec<(String, String)>,
-    /// Its body, as text.
+    /// The body of the response, as text.
     pub body: String,
 }
 
-/// Exchanges in their order.
+/// A recording of HTTP exchanges, in order. It is either being recorded or being replayed.
 #[derive(Default)]
 pub struct Tape(Mutex<TapeState>);
 
@@ -40,30 +40,30 @@ impl fmt::Debug for Tape {
 #[derive(Default)]
 struct TapeState {
     exchanges: Vec<Exchange>,
-    /// The next exchange of a replay; none while recording.
+    /// The index of the next exchange to replay. `None` while recording.
     position: Option<usize>,
     signatures: VecDeque<Vec<u8>>,
-    /// How many more bytes it records, if that is limited.
+    /// How many more bytes the tape can record, if it has a limit.
     room: Option<usize>,
 }
 
 impl Tape {
-    /// A tape that answers requests in place of the service. The default one records.
+    /// A tape that answers requests from `exchanges` instead of the real service. `Tape::default()` records instead.
     pub fn replaying(exchanges: Vec<Exchange>) -> Self {
         Self(Mutex::new(TapeState { exchanges, position: Some(0), ..TapeState::default() }))
     }
 
-    /// A tape that records until it has so many bytes.
+    /// A tape that records up to `bytes` bytes.
     pub fn of_bytes(bytes: usize) -> Self {
         Self(Mutex::new(TapeState { room: Some(bytes), ..TapeState::default() }))
     }
 
-    /// Whether it has left out an exchange for lack of room.
+    /// Whether the tape has dropped an exchange because it reached its size limit.
     pub fn is_full(&self) -> bool {
         self.0.lock().room == Some(0)
     }
 
-    /// What it has recorded.
+    /// The exchanges recorded so far.
     pub fn exchanges(&self) -> Vec<Exchange> {
         self.0.lock().exchanges.clone()
     }
@@ -89,7 +89,7 @@ impl Tape {
             name.as_str(),
             text(value).split_once('='),
         ) {
-            // Any cookie may be a session.
+            // Mask the value of every cookie, because any of them may be a session token.
             ("set-cookie", Some((cookie, _))) => (name.clone(), format!("{cookie}=[masked]")),
             _ => (name.clone(), text(value)),
         };
@@ -101,10 +101,10 @@ impl Tape {
         });
     }
 
-    /// The recorded response; none if this is no replay.
+    /// The recorded response to a request. `None` if the tape is not replaying.
     ///
-    /// A replay is faster than its recording, so nothing expires in it. Therefore it may leave out requests that it has
-    /// made before, such as logins.
+    /// A replay may skip recorded requests that repeat earlier ones, such as logins. It runs faster than the recording
+    /// did, so tokens do not expire.
     pub(super) fn play(&self, request: &Request) -> Option<Result<Response, HttpError>> {
         let mut state = self.0.lock();
         let from = state.position?;
@@ -142,7 +142,7 @@ fn outline(request: &Request) -> String {
     format!("{} {url} {body}", request.method).trim_end().to_owned()
 }
 
-/// Whether a text is like a pattern in which `…` stands for anything.
+/// Whether a text matches a pattern in which `…` matches any text.
 fn fits(pattern: &str, text: &str) -> bool {
     let mut pieces = pattern.split('…');
     let (Some(first), Some(last)) = (pieces.next(), pieces.next_back()) else {

@@ -1,4 +1,4 @@
-//! The destination of a request.
+//! Parses and validates the URL of a plugin's request.
 
 use portolan_types::{Message, message};
 use url::Url;
@@ -6,7 +6,7 @@ use url::Url;
 use super::HttpError;
 use crate::host_name;
 
-/// Scheme, host and port, in the form of a grant.
+/// The URL's scheme, host and port, written like a host grant.
 pub(super) fn origin(url: &Url) -> String {
     url.origin().ascii_serialization()
 }
@@ -55,7 +55,7 @@ pub(super) fn exact_url(text: &str) -> Result<Url, HttpError> {
     Ok(url)
 }
 
-/// The URL that the guard would send a request to, if this grant lets it.
+/// For fuzzing: the URL that the guard would send a request to, if the grant allows it.
 #[cfg(feature = "fuzzing")]
 pub fn admitted_url(text: &str, grant: &crate::HostGrant) -> Option<Url> {
     exact_url(text).ok().filter(|url| grant.covers(url))

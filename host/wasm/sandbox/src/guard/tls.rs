@@ -13,14 +13,15 @@ use secrecy::{ExposeSecret as _, SecretString};
 use super::ClientSetup;
 use crate::{AccessError, Grants};
 
-/// The most bytes of a field with PEM.
+/// The maximum size of a PEM field, in bytes.
 const LONGEST_PEM: usize = 64 << 10;
 
 impl ClientSetup {
-    /// TLS towards the hosts of a binding.
+    /// The TLS client configuration for connections to a binding's hosts.
     pub(crate) fn tls_of(&self, grants: &Grants) -> Result<ClientConfig, AccessError> {
         let mut tls = self.tls.clone();
-        // A resumed session has the trust and the identity of the binding that began it.
+        // Give each binding its own session cache: a resumed session keeps the trust and identity of the binding that
+        // began it.
         tls.resumption = Resumption::default();
         if let Some(ca) = &grants.access.ca {
             let mut roots = RootCertStore::empty();
@@ -75,7 +76,7 @@ fn certificates(at: &str, pem: &str) -> Result<Vec<CertificateDer<'static>>, Acc
         .map_err(|error| AccessError::new(at, Message::verbatim(error)))
 }
 
-/// The errors of the parsers are left out: they may quote the key.
+/// Loads a client certificate and its key. Parser errors are omitted, because they may quote the key.
 fn identity(chain: &str, key: &SecretString) -> Result<Arc<CertifiedKey>, AccessError> {
     certificates("client_certificate", chain)?;
     let wrong = |reason| AccessError::new("client_key", Message::verbatim(reason));

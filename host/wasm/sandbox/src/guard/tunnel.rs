@@ -1,8 +1,8 @@
 //! Connections through a binding's proxy.
 //!
-//! Everything goes through a tunnel, plain HTTP too. So a failure of the proxy comes before any request is sent, and
-//! every response is the service's own. The proxy is given the very address that was checked, unless the operator has
-//! it resolve names.
+//! All traffic goes through a tunnel, even plain HTTP. A proxy failure therefore happens before any request is sent,
+//! and every response comes from the service itself. The proxy is given exactly the address that was checked, unless
+//! the operator lets it resolve names.
 
 mod connect;
 mod socks;
@@ -40,20 +40,20 @@ pub(super) struct Tunnels {
     setup: Arc<ClientSetup>,
 }
 
-/// Why there is no tunnel.
+/// Why a tunnel through the proxy could not be opened.
 #[derive(Debug, thiserror::Error, ToMessage)]
 pub(super) enum TunnelError {
-    /// The name of the target leads to a private address.
+    /// The target's host name resolves to a private address.
     #[error("{0}")]
     NotPublic(NotPublic),
-    /// That of the proxy does.
+    /// The proxy's host name resolves to a private address.
     #[error("{0}")]
     ProxyNotPublic(NotPublic),
     #[error("{0}")]
     Failed(Message),
 }
 
-/// What a proxy does instead of opening a tunnel. None has words of the proxy's own, which could repeat the login.
+/// Why the proxy did not open a tunnel. No variant contains text from the proxy, which could echo the login.
 #[derive(Debug, thiserror::Error, ToMessage)]
 enum Refusal {
     #[error("cannot be reached: {0}")]
@@ -77,7 +77,7 @@ enum Refusal {
 }
 
 impl Tunnels {
-    /// None for a binding without a proxy.
+    /// The tunnel opener for a binding. `None` if the binding has no proxy.
     pub(super) fn of(
         grants: &Arc<Grants>,
         setup: &Arc<ClientSetup>,
@@ -91,7 +91,7 @@ impl Tunnels {
         }))
     }
 
-    /// A connection to a host that a grant covers.
+    /// Opens a tunnel to a host. The caller has checked that a grant covers the host.
     pub(super) async fn open(&self, host: &Host, port: u16) -> Result<Stream, TunnelError> {
         let targets = self.targets(host).await?;
         let proxies = self.proxies().await?;
@@ -101,7 +101,8 @@ impl Tunnels {
         opened.map_err(|refusal| self.failed(&refusal))
     }
 
-    /// What the proxy is asked for, one after the other.
+    /// The targets to request from the proxy, in order: the host's checked addresses, or its name if the proxy resolves
+    /// names.
     async fn targets(&self, host: &Host) -> Result<Vec<Host>, TunnelError> {
         let name = match host {
             Host::Domain(name) if !self.proxy.gets_names() => name.clone(),
@@ -115,7 +116,7 @@ impl Tunnels {
                 "{error}; if only the proxy can resolve names, set `proxy.resolves`"
             )),
         })?;
-        // The resolver's order follows the routes of this machine. Every proxy has IPv4.
+        // Try IPv4 first, which every proxy has. The resolver's order reflects this machine's routes, not the proxy's.
         ips.sort_by_key(IpAddr::is_ipv6);
         let host = |ip| match ip {
             IpAddr::V4(ip) => Host::Ipv4(ip),
@@ -124,7 +125,8 @@ impl Tunnels {
         Ok(ips.into_iter().map(host).collect())
     }
 
-    /// The addresses of the proxy, by the rule for granted hosts.
+    /// Resolves the proxy's addresses. As with granted hosts, a name may resolve to private addresses only if that is
+    /// allowed.
     async fn proxies(&self) -> Result<Vec<IpAddr>, TunnelError> {
         let name = match &self.proxy.url.host {
             Host::Ipv4(ip) => return Ok(vec![(*ip).into()]),
@@ -161,7 +163,7 @@ impl Tunnels {
         if url.protocol != Protocol::Https {
             return Ok(Box::new(stream));
         }
-        // The member's trust: the binding's authorities and its certificate are for its hosts.
+        // Use the member's TLS settings for the proxy: the binding's CAs and client certificate are only for its hosts.
         let mut tls = self.setup.tls.clone();
         tls.alpn_protocols.clear();
         let secured = secure(Box::new(stream), &url.host, tls.into()).await;
@@ -170,7 +172,7 @@ impl Tunnels {
 
     fn failed(&self, refusal: &Refusal) -> TunnelError {
         let text = message!("plugin-proxy", "the proxy {url} {refusal}", url = self.proxy.url);
-        // `wasi:http` has no place for this text, so a plugin may not be able to pass it on.
+        // Log the failure: `wasi:http` errors cannot carry this text, so a plugin may be unable to pass it on.
         tracing::warn!(binding = self.grants.binding, error = text.as_str(), "proxy failed");
         TunnelError::Failed(text)
     }
@@ -203,7 +205,7 @@ async fn first_of<'a, A, F: Future<Output = Result<Stream, Refusal>>>(
     Err(last)
 }
 
-/// Begins TLS with a host.
+/// Performs the TLS handshake with a host over an open stream.
 pub(super) async fn secure(
     stream: Stream,
     host: &Host,

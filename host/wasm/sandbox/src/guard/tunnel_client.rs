@@ -1,4 +1,5 @@
-//! HTTP through tunnels. reqwest would hand the proxy a name, which may lead elsewhere than it did when it was checked.
+//! An HTTP client that uses proxy tunnels. reqwest's proxy support would send the proxy a host name, which may resolve
+//! to another address than the one that was checked.
 
 use std::error::Error;
 use std::io;
@@ -46,7 +47,7 @@ impl TunnelClient {
         Self(client.pool_timer(TokioTimer::new()).build(connector))
     }
 
-    /// Sends what the client without a proxy would send.
+    /// Sends a request through a tunnel, with the same default headers as the direct client.
     pub(super) async fn send(
         &self,
         hop: &Hop,

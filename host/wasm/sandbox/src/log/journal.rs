@@ -1,4 +1,4 @@
-//! The last lines of each plugin, for `portolan plugin log`.
+//! Keeps the latest log lines of each plugin, for `portolan plugin log`.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::CallSite;
 
-/// The lines that are kept of each plugin, and the most bytes of one.
+/// How many log lines are kept for each plugin, and the maximum length of a line in bytes.
 const LINES: usize = 250;
 const LONGEST: usize = 2_500;
 
-/// A line that a plugin has logged or printed, or the reason why a call of it was ended.
+/// A line that a plugin logged or printed, or the reason why the sandbox ended one of its calls.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LogLine {
-    /// Microseconds since 1970. Each line of a plugin on a member has a larger number than the one before it.
+    /// When the line was logged, in microseconds since 1970. Strictly increasing for each plugin on a member.
     pub at_us: u64,
     /// `error`, `warn`, `info`, `debug` or `trace`.
     pub level: String,
@@ -27,7 +27,7 @@ pub struct LogLine {
     pub text: String,
 }
 
-/// By the names of plugins, so that a new version continues the log.
+/// The latest log lines of each plugin. They are keyed by plugin name, so that a new version continues the same log.
 #[derive(Default)]
 pub(crate) struct Journal(Mutex<HashMap<String, VecDeque<LogLine>>>);
 

@@ -1,20 +1,19 @@
-//! What a plugin wrote last, which says why it crashed.
+//! Keeps a plugin's last output, to explain a crash.
 
 use std::collections::VecDeque;
 
 use super::shortened;
 
-/// The most characters of one line. The reason is at the beginning of a long one.
+/// The maximum number of characters kept of one line. The beginning is kept, because that is where a crash's reason is.
 const LONGEST: usize = 500;
 
-/// The most bytes of all lines together, unless the last one alone has more.
+/// The maximum total size of the kept lines, in bytes. The last line is always kept.
 const MOST: usize = 2_000;
 
 /// The last lines on stdout or stderr.
 ///
-/// One line is not enough, because each language has the reason elsewhere: Rust after the line with
-/// the place, JavaScript before the stack trace, and Python between its own trace and the panic of
-/// its runtime.
+/// One line is not enough, because each language prints the reason for a crash in a different place: Rust after the
+/// source location, JavaScript before the stack trace, and Python between its traceback and its runtime's panic.
 #[derive(Default)]
 pub(super) struct OutputTail {
     lines: VecDeque<String>,
@@ -37,7 +36,7 @@ impl OutputTail {
         }
     }
 
-    /// All lines in one.
+    /// The kept lines joined into one line. `None` if there was no output.
     pub(super) fn text(&self) -> Option<String> {
         let mut text = String::new();
         for line in &self.lines {

@@ -1,4 +1,4 @@
-//! Where a plugin comes from, in its author's words.
+//! The homepage, source and licence that a plugin's author states.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -7,16 +7,16 @@ use url::Url;
 const MAX_URL_BYTES: usize = 512;
 const MAX_LICENSE_BYTES: usize = 128;
 
-/// What a manifest says about the origin of its plugin. Nothing proves it.
+/// What a manifest says about the origin of its plugin. None of it is verified.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Provenance {
     /// The URL of the plugin's documentation, according to its manifest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub homepage: Option<String>,
-    /// The URL of its source code, according to its manifest.
+    /// The URL of the plugin's source code, according to its manifest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// Its licence as an SPDX expression, according to its manifest.
+    /// The plugin's licence as an SPDX expression, according to its manifest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub license: Option<String>,
 }
@@ -54,8 +54,8 @@ impl Provenance {
     }
 }
 
-/// A reader must see the host that a browser would go to. Letters of other scripts, a login (`good.example@evil.example`)
-/// and a backslash could hide it.
+/// Whether a text is an HTTP(S) URL whose host is plain to see. Non-ASCII letters, a login
+/// (`good.example@evil.example`) and backslashes are refused, because they could disguise the host.
 fn is_web_url(text: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_graphic() && !"\\\"<>`".contains(c);
     let has_no_login = |url: Url| url.username().is_empty() && url.password().is_none();
@@ -65,7 +65,7 @@ fn is_web_url(text: &str) -> bool {
         && Url::parse(text).is_ok_and(has_no_login)
 }
 
-/// Only the characters are checked: the list of SPDX grows, and has room for names of one's own.
+/// Checks only the characters of an SPDX expression, because the SPDX list grows and allows custom names.
 fn is_license(text: &str) -> bool {
     let fits = |c: char| c.is_ascii_alphanumeric() || " .+-:()".contains(c);
     text.len() <= MAX_LICENSE_BYTES && !text.trim().is_empty() && text.chars().all(fits)

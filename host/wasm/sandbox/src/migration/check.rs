@@ -5,7 +5,8 @@ use super::{Budget, Description, Move, Plan, SlotRange, Snapshot};
 /// The number of slots in a cluster.
 const SLOTS: usize = 16_384;
 
-/// As many rejected moves as a person can read. The WIT file has the same limit.
+/// The maximum number of rejected moves in a plan, which is about as many as a person can read. The WIT file states the
+/// same limit.
 const MOST_REJECTED: usize = 100;
 const MOST_REASONS: usize = 100;
 const LONGEST_TEXT: usize = 2_000;
@@ -75,7 +76,7 @@ pub(super) fn plan(plan: &Plan, snapshot: &Snapshot, budget: &Budget) -> Result<
     Ok(())
 }
 
-/// The shard that may give each slot away; none if no shard may.
+/// For each slot, the shard that may give it away. `None` for a slot that must not move.
 struct Owners(Vec<Option<u64>>);
 
 impl Owners {
@@ -102,7 +103,7 @@ impl Owners {
         }
     }
 
-    /// Takes the range from its owner permanently: no slot moves twice.
+    /// Checks that the source shard owns the move's range, and marks the range as taken so that no slot moves twice.
     fn take(&mut self, proposed: &Move, snapshot: &Snapshot) -> Result<(), String> {
         valid(proposed.range)?;
         let (from, to) = (proposed.from_shard, proposed.to_shard);
@@ -251,7 +252,7 @@ mod tests {
     const BUDGET: Budget = Budget { max_moves: 2, max_slots: 10, max_bytes: Some(20) };
 
     #[test]
-    fn a_plan_that_can_be_true_passes() {
+    fn valid_plan_passes() {
         assert_eq!(plan(&good(), &snapshot(), &BUDGET), Ok(()));
         let nothing =
             Plan { moves: Vec::new(), nothing_to_do: vec!["all is well".into()], ..good() };
@@ -259,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_that_cannot_be_true_says_why() {
+    fn invalid_plan_is_refused_with_a_reason() {
         type Change = fn(&mut Plan);
         let cases: [(Change, &str); 21] = [
             (|p| p.moves.push(moved(40, 40)), "3 moves, and at most 2"),

@@ -1,4 +1,4 @@
-//! The names of enum cases in texts, as in the WIT file.
+//! Displays the migration enums with the case names of the WIT file.
 
 use std::fmt;
 
@@ -25,7 +25,7 @@ names! {
 }
 
 impl fmt::Display for SlotRange {
-    /// `5-9`, or `5` for a single slot.
+    /// Formats the range as `5-9`, or as `5` for a single slot.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.first == self.last {
             write!(f, "{}", self.first)

@@ -3,7 +3,7 @@
 
 use wasmtime::component::{ComponentType, Lift, Lower};
 
-/// In 0.1.0, which has no `plain-txt`.
+/// The service description in interface version 0.1.0, which has no `plain-txt`.
 #[derive(ComponentType, Lift)]
 #[component(record)]
 pub(super) struct ServiceV1 {
@@ -36,7 +36,7 @@ impl From<ServiceV1> for super::Service {
     }
 }
 
-/// In 0.2.0.
+/// The service description in interface version 0.2.0.
 #[derive(ComponentType, Lift)]
 #[component(record)]
 pub(super) struct ServiceV2 {
@@ -71,7 +71,7 @@ impl From<ServiceV2> for super::Service {
     }
 }
 
-/// In 0.1.0, which has no `total`.
+/// A page of records in interface version 0.1.0, which has no `total`.
 #[derive(ComponentType, Lift)]
 #[component(record)]
 pub(super) struct PageV1 {
@@ -89,7 +89,7 @@ impl From<PageV1> for super::Page {
     }
 }
 
-/// In 0.2.0.
+/// A page of records in interface version 0.2.0.
 #[derive(ComponentType, Lift)]
 #[component(record)]
 pub(super) struct PageV2 {
@@ -108,7 +108,7 @@ impl From<PageV2> for super::Page {
     }
 }
 
-/// In 0.1.0 and 0.2.0.
+/// A record in interface versions 0.1.0 and 0.2.0.
 #[derive(ComponentType, Lift, Lower)]
 #[component(record)]
 pub(super) struct DnsRecord {
@@ -137,7 +137,8 @@ impl From<DnsRecord> for super::DnsRecord {
     }
 }
 
-/// Nothing is lost: a service that describes neither pauses nor weights gets no record with them.
+/// Dropping `weight` and `paused` loses nothing, because a service that declares no support for them gets no record
+/// that uses them.
 impl From<super::DnsRecord> for DnsRecord {
     fn from(new: super::DnsRecord) -> Self {
         Self {
@@ -151,7 +152,7 @@ impl From<super::DnsRecord> for DnsRecord {
     }
 }
 
-/// In 0.3.0.
+/// A page of records in interface version 0.3.0.
 #[derive(ComponentType, Lift)]
 #[component(record)]
 pub(super) struct PageV3 {

@@ -21,30 +21,32 @@ const EXTENSION: &str = "wasm";
 pub(super) struct File {
     /// The file's fingerprint when it was last read.
     pub(super) seen: Fingerprint,
-    /// The plugin that it last provided.
+    /// The last plugin version that was loaded from this file.
     pub(super) loaded: Option<Loaded>,
-    /// Its current content, until that is loaded.
+    /// The file's current content, while it is being compiled and loaded.
     pub(super) compiling: Option<Compiling>,
-    /// What is wrong with its current content.
+    /// Why the file's current content cannot be loaded.
     pub(super) error: Option<LoadError>,
 }
 
 /// A plugin that a file provides.
 pub(super) struct Loaded {
     pub(super) plugin: Plugin,
-    /// If two files have the same plugin name, the lower claim provides it.
+    /// The order in which files claimed their plugin names. Of two files with the same plugin name, the lower number
+    /// wins.
     pub(super) claim: u64,
 }
 
 /// A plugin that a file will provide once it is compiled.
 pub(super) struct Compiling {
     pub(super) inspected: Arc<Inspected>,
-    /// As in [`Loaded`].
+    /// The order in which files claimed their plugin names, as in [`Loaded`].
     pub(super) claim: u64,
     pub(super) since: Instant,
-    /// Compiles it, and ends with this value. None while the cache is searched.
+    /// The task that compiles the component. Dropping it cancels the task. `None` while the cache is searched.
     pub(super) task: Option<AbortOnDropHandle<()>>,
-    /// The component while nobody waits for it, so that it can be begun again when somebody does.
+    /// The component's bytes during a low-priority compilation, kept so that it can be restarted at normal priority
+    /// when the plugin is needed.
     pub(super) spare: Option<Arc<crate::load::CheckedComponent>>,
 }
 
@@ -55,7 +57,7 @@ impl File {
         (plugin.manifest().name == name).then_some(plugin)
     }
 
-    /// Whether its current content is the component with this digest.
+    /// Whether the file's current content is the component with this digest.
     pub(super) fn contains(&self, digest: &str) -> bool {
         match (&self.compiling, &self.error) {
             (Some(compiling), _) => compiling.inspected.digest == digest,
@@ -76,7 +78,7 @@ impl File {
         self.error = Some(error);
     }
 
-    /// The claim to a plugin name, if this file has one.
+    /// The order number of this file's claim to a plugin name, if the file has such a plugin.
     pub(super) fn claim(&self, name: &str) -> Option<u64> {
         let mut claims = self.claims();
         claims.find_map(|(claimed, claim)| (claimed == name).then_some(claim))
@@ -91,14 +93,14 @@ impl File {
     }
 }
 
-/// Changes whenever the file or its signature does.
+/// Identifies the state of a plugin file. It changes whenever the file or its signature file changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Fingerprint {
     component: Stamp,
     signature: Option<Stamp>,
 }
 
-/// Inode, size, and the times of a file's content and its metadata.
+/// A file's inode, size, mtime and ctime.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Stamp {
     inode: u64,
@@ -160,7 +162,7 @@ pub(super) fn read(path: &Path, limit: usize) -> Result<Package, LoadError> {
     Package::read(path).map_err(failed)
 }
 
-/// The claim for the next new file.
+/// The order number for the next file that claims a plugin name.
 pub(super) fn next_claim(files: &BTreeMap<String, File>) -> u64 {
     let claims = files.values().flat_map(|file| file.claims());
     claims.map(|(_, claim)| claim + 1).max().unwrap_or(0)
@@ -178,7 +180,8 @@ pub(super) fn holders(files: &BTreeMap<String, File>) -> BTreeMap<&str, &str> {
     holders.into_iter().map(|(name, (_, file))| (name, file)).collect()
 }
 
-/// Whether a file provides a plugin, or is named after it and broken: nothing else may stand in for it then.
+/// Whether a file provides the plugin, or is named after it but broken. In both cases the included version must not be
+/// used instead.
 pub(super) fn provide(files: &BTreeMap<String, File>, plugin: &str) -> bool {
     let named = files.get(&format!("{plugin}.{EXTENSION}"));
     named.is_some_and(|file| file.error.is_some())
@@ -191,7 +194,7 @@ pub(super) fn version<'a>(files: &'a BTreeMap<String, File>, digest: &str) -> Op
     file.loaded.as_ref().map(|loaded| &loaded.plugin)
 }
 
-/// The plugins that run, if only the files decide.
+/// The plugins that run when no `Trust` overrides the files.
 pub(super) fn running(files: &BTreeMap<String, File>) -> impl Iterator<Item = &Plugin> {
     let holders = holders(files).into_iter();
     holders.filter_map(move |(name, file)| files.get(file)?.plugin(name))

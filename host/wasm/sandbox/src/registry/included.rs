@@ -1,6 +1,7 @@
 //! The plugins that are part of the program. Each is compiled when it is first used, so the others cost no memory.
 //!
-//! They stand in for files that the directory does not have. A [`Trust`](super::Trust) treats them like any file.
+//! An included plugin is used when the plugin directory has no file for it. A [`Trust`](super::Trust) treats it like
+//! any file.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,24 +17,25 @@ use super::{PluginState, PluginStatus, Plugins, Shared};
 use crate::inspect::{Outline, outline};
 use crate::{LoadError, Package, Plugin};
 
-/// How long a first user waits for the compiler before it is told to try again.
+/// How long the first caller of an included plugin waits for it to compile before being told to try again.
 const PREPARED_WITHIN: Duration = Duration::from_secs(20);
 
-/// A failure to compile is the machine's, such as a lack of memory. A use after this time tries again.
+/// How long after a failed compilation an included plugin is tried again. Such a failure is caused by the machine, for
+/// example by a lack of memory.
 const RETRY_AFTER: Duration = Duration::from_secs(30);
 
 /// A component that is part of the program.
 #[derive(Debug)]
 pub struct IncludedComponent {
-    /// The name in its manifest.
+    /// The plugin's name, as in its manifest.
     pub name: &'static str,
-    /// Its SHA-256, in hexadecimal.
+    /// The component's SHA-256, in hexadecimal.
     pub digest: &'static str,
-    /// Its size in bytes.
+    /// The component's size in bytes.
     pub size: usize,
-    /// The component, or one with nothing but its manifest, imports and exports.
+    /// Bytes from which the manifest, imports and exports can be read: the component, or a copy without its code.
     pub outline: &'static [u8],
-    /// Returns the component.
+    /// Returns the bytes of the whole component.
     pub read: fn() -> io::Result<Vec<u8>>,
 }
 
@@ -62,8 +64,8 @@ impl IncludedComponent {
 }
 
 impl Plugins {
-    /// Offers these components beside the files; only the first call counts. They have no signatures, so none is
-    /// offered where one is required.
+    /// Makes these included components available in addition to the files. Later calls are ignored. They are unsigned,
+    /// so none is offered if signatures are required.
     ///
     /// # Errors
     /// If one of them is no plugin.
@@ -89,7 +91,7 @@ impl Plugins {
         Some(included.component.digest)
     }
 
-    /// As [`Plugins::included_digest`], unless a file of the plugin directory takes the place of that version.
+    /// Like [`Plugins::included_digest`], but `None` if a file in the plugin directory overrides the included version.
     pub fn offered_digest(&self, name: &str) -> Option<&'static str> {
         Some(self.shared.standing_in(&self.shared.files.lock(), name)?.component.digest)
     }
@@ -135,7 +137,7 @@ impl Shared {
         self.all_included().find(|it| it.component.digest == digest)
     }
 
-    /// The included component with this digest, unless a file has it, too, and is loaded in its place.
+    /// The included component with this digest, unless a plugin file has the same component and is loaded instead.
     pub(super) fn only_source(
         &self,
         files: &BTreeMap<String, File>,
@@ -145,7 +147,7 @@ impl Shared {
         self.included_with(digest).filter(|_| !is_in_file)
     }
 
-    /// The included plugin of this name, unless a file takes its place.
+    /// The included plugin of this name, unless a plugin file overrides it.
     pub(super) fn standing_in(
         &self,
         files: &BTreeMap<String, File>,
@@ -154,14 +156,15 @@ impl Shared {
         self.included_as(name).filter(|_| !files::provide(files, name))
     }
 
-    /// The included plugins that are loaded, and whose place no file takes.
+    /// The included plugins that are loaded and not overridden by a file.
     pub(super) fn loaded_included(&self, files: &BTreeMap<String, File>) -> Vec<Plugin> {
         let free = |it: &&Included| !files::provide(files, it.component.name);
         let included = self.all_included().filter(free);
         included.filter_map(Included::loaded).collect()
     }
 
-    /// The included versions that run, could run, or are held. Some may have an entry as a file, too.
+    /// The status of the included versions that run, could run, or are held. A plugin file may list the same version
+    /// again.
     pub(super) fn list_included(&self, files: &BTreeMap<String, File>) -> Vec<PluginStatus> {
         let listed = self.all_included().filter_map(|included| {
             let IncludedComponent { name, digest, .. } = *included.component;
@@ -189,7 +192,8 @@ impl Included {
         }
     }
 
-    /// The plugin, if it is loaded. Otherwise it is compiled in the background, and announced then.
+    /// Returns the plugin if it is loaded. Otherwise starts compiling it in the background, and notifies subscribers
+    /// when that is done.
     pub(super) fn require(&self, shared: &Arc<Shared>) -> Option<Plugin> {
         let begins = self.code.send_if_modified(|code| {
             let is_due = match code {
@@ -234,7 +238,7 @@ impl Included {
         });
     }
 
-    /// Returns when it is not being compiled, or after [`PREPARED_WITHIN`].
+    /// Waits until the plugin is not being compiled, for at most [`PREPARED_WITHIN`].
     async fn compiled(&self) {
         let mut code = self.code.subscribe();
         let done = code.wait_for(|code| !matches!(code, Code::Compiling { .. }));

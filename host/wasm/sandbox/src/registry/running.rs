@@ -1,4 +1,4 @@
-//! Finds the plugin that a user names.
+//! Looks up a running plugin by name, and explains why there is none.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use portolan_types::{Message, message};
 use super::Plugins;
 use crate::{Plugin, PluginKind};
 
-/// How long a user waits for a plugin that is being compiled or fetched.
+/// How long a caller waits for a plugin that is being compiled or fetched.
 const PATIENCE: Duration = Duration::from_secs(15);
 
 impl Plugins {
@@ -23,7 +23,7 @@ impl Plugins {
                     return Ok(plugin);
                 }
                 let known = self.list();
-                // Its compilation may have ended between the two.
+                // Look again: the plugin may have finished compiling between `get` and `list`.
                 if let Some(plugin) = self.get(name) {
                     return Ok(plugin);
                 }
@@ -50,7 +50,7 @@ impl Plugins {
         })
     }
 
-    /// That there is no such plugin, with the others that would do.
+    /// The error message for an unknown plugin. It lists `others` as alternatives.
     pub fn missing(name: &str, others: &[&str]) -> Message {
         let name = name.escape_debug();
         match others {

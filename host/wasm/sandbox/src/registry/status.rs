@@ -17,16 +17,16 @@ use crate::{
     Provenance,
 };
 
-/// One file of the plugin directory and its state, or a version that runs without a file there.
+/// The state of one file in the plugin directory, or of a plugin version that runs without such a file.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct PluginStatus {
     /// The plugin's name; the file's name if no manifest could be read.
     pub name: String,
     /// The version that runs; if none does, the one that is being compiled.
     pub version: Option<String>,
-    /// The description in its manifest.
+    /// The description in the plugin's manifest.
     pub description: Option<String>,
-    /// The links and the licence in its manifest.
+    /// The links and the licence in the plugin's manifest.
     #[serde(flatten)]
     pub provenance: Provenance,
     /// The file's name within the directory; empty if no file there has this version.
@@ -42,30 +42,31 @@ pub struct PluginStatus {
     pub size: Option<usize>,
     /// The plugin's kind.
     pub kind: Option<PluginKind>,
-    /// The world that it implements.
+    /// The WIT world that the plugin implements.
     pub world: Option<String>,
     /// Whether the plugin runs.
     pub state: PluginState,
-    /// For how long the current content of the file has been waiting for the compiler or has been
-    /// compiled, in milliseconds. The version before it may run meanwhile.
+    /// How long the file's current content has been queued or compiling, in milliseconds. The previous version may run
+    /// meanwhile.
     pub compiling_ms: Option<u64>,
     /// Why the current content of the file does not run.
     pub error: Option<Message>,
-    /// What the manifest requests.
+    /// The hosts, credentials and settings schema that the manifest requests.
     pub asks: Option<Asks>,
-    /// The interfaces that it imports.
+    /// The interfaces that the plugin imports.
     pub imports: Vec<String>,
-    /// The limits of each of its calls.
+    /// The limits for each call of the plugin.
     pub limits: Option<Limits>,
     /// When the plugin was loaded, in seconds since 1970-01-01T00:00:00Z.
     pub loaded_at: Option<u64>,
-    /// The number of calls since then.
+    /// The number of calls since the plugin was loaded.
     pub calls: u64,
-    /// The number of these calls that the sandbox had to end.
+    /// The number of calls that the sandbox had to end since the plugin was loaded.
     pub failures: u64,
-    /// The last failure of each function that has failed since then.
+    /// The last failure of each function that has failed since the plugin was loaded.
     pub last_failures: Vec<LastFailure>,
-    /// The bindings and functions for which the plugin is not called at the moment.
+    /// The open circuit breakers: the bindings and functions for which the plugin is not being called after repeated
+    /// failures.
     pub breaker: Vec<BreakerStatus>,
 }
 
@@ -73,29 +74,29 @@ pub struct PluginStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum PluginState {
-    /// It runs, or is included and will when it is first used.
+    /// The plugin runs, or is included in the program and will run when it is first used.
     Ready,
-    /// It is being compiled, and no version of this file runs yet.
+    /// The plugin is being compiled, and no version of this file runs yet.
     Compiling,
     /// The file is broken; the previous version runs.
     Outdated,
     /// No version of this file runs.
     Failed,
-    /// The file has another version than the trusted one, which runs instead.
+    /// The file's version is not the trusted one. The trusted version runs instead.
     Held,
-    /// The trusted version is not here yet.
+    /// This member does not have the trusted version yet.
     Awaited,
 }
 
-/// What a manifest requests.
+/// The hosts, credentials and settings schema that a plugin's manifest requests.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Asks {
-    /// The hosts.
+    /// The hosts that the plugin asks to connect to.
     #[serde(deserialize_with = "HostGrant::stored")]
     pub hosts: Vec<HostGrant>,
-    /// The credentials.
+    /// The credentials that the plugin uses.
     pub credentials: Vec<CredentialAsk>,
-    /// The JSON Schema of its settings.
+    /// The JSON Schema of the plugin's settings.
     pub settings: serde_json::Value,
 }
 
@@ -109,7 +110,7 @@ impl From<&Manifest> for Asks {
     }
 }
 
-/// A function of a plugin that is not called for a binding at the moment.
+/// An open circuit breaker: a plugin function that is temporarily not called for a binding, after repeated failures.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct BreakerStatus {
     /// The binding's name.
@@ -143,14 +144,15 @@ impl PluginStatus {
         }
     }
 
-    /// The state of a chosen version that no file has.
+    /// The status of a loaded plugin version that is in no file of the plugin directory.
     pub(super) fn without_file(plugin: &Plugin) -> Self {
         let file =
             File { loaded: Some(Loaded { plugin: plugin.clone(), claim: 0 }), ..File::default() };
         Self::of("", &file, &BTreeMap::new(), |_| None)
     }
 
-    /// `trusted` has the digest of the only version that may run under a name, if there is one.
+    /// The status of a plugin file. `trusted` returns the digest of the only version that may run under a plugin name,
+    /// if there is one.
     pub(super) fn of(
         file_name: &str,
         file: &File,

@@ -1,4 +1,4 @@
-//! The port to whoever decides which versions of plugins run.
+//! The trait through which the daemon decides which versions of plugins run.
 
 use std::pin::Pin;
 
@@ -9,11 +9,11 @@ use crate::Plugin;
 /// The answer of a [`Trust`]. An error is a sentence for the operator.
 pub type Verdict<'a> = Pin<Box<dyn Future<Output = Result<(), Message>> + Send + 'a>>;
 
-/// Decides which versions of plugins run. Without it, the files of the directory do.
+/// Decides which versions of plugins run. Without a `Trust`, the files in the plugin directory decide.
 pub trait Trust: Send + Sync {
-    /// The digest of the only version that may run under this name; none leaves it to the files.
+    /// The digest of the only version that may run under this plugin name. `None` lets the plugin files decide.
     fn digest(&self, name: &str) -> Option<String>;
 
-    /// Whether a new version may take the place of the one that its file had before.
+    /// Decides whether a new version may replace the version that its file contained before.
     fn admit(&self, version: Plugin) -> Verdict<'_>;
 }

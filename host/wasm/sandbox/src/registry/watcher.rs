@@ -1,4 +1,4 @@
-//! When to read a plugin directory again.
+//! Decides when to rescan the plugin directory.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,14 +13,14 @@ use super::files::is_plugin;
 /// Files are read once none has changed for this long, because copying takes a while.
 const SETTLE: Duration = Duration::from_millis(250);
 
-/// They are read this long after the first change at the latest, so that a file that changes all the
-/// time does not hold up the others.
+/// The longest delay from the first change to a rescan, so that a constantly changing file does not delay the others.
 const LATEST: Duration = Duration::from_secs(2);
 
-/// They are also read this often without a notification, because not every file system sends them.
+/// The directory is rescanned this often even without a notification, because not every file system sends
+/// notifications.
 const RESCAN: Duration = Duration::from_secs(15);
 
-/// Hears when the plugins of a directory change.
+/// Watches a plugin directory for changes.
 pub(super) struct Watcher {
     stirred: Arc<Notify>,
     _watcher: Option<RecommendedWatcher>,
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_may_concern_plugins_is_heard() {
+    fn only_events_that_may_affect_plugins_trigger_a_rescan() {
         let written = EventKind::Modify(ModifyKind::Data(DataChange::Any));
         let renamed = EventKind::Modify(ModifyKind::Name(RenameMode::To));
         let at = |kind, path: &str| Event::new(kind).add_path(path.into());
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_busy_directory_is_read_all_the_same() {
+    async fn constantly_changing_directory_is_still_rescanned() {
         let watcher = Watcher { stirred: Arc::default(), _watcher: None };
         let stirred = watcher.stirred.clone();
         let busy = tokio::spawn(async move {
@@ -111,7 +111,7 @@ mod tests {
         let waited = began.elapsed();
         assert!((LATEST..LATEST + SETTLE).contains(&waited), "{waited:?}");
 
-        // Once it is quiet, it is read soon.
+        // Once the changes stop, the next rescan comes after the short settling time.
         busy.abort();
         watcher.stirred.notify_one();
         let began = Instant::now();

@@ -1,7 +1,7 @@
-//! Puts the defaults of a schema where settings have no value.
+//! Fills in a schema's defaults where the settings have no value.
 //!
-//! Only the parts of a schema count that always hold. Under `anyOf`, `oneOf` or `if`, a default could itself decide
-//! which branch applies.
+//! Defaults are taken only from the parts of a schema that always apply. Under `anyOf`, `oneOf` or `if`, a default
+//! could itself decide which branch applies.
 
 use std::ptr;
 
@@ -9,18 +9,18 @@ use serde_json::{Map, Value};
 
 use super::setting::{parts, properties};
 
-/// By how many bytes the defaults may be larger than the given settings. Defaults within defaults multiply, and the host
-/// checks the result outside the limits of a call.
+/// By how many bytes the filled-in defaults may exceed the size of the given settings. Nested defaults multiply, and
+/// the host validates the result outside the limits of a call.
 const SPARE_BYTES: usize = 16 << 10;
 
-/// The defaults that were put into some settings.
+/// Fills in a schema's defaults and records where they were put.
 pub(super) struct Defaults<'a> {
     root: &'a Value,
-    /// Defaults that are not used. They are told apart by their place in `root`, not by their value.
+    /// The defaults to leave out. They are identified by their position in `root`, not by their value.
     skipped: Vec<&'a Value>,
-    /// Each one after the JSON pointer of its place in the settings, outer ones first.
+    /// The defaults that were filled in, outermost first, each with the JSON pointer of its position in the settings.
     filled: Vec<(String, &'a Value)>,
-    /// Bytes.
+    /// How many more bytes of defaults may be filled in.
     room: usize,
 }
 
@@ -36,7 +36,7 @@ impl<'a> Defaults<'a> {
         defaults
     }
 
-    /// The place in the schema of the innermost default that has made the value at this JSON pointer.
+    /// The innermost filled-in default that contains the value at this JSON pointer, as a reference into the schema.
     pub(super) fn at(&self, pointer: &str) -> Option<&'a Value> {
         let is_within = |place: &str| {
             let rest = pointer.strip_prefix(place);
@@ -92,7 +92,8 @@ impl<'a> Defaults<'a> {
 }
 
 fn of_field<'a>(schema: &'a Value, name: &str) -> Option<&'a Value> {
-    // Beside patterns, which fields are additional is not known without running the patterns.
+    // Ignore `additionalProperties` if there are `patternProperties`: telling which fields are additional would require
+    // running the patterns.
     let additional = schema.get("additionalProperties");
     let additional = additional.filter(|_| schema.get("patternProperties").is_none());
     schema["properties"].get(name).or(additional)

@@ -1,21 +1,22 @@
-//! What a schema says about each setting, whatever references it takes to say it.
+//! Collects what a schema says about each top-level setting, following references.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde_json::Value;
 
-/// The most parts of a schema that are followed for one value. A schema that has not been compiled may have circles.
+/// The maximum number of subschemas followed for one value. A schema that has not been compiled may have circular
+/// references.
 const MAX_PARTS: usize = 256;
 
-/// A setting that a schema names.
+/// A top-level setting declared in a schema.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setting<'a> {
-    /// Its key in the settings.
+    /// The setting's key in the settings object.
     pub name: &'a str,
-    /// Whether the schema lists it under `required`.
+    /// Whether the schema lists the setting under `required`.
     pub is_required: bool,
-    /// The parts of the schema that apply to it.
+    /// The subschemas that apply to the setting.
     pub parts: Vec<&'a Value>,
 }
 
@@ -44,7 +45,7 @@ impl<'a> Setting<'a> {
 }
 
 impl fmt::Display for Setting<'_> {
-    /// `url (required)`, `server (default "localhost")`, or only the name.
+    /// Formats the setting as `url (required)`, `server (default "localhost")`, or only its name.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.keyword("default") {
             Some(default) => write!(f, "{} (default {default})", self.name),
@@ -54,7 +55,8 @@ impl fmt::Display for Setting<'_> {
     }
 }
 
-/// These schemas, followed by those that hold whenever they do: the targets of `$ref`, and the members of `allOf`.
+/// Extends `schemas` with every subschema that always applies along with them: the targets of `$ref`, and the members
+/// of `allOf`.
 pub(super) fn parts<'a>(root: &'a Value, mut schemas: Vec<&'a Value>) -> Vec<&'a Value> {
     let mut next = 0;
     while let Some(&schema) = schemas.get(next) {

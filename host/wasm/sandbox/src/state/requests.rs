@@ -74,7 +74,7 @@ impl From<HttpError> for wit_http::Error {
     }
 }
 
-/// The end of the transfer of a body.
+/// A future that resolves when the transfer of a body has finished.
 type Done = Box<dyn Future<Output = Result<(), WasiHttpError>> + Send>;
 type Sent = Result<(http::Response<WasiBody>, Done), WasiHttpError>;
 
@@ -116,7 +116,8 @@ impl WasiHttpHooks for Outgoing {
             let response = sent.map_err(|error| match error {
                 HttpError::NotSent(_) => WasiHttpError::DestinationUnavailable,
                 HttpError::Interrupted(_) => WasiHttpError::ConnectionTerminated,
-                // Only this error carries a text, and the operator needs that text.
+                // Use `InternalError`, because it is the only `wasi:http` error that carries a text, and the operator
+                // needs that text.
                 HttpError::Denied(text) => WasiHttpError::InternalError(Some(text.as_str().into())),
                 HttpError::Invalid(text) | HttpError::Limit(text) => refused(&budget, text),
             })?;
@@ -126,7 +127,8 @@ impl WasiHttpHooks for Outgoing {
     }
 }
 
-/// The plugin cannot tell this from a denial, so it is recorded as one.
+/// The `wasi:http` error for an invalid or over-limit request. The plugin cannot distinguish it from a denial, so it is
+/// recorded as a denial.
 fn refused(budget: &Budget, text: Message) -> WasiHttpError {
     budget.deny(&Message::verbatim(quoted(&text)));
     WasiHttpError::InternalError(Some(text.as_str().into()))

@@ -6,15 +6,16 @@ use std::ops::RangeInclusive;
 use super::{Assignment, Line, Proposal, Snapshot};
 use crate::log::{quoted, shortened};
 
-// The WIT file has the same limits.
+// The limits on a proposal. The WIT file states the same values.
 const WEIGHTS: RangeInclusive<u32> = 1..=100;
 const LONGEST_TEXT: usize = 200;
 const MOST_WARNINGS: usize = 16;
 
-/// How much of a code that the policy has made up is shown.
+/// The maximum number of characters shown of an unknown line or site code in a proposal.
 const LONGEST_CODE: usize = 64;
 
-/// Checks a proposal against the snapshot that it was made for. Returns it with texts that are fit to be shown.
+/// Validates a proposal against the snapshot that it was made for. Returns the proposal with its texts sanitised for
+/// display.
 pub(super) fn proposal(mut proposal: Proposal, snapshot: &Snapshot) -> Result<Proposal, String> {
     let mut open = BTreeMap::from_iter(snapshot.lines.iter().map(|it| (it.code.as_str(), it)));
     for assignment in &mut proposal.assignments {
@@ -119,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_texts_of_a_proposal_cannot_steer_a_terminal() {
+    fn control_characters_in_a_proposal_are_removed() {
         let proposal = checked(false, |it| {
             it["assignments"][0]["reason"] = json!("a\u{1b}[2J\nb");
             it["warnings"] = json!(["c\rd"]);

@@ -1,4 +1,4 @@
-//! Versions of plugins that are tried, and not accepted.
+//! Tries out plugin versions without accepting them.
 
 use portolan_consensus::Consistency;
 use portolan_sandbox::Plugin;
@@ -8,7 +8,7 @@ use super::{PluginTrust, TrustMode};
 use crate::{Digest, PluginsError};
 
 impl PluginTrust {
-    /// Each trusted plugin, with its version and its users. None where plugins are managed as files.
+    /// The name, digest and users of each trusted plugin. Empty if plugins are managed as files.
     pub async fn trusted(&self) -> Result<Vec<(String, Digest, Vec<Message>)>, PluginsError> {
         if self.mode == TrustMode::Directory {
             return Ok(Vec::new());
@@ -22,7 +22,8 @@ impl PluginTrust {
         Ok(trusted.collect())
     }
 
-    /// The version of a plugin with this digest. If this member has not loaded it, that takes `may_compile`.
+    /// The version of a plugin with this digest. If this member has not loaded it, it is compiled if `may_compile`, and
+    /// otherwise the result is `None`.
     ///
     /// # Errors
     /// As [`PluginTrust::accept`], if no member has it, or it is no version of this plugin.
@@ -47,7 +48,7 @@ impl PluginTrust {
         Ok(Some(version))
     }
 
-    /// Refuses a version that does not work for everybody who uses its plugin.
+    /// Fails if the version would break any user of its plugin.
     pub async fn check_users(&self, version: &Plugin) -> Result<(), PluginsError> {
         let broken = self.broken_by(version).await?;
         if broken.is_empty() {

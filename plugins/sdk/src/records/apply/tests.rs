@@ -1,4 +1,4 @@
-//! `apply` with a service that is a list in memory.
+//! Tests `apply` against a fake service that keeps its records in memory.
 
 use std::cell::RefCell;
 
@@ -9,14 +9,14 @@ use crate::{
     testing::TestHost,
 };
 
-/// A service with planned failures, each for the write after a number of others.
+/// A fake service in memory. `failure` makes the write with the given index fail.
 #[derive(Default)]
 struct List {
     records: RefCell<Vec<Record>>,
     writes: RefCell<Vec<String>>,
     failure: Option<(usize, Failure)>,
     reads: RefCell<Vec<Option<String>>>,
-    /// This read and all later ones fail.
+    /// The index from which on all reads fail.
     last_read: Option<usize>,
 }
 
@@ -137,7 +137,7 @@ fn www(contents: &[&str]) -> RecordSet {
 }
 
 #[test]
-fn a_set_comes_changes_and_goes() {
+fn record_set_is_created_updated_and_deleted() {
     let list = List::default();
     let (one, two) = (www(&["192.0.2.1", "192.0.2.2"]), www(&["192.0.2.2", "192.0.2.3"]));
     let came = || change(None, Some(one.clone()));
@@ -182,7 +182,7 @@ fn a_locked_record_is_refused_before_anything_is_written() {
 }
 
 #[test]
-fn a_failure_is_told_by_what_was_done_before_it() {
+fn failure_after_an_earlier_step_is_an_unknown_outcome() {
     let error = Error::Transient("no connection".to_owned());
     let both = || change(None, Some(www(&["192.0.2.1", "192.0.2.2"])));
     let failing = |at, failure| List { failure: Some((at, failure)), ..List::default() };
@@ -197,7 +197,7 @@ fn a_failure_is_told_by_what_was_done_before_it() {
     let list = failing(1, Failure::Gone(error.clone()));
     assert_eq!(list.apply(vec![both()]), [Err(Error::UnknownOutcome(text.clone()))]);
 
-    // Checking whether the duplicate is what was wanted fails, too.
+    // After a duplicate error, the read that checks the existing record fails too.
     let list = List {
         last_read: Some(0),
         ..failing(1, Failure::Duplicate(Error::Conflict("there".to_owned())))
@@ -206,7 +206,7 @@ fn a_failure_is_told_by_what_was_done_before_it() {
 }
 
 #[test]
-fn a_duplicate_is_an_error_unless_all_stands_as_wanted() {
+fn duplicate_is_an_error_unless_the_set_is_as_desired() {
     let conflict = Error::Conflict("it is there".to_owned());
     let list = List { failure: Some((0, Failure::Duplicate(conflict.clone()))), ..List::default() };
     let wanted = || change(None, Some(www(&["192.0.2.1"])));
@@ -235,7 +235,7 @@ fn alone(name: &str, rtype: &str, line: &str, wanted: bool) -> Change {
 }
 
 #[test]
-fn deletes_come_last_save_for_what_stands_in_the_way() {
+fn deletions_come_last_unless_they_block_a_write() {
     let changes = [
         alone("gone.example.com", "A", "default", false),
         alone("www.example.com", "A", "default", true),
@@ -247,7 +247,7 @@ fn deletes_come_last_save_for_what_stands_in_the_way() {
 }
 
 #[test]
-fn the_default_line_comes_first_and_goes_last() {
+fn default_line_is_created_first_and_deleted_last() {
     let changes = [
         alone("new.example.com", "A", "CT", true),
         alone("new.example.com", "A", "default", true),

@@ -1,4 +1,4 @@
-//! The certificates with which a cluster's nodes are reached.
+//! Expiry of the TLS certificates used to connect to a cluster's nodes.
 
 use portolan_shards::{CertificateUsage, ClusterView};
 use portolan_types::{Message, message};
@@ -6,7 +6,7 @@ use portolan_types::{Message, message};
 use super::{is_out_of_service, nodes};
 use crate::domains::certificate::near_end;
 
-/// The part of the cluster and the message, for each certificate that ends soon or has ended.
+/// Returns a subject (such as `node ADDRESS`) and a message for each certificate that expires soon or has expired.
 pub(super) fn ending(view: &ClusterView, now_s: u64) -> impl Iterator<Item = (Message, Message)> {
     let all = view.tls.iter().flat_map(|tls| &tls.certificates);
     all.filter_map(move |certificate| {

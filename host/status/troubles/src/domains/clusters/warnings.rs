@@ -1,13 +1,14 @@
-//! Keeps the warnings of many clusters readable. Servers that are set up alike all have the same ones.
+//! Summarises the warnings of many clusters, because identically configured servers all produce the same warnings.
 
 use std::collections::BTreeMap;
 
 use portolan_types::{Message, message};
 
-/// So many warnings of one kind are shown. The status has all of them in the views of their clusters.
+/// How many warnings of one kind are shown. The full list is in each cluster's view in the status.
 const SHOWN: usize = 3;
 
-/// The first warnings of each kind, and the number of the others. Each is given after the name of its cluster.
+/// Returns the first few warnings of each kind, each prefixed with its cluster's name, and the total count if there are
+/// more.
 pub(super) fn summarise<'a>(
     warnings: impl Iterator<Item = (&'a str, &'a Message)>,
 ) -> Vec<Message> {

@@ -11,19 +11,20 @@ use portolan_steering::Steering;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-/// The pause after a zone could not be looked at.
+/// The pause before retrying after the check of a zone's answers failed.
 const RETRY: Duration = Duration::from_secs(5);
 
 /// A service's name, its domain name, and the revision at which its answer was replaced.
 type Asked = (String, DomainName, Revision);
 
-/// A time, and whether name servers have confirmed it.
+/// When the new answers were first served, in milliseconds, and whether the name servers confirmed that.
 type When = (u64, bool);
 
 #[derive(Default)]
 pub(super) struct Answers {
     waiting: BTreeMap<ZoneName, Vec<Asked>>,
-    /// Each returns its zone, when that was answered, those who were, and the others.
+    /// One task for each zone. It returns the zone, when the new answers were served, the services with new answers,
+    /// and those still waiting.
     tasks: JoinSet<(ZoneName, When, Vec<Asked>, Vec<Asked>)>,
 }
 
@@ -33,7 +34,7 @@ impl Answers {
         self.waiting.entry(service.zone.clone()).or_default().extend(asked);
     }
 
-    /// Begins to ask for those that were added.
+    /// Starts a task for each zone with added services, which waits until the name servers give the new answers.
     pub(super) fn ask(&mut self, steering: &Arc<Steering>) {
         for (zone, asked) in std::mem::take(&mut self.waiting) {
             let steering = Arc::clone(steering);
@@ -54,7 +55,8 @@ impl Answers {
         }
     }
 
-    /// The services that were answered since the last call, each with its revision and the time.
+    /// Returns the services whose new answers have been served since the last call, each with its revision and the
+    /// time.
     pub(super) fn take(&mut self) -> Vec<(String, Revision, When)> {
         let mut answered = Vec::new();
         while let Some(ended) = self.tasks.try_join_next() {

@@ -1,4 +1,5 @@
-//! The answers that the clients of one service may hold, and the availability that follows from them.
+//! Tracks the DNS answers that the clients of one service may have cached, and derives the service's availability from
+//! them.
 
 use portolan_consensus::Revision;
 use portolan_lines::{Owners, Service};
@@ -9,26 +10,27 @@ use super::judge::{Cause, Served};
 use super::{is_kept, subject, ttl_ms};
 use crate::recorder::shards::Stall;
 
-/// An answer is remembered for so long after it has expired, because a verdict comes later than what it reports.
+/// How long a DNS answer is remembered after it expires, because a health verdict arrives later than the failure that
+/// it reports.
 const VERDICT_MS: u64 = 30_000;
 /// A failure is dated to the last good probe, so it may have begun this much later.
 const PRECISION_MS: u64 = 2_000;
 
-/// Where an answer leads.
+/// The servers that a DNS answer points to.
 #[derive(Clone)]
 pub(super) enum Servers {
     Sites(Owners),
     /// The master of a cluster, or the active instance of a resource.
     Database,
-    /// Sites of the service that only an earlier leader has known.
+    /// Sites of the service that only an earlier leader knew about.
     Unseen,
-    /// A replaced master, or whatever a wrong answer has named. It does not recover.
+    /// A replaced master, or the target of a wrong DNS answer. Such a server never counts as recovered.
     Lost,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// Portolan wants clients to get the answer.
+    /// The current answer, which Portolan wants clients to get.
     Present,
     /// The answer was replaced at this revision and time, and the name servers may still give it.
     Replaced(Revision, u64),
@@ -41,7 +43,7 @@ pub(super) struct Answer {
     pub(super) phase: Phase,
     /// Since when clients can get the answer, as far as that is known.
     pub(super) from_ms: u64,
-    /// Set while the answer is dead.
+    /// Why the answer points to a dead server. `None` while it does not.
     pub(super) cause: Option<Cause>,
 }
 
@@ -58,9 +60,9 @@ impl Answer {
 pub(super) struct Exposure {
     pub(super) present: Answer,
     pub(super) former: Vec<Answer>,
-    /// Whether the checks of the present answer pass.
+    /// Whether the servers in the current answer pass their health checks.
     pub(super) is_healthy: bool,
-    /// Until when answers were dead that have recovered since.
+    /// When the latest outage ended among the answers whose servers have recovered.
     pub(super) recovered_ms: u64,
     /// Whether the end of an outage must be worked out again.
     pub(super) is_changed: bool,
@@ -85,7 +87,8 @@ impl Exposure {
         self.former.iter().any(|it| matches!(it.phase, Phase::Replaced(..)))
     }
 
-    /// Takes in the servers that are chosen now. In a watched zone, clients go on getting the first ones.
+    /// Updates the current answer to the servers that are chosen now. In a watched zone no records change, so clients
+    /// keep getting the original servers.
     pub(super) fn lead_to(
         &mut self,
         servers: Servers,
@@ -103,7 +106,8 @@ impl Exposure {
         } else {
             let former =
                 std::mem::replace(&mut self.present, Answer::new(servers, Phase::Present, now_ms));
-            // A service that goes back and forth keeps each healthy answer once.
+            // Drop the former healthy answers that this one covers, so that a flapping service does not accumulate
+            // duplicates.
             let is_covered = |it: &mut Answer| {
                 it.cause.is_none()
                     && matches!((&it.servers, &former.servers), (Servers::Sites(was), Servers::Sites(is)) if is_kept(was, is))
@@ -117,12 +121,13 @@ impl Exposure {
         }
     }
 
-    /// Adds an answer that is dead until it expires.
+    /// Adds a former answer that counts as dead until it expires.
     pub(super) fn lose(&mut self, cause: Cause, phase: Phase) {
         self.former.push(Answer { cause: Some(cause), ..Answer::new(Servers::Lost, phase, 0) });
     }
 
-    /// A service that points to a master shares its stalls. Returns when the last of them has ended.
+    /// Applies the write interruptions of a master to the service that points to it. Returns when the last interruption
+    /// ended.
     pub(super) fn share_stalls(
         &mut self,
         ledger: &mut Ledger,
@@ -148,8 +153,8 @@ impl Exposure {
         last_ms
     }
 
-    /// Records the availability. `judge` returns none for servers that stay as they are. `passing_ms` is since when the
-    /// servers have passed their checks that have just been found to be up.
+    /// Records the service's availability. `judge` returns `None` for servers whose state is unchanged. `passing_ms` is
+    /// the time since which servers just declared up have passed their checks.
     pub(super) fn record(
         &mut self,
         ledger: &mut Ledger,

@@ -1,4 +1,4 @@
-//! Whether the servers in an answer are dead.
+//! Decides whether the servers in a DNS answer are dead.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -15,18 +15,18 @@ use super::exposure::Servers;
 
 pub(super) enum Served {
     Healthy,
-    /// Nothing checks one of its owners, or there is no verdict yet.
+    /// The health is unknown: one of the serving sites has no check, or no verdict yet.
     Unobserved,
     Dead(Cause),
 }
 
-/// Why clients get a dead answer.
+/// Why clients get the address of a dead server, and since when.
 pub(super) struct Cause {
     pub(super) since_ms: u64,
     pub(super) incident: Option<u64>,
-    /// The lines on which a whole site is the cause.
+    /// The DNS lines whose answer is dead because a whole site is down.
     pub(super) lines: BTreeSet<LineCode>,
-    /// Whether other clients get an address that is not dead.
+    /// Whether only some clients are affected, while others get a working address.
     pub(super) is_partial: bool,
 }
 
@@ -40,15 +40,17 @@ impl Cause {
     }
 }
 
-/// A check, and the service if that gives it its name; a site; a line, if lines have observers; a family.
+/// The key of a cached health result: the check, the service (if the check uses its name), the site, the line (if lines
+/// have observers), and the address family.
 type Question<'a> = (Option<&'a Check>, Option<&'a str>, &'a str, Option<LineCode>, Family);
 
-/// Thousands of services share a check, so each answer is kept.
+/// Decides whether the servers of a service are dead. It caches each result, because thousands of services can share
+/// one check.
 pub(super) struct Judge<'a> {
     view: SnapshotHealth<'a>,
-    /// The site resources whose plugins see them.
+    /// The site resources whose plugin reports an active instance and no error.
     observed_resources: &'a BTreeSet<String>,
-    /// The health of the site, and its dead addresses.
+    /// Cached results: the health of a site, and its dead addresses.
     known: HashMap<Question<'a>, (Health, Vec<IpAddr>)>,
 }
 
@@ -57,7 +59,7 @@ impl<'a> Judge<'a> {
         Self { view, observed_resources, known: HashMap::new() }
     }
 
-    /// None for servers of which no check can tell anything new.
+    /// The health of the servers in a DNS answer. `None` for `Servers::Lost`, whose state no check can change.
     pub(super) fn servers(
         &mut self,
         ledger: &Ledger,

@@ -1,4 +1,4 @@
-//! The answers that clients may hold when a leader first looks at a service.
+//! Reconstructs the DNS answers that clients may have cached when a new leader first looks at a service.
 
 use portolan_lines::Service;
 use portolan_steering_store::SteeringSnapshot;
@@ -10,7 +10,8 @@ use super::{is_kept, servers_of, subject, ttl_ms};
 use crate::recorder::inheritance::FormerOwners;
 use crate::recorder::shards::Stall;
 
-/// `recorded` has the owners as of the last record. `replaced` is the phase of an answer that the name servers may still give.
+/// Reconstructs a service's exposure for a new leader. `recorded` is the snapshot from when the timeline was last
+/// written. `replaced` is the phase for an answer that the name servers may still give.
 pub(super) fn exposure<'a>(
     ledger: &Ledger,
     judge: &mut Judge<'a>,

@@ -17,7 +17,7 @@ use super::{Refusal, Stream};
 use crate::access::Login;
 use crate::guard::client;
 
-/// The most bytes of the proxy's response.
+/// The maximum size of the proxy's response to CONNECT, in bytes.
 const LONGEST_HEAD: usize = 64 << 10;
 
 pub(super) async fn open(
@@ -57,7 +57,7 @@ pub(super) async fn open(
     }
     let upgraded = hyper::upgrade::on(response).await.map_err(garbled)?;
     let parts = upgraded.downcast::<TokioIo<Stream>>().map_err(garbled)?;
-    // In TLS, HTTP and DNS, the client speaks first.
+    // In TLS, HTTP and DNS the client speaks first, so any bytes after the proxy's response are an error.
     match parts.read_buf.is_empty() {
         true => Ok(parts.io.into_inner()),
         false => Err(garbled(())),
