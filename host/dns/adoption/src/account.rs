@@ -1,4 +1,4 @@
-//! The zones of an account, whether its binding serves them or not.
+//! Lists the zones of a DNS account, including those that Portolan does not manage.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,38 +19,39 @@ use crate::readings::{Reading, ReadingKey};
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AccountFilter {
-    /// Those with this text in their name.
+    /// Lists only zones with this text in their name.
     pub find: Option<String>,
-    /// Whether to ask the provider again, although this member has a reading.
+    /// Whether to query the provider again instead of using this member's cached list.
     pub refresh: bool,
-    /// How many to skip.
+    /// How many zones to skip.
     pub offset: Option<usize>,
-    /// How many at most: 1 to 1000, and 100 by default.
+    /// The page size: 1 to 1000, and 100 by default.
     pub limit: Option<usize>,
 }
 
 /// A page of the zones of an account.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct AccountListing {
-    /// The binding.
+    /// The provider whose account is listed.
     pub provider: BindingName,
     /// When the provider was asked. Milliseconds since 1970.
     pub read_ms: u64,
     /// How many zones match, on all pages.
     pub total: usize,
-    /// By name. Those that the binding serves are among them, even if the provider does not list them.
+    /// The zones, sorted by name. Zones that are bound to the provider are included even if its account does not list
+    /// them.
     pub zones: Vec<ListedZone>,
 }
 
 /// A zone of an account.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ListedZone {
-    /// Its name.
+    /// The zone's name.
     pub zone: ZoneName,
-    /// The same as people write it, if it is internationalised.
+    /// The zone's name in Unicode, if it is internationalised.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unicode_name: Option<String>,
-    /// The bindings that serve it.
+    /// The providers that serve the zone.
     pub served_by: Vec<BindingName>,
 }
 
@@ -81,7 +82,7 @@ impl Adoption {
         })
     }
 
-    /// The only binding, or the only one whose account lists a zone.
+    /// Finds the provider for a zone: the only provider there is, or else the only one whose account lists the zone.
     pub(crate) async fn account_with(
         &self,
         zone: &ZoneName,
@@ -89,7 +90,7 @@ impl Adoption {
         let bindings = self.store().load_bindings(Stale).await?;
         let (is_only, mut found) = (bindings.len() == 1, Vec::new());
         for (name, stored) in bindings {
-            // An account that cannot be asked must not keep zones of the others from being found.
+            // Skip an account that cannot be queried, so that the zones of the other accounts are still found.
             if is_only
                 || self
                     .zones_of(&name, &stored, false)

@@ -1,4 +1,4 @@
-//! Makes existing record sets desired and owned, and gives them up again.
+//! Adopts record sets that exist at a provider, so that Portolan manages them, and releases them again.
 
 mod selection;
 
@@ -24,9 +24,9 @@ use crate::proposals::Proposals;
 use crate::{Adoption, AdoptionError, ClientRight};
 
 const MAX_NAMES: usize = 10_000;
-/// How many of the record sets that are left a report lists.
+/// The most unadopted record sets that an adoption report lists.
 const LISTED: usize = 1_000;
-/// How many proposals a report has.
+/// The most service proposals that an adoption report lists.
 const PROPOSED: usize = 10;
 
 /// What to adopt.
@@ -36,7 +36,7 @@ pub struct AdoptionSpec {
     /// The names whose record sets are adopted, relative to the zone or in full; at most 10,000. Without any, the whole
     /// zone.
     pub names: Vec<String>,
-    /// The binding that is to serve the zone, if none does yet. Defaults to the one whose account has it.
+    /// The provider that is to serve the zone, if none does yet. Defaults to the provider whose account has the zone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub provider: Option<String>,
 }
@@ -46,18 +46,18 @@ pub struct AdoptionSpec {
 pub struct AdoptionReport {
     /// The zone.
     pub zone: ZoneName,
-    /// The binding to which the zone is added, if none served it.
+    /// The provider to which the zone is added, if no provider served it before.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub added_to: Option<BindingName>,
     /// How many record sets are adopted.
     pub adopted: usize,
-    /// How many were managed before.
+    /// How many record sets were already managed.
     pub already_managed: usize,
-    /// How many stay unmanaged, because they cannot be adopted as they are.
+    /// How many record sets stay unmanaged, because they cannot be adopted as they are.
     pub unmanaged: usize,
-    /// The first thousand of those, with the reasons.
+    /// The first 1,000 record sets that stay unmanaged, each with the reason.
     pub left: Vec<RefusalView>,
-    /// How many more a provider has, with names, types or lines that Portolan cannot express.
+    /// How many further record sets the providers have whose names, types or lines Portolan cannot express.
     pub foreign: usize,
     /// The names that could become services, with the first ten proposals.
     pub proposals: Proposals,
@@ -67,9 +67,9 @@ pub struct AdoptionReport {
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ReleaseSpec {
-    /// The names whose record sets are given up; at most 10,000.
+    /// The names whose record sets are released; at most 10,000.
     pub names: Vec<String>,
-    /// Whether those of the whole zone are, in place of `names`.
+    /// Whether to release the record sets of the whole zone. Give either this or `names`.
     pub all: bool,
 }
 
@@ -78,14 +78,15 @@ pub struct ReleaseSpec {
 pub struct ReleaseReport {
     /// The zone.
     pub zone: ZoneName,
-    /// How many record sets are no longer managed. They stay at their providers. Those of services are not among them.
+    /// How many record sets are released. They stay at their providers. The records of services are never released.
     pub released: usize,
 }
 
 impl Adoption {
     /// Adopts the record sets of a zone that need no change at any of its providers.
     ///
-    /// Each name is stored in one step. If a large zone is interrupted, the same request adopts the rest.
+    /// Each name is stored atomically. If the adoption of a large zone is interrupted, repeating the request adopts the
+    /// rest.
     pub async fn adopt(
         &self,
         zone: &str,
@@ -96,7 +97,8 @@ impl Adoption {
         let zone = zone_name(zone)?;
         let names = parse_names(&zone, &spec.names)?;
         let (scope, recorder) = (scope_of(&names), Recorder::new(self.store()));
-        // An attempt that loses a race may have added the zone and stored some names. That is this request's work.
+        // An attempt that loses a race may already have added the zone and stored some names. Remember what the first
+        // attempt found, so that the report counts that work too.
         let at_first = OnceLock::new();
         until_settled(|| async {
             let holders = self.holders(&zone, spec.provider.as_deref(), right).await?;
@@ -106,7 +108,7 @@ impl Adoption {
             }
             let mut drafts = self.drafts(holders.all, &scope).await?;
             check_found(&drafts, &names)?;
-            // The embedded DNS server reads any zone as empty, also one with a typing error.
+            // The embedded DNS server reports any unknown zone as empty, so an empty zone may be a typing error.
             if added_to.is_some() && drafts[0].observed.sets.is_empty() {
                 let reason = message!(
                     "adopt-the-provider-has-no-records-at",
@@ -182,7 +184,8 @@ impl Adoption {
         Ok(ReleaseReport { zone, released })
     }
 
-    /// Refuses a zone with state from an earlier provider. Its rounds would begin to write as soon as it has one again.
+    /// Refuses a zone that still has records or services from an earlier provider. The reconciler would start to write
+    /// them as soon as the zone had a provider again.
     pub(crate) async fn check_unused(&self, zone: &ZoneName) -> Result<(), SteeringError> {
         let store = self.store();
         let services = store.at_names::<ServicesAt>(zone, &Scope::Zone, Stale).await?;
@@ -201,7 +204,7 @@ impl Adoption {
         }
     }
 
-    /// Stores the sets as desired and as owned, both in one transaction for each name.
+    /// Stores the chosen record sets as desired and as owned, in one transaction for each name.
     async fn store_adopted(
         &self,
         zone: &ZoneName,

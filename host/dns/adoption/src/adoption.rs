@@ -15,10 +15,11 @@ use crate::AdoptionError;
 use crate::managed::ManagedSets;
 use crate::readings::{Reading, ReadingKey, Readings};
 
-/// Up to this many names are read one by one, and more with their whole zone.
+/// Up to this many names are read from the provider one by one. For more names, the whole zone is read.
 const FEW_NAMES: usize = 4;
 
-/// Lists what providers have, and takes it over. It works on any member, and only reads at providers.
+/// Lists the zones and records that exist at providers, and adopts them. It runs on any member and never writes to a
+/// provider.
 #[derive(Clone)]
 pub struct Adoption {
     pub(crate) steering: Arc<Steering>,
@@ -26,12 +27,12 @@ pub struct Adoption {
     zones: Readings<ReadZone>,
 }
 
-/// What the client of a request has the right to.
+/// How much of DNS the client of a request may access.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientRight {
-    /// The zone that the request names.
+    /// The client may access only the zone that the request names.
     OneZone,
-    /// All of DNS, with accounts and sites.
+    /// The client may access all of DNS, including accounts and sites.
     AllZones,
 }
 
@@ -41,22 +42,22 @@ pub(crate) struct ReadZone {
     pub(crate) managed: Mutex<ManagedSets>,
 }
 
-/// The providers at which a request looks.
+/// The providers from which a request reads a zone.
 pub(crate) struct Holders {
-    /// At least one. The one that the request names comes first.
+    /// The providers; never empty. The provider that the request names comes first.
     pub(crate) all: Vec<(ZoneCopy, CopyBinding)>,
-    /// Whether they serve the zone already. If not, there is only one.
+    /// Whether the providers already serve the zone. If not, `all` has exactly one entry.
     pub(crate) is_served: bool,
 }
 
 impl Adoption {
-    /// The same readings, on top of steering through another handle.
+    /// Returns a copy that works through another `Steering` handle and shares the cached provider readings.
     #[must_use]
     pub fn over(&self, steering: &Arc<Steering>) -> Self {
         Self { steering: Arc::clone(steering), ..self.clone() }
     }
 
-    /// Adoption on top of a member's steering.
+    /// Creates the adoption state for a member, with empty caches.
     pub fn new(steering: &Arc<Steering>) -> Self {
         Self {
             steering: Arc::clone(steering),
@@ -73,7 +74,8 @@ impl Adoption {
         &self.steering.connections
     }
 
-    /// The providers that serve a zone. If none does, the one that is named, or else the one whose account has it.
+    /// Returns the providers that serve a zone. If there are none, returns the named provider, or else the provider
+    /// whose account has the zone.
     pub(crate) async fn holders(
         &self,
         zone: &ZoneName,
@@ -140,7 +142,7 @@ impl Adoption {
         }
     }
 
-    /// A whole zone at a provider.
+    /// Reads a whole zone from a provider. Uses the cached reading unless `must_be_new` is set.
     pub(crate) async fn reading(
         &self,
         zone: &ZoneName,
@@ -160,7 +162,8 @@ impl Adoption {
         self.zones.get(key, must_be_new, read).await
     }
 
-    /// A part of a zone at each provider, as the store and the provider have it now.
+    /// Loads the current state of the names in `scope` from the store and from each provider, as one draft per
+    /// provider.
     pub(crate) async fn drafts(
         &self,
         holders: Vec<(ZoneCopy, CopyBinding)>,
@@ -168,7 +171,8 @@ impl Adoption {
     ) -> Result<Vec<ZoneDraft>, SteeringError> {
         let mut drafts = Vec::new();
         for (copy, held) in holders {
-            // The store comes first. The other way round, a set that a round deletes in between would seem unmanaged.
+            // Read the store before the provider. In the other order, a set that the reconciler deletes in between
+            // would look unmanaged.
             let mut draft = self.steering.planner.draft(copy, held, scope).await?;
             let (zone, held) = (&draft.copy.zone, &draft.held);
             draft.observed = match scope {

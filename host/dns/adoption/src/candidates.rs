@@ -9,8 +9,8 @@ use portolan_types::{Message, ToMessage as _, message};
 /// The beginning of the TXT values with which external-dns marks its records.
 const EXTERNAL_DNS: &str = "heritage=external-dns";
 
-/// The desired set that stands for an existing one under `key`, or why there is none. `is_named` says that the
-/// operator has asked for its very name.
+/// Converts an existing record set into a desired set under `key`, or returns why it cannot be adopted. `is_named` says
+/// that the operator asked for this name explicitly.
 pub(crate) fn desired(
     zone: &ZoneName,
     observed: &Observation,
@@ -34,17 +34,18 @@ pub(crate) fn desired(
         key,
         ttl: Ttl::new(set.data.ttl.into())?,
         values: set.data.values.clone(),
-        // Its ownership is stored with it. The flag would also replace what a later provider of the zone has.
+        // `adopt` is not needed, because the ownership is stored with the set. It would also overwrite the records of a
+        // provider that gets the zone later.
         adopt: false,
         attributes: Default::default(),
         carried: Default::default(),
         why: None,
     };
-    // What is stored must be what a request could give, or an export of the zone could not be sent back.
+    // Validate the set like an API request. Otherwise an export of the zone might not be importable.
     RecordSpec::from(as_read).check(zone).map_err(|error| error.to_message())
 }
 
-/// Why a record set is not an operator's to manage.
+/// Returns why a record set can never be adopted, if it cannot.
 fn never(zone: &ZoneName, set: &RecordSet) -> Option<Message> {
     let (name, rtype) = (&set.key.name, set.key.rtype.as_str());
     let mut labels = name.as_str().split('.');
@@ -67,14 +68,15 @@ fn never(zone: &ZoneName, set: &RecordSet) -> Option<Message> {
     }
 }
 
-/// Why another program is expected to change a record set. Portolan would undo each of its changes.
+/// Returns a reason if another program (an ACME client, external-dns) seems to maintain the record set. Portolan would
+/// undo each of that program's changes.
 fn changed_by_others(observed: &Observation, set: &RecordSet) -> Option<Message> {
     let name = &set.key.name;
     let is_mark = |other: &RecordSet| {
         let mut values = other.data.values.iter();
         other.key.rtype.is("TXT") && values.any(|value| value.content.contains(EXTERNAL_DNS))
     };
-    // Its mark for the A records of `www` is at `www` or at `a-www`.
+    // external-dns puts its TXT marker for the A records of `www` at `www` or at `a-www`.
     let prefixed = format!("{}-{name}", set.key.rtype.as_str().to_ascii_lowercase());
     let prefixed = DomainName::parse(&prefixed).ok();
     let has_mark = |name| at_name(&observed.sets, name).any(|(_, other)| is_mark(other));
@@ -100,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_others_write_is_left_to_them() {
+    fn sets_that_other_programs_maintain_are_not_adopted() {
         let mark = "\"heritage=external-dns,external-dns/owner=k8s\"";
         let cases = [
             (set("@ NS", &["ns1.example.net"]), "SOA and NS", true),

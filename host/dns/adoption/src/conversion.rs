@@ -1,4 +1,5 @@
-//! Turns a name into a service, in one transaction that no provider notices while all sites are healthy.
+//! Turns the records of a name into a service in one transaction. While all sites are healthy, nothing changes at the
+//! providers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,13 +21,13 @@ use crate::existing::proposer;
 use crate::proposals::{ProposedSite, ServiceChoices, ServiceProposal};
 use crate::{Adoption, AdoptionError, ClientRight};
 
-/// A proposal for a name, and what follows from it at the providers.
+/// A proposed service for a name, and the changes that it causes at the providers.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ServiceConversion {
     /// The sites and the service.
     #[serde(flatten)]
     pub proposal: ServiceProposal,
-    /// What changes at providers, by the health that the sites have now. Usually nothing.
+    /// The changes at the providers, given the current health of the sites. Usually empty.
     pub changes: Vec<ProviderChange>,
     /// The plan of each provider.
     #[serde(skip)]
@@ -36,21 +37,21 @@ pub struct ServiceConversion {
 /// A change of a record set at a provider.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ProviderChange {
-    /// The binding.
+    /// The provider at which the record set changes.
     pub provider: BindingName,
     /// The record set.
     pub key: RecordKey,
-    /// Its data now.
+    /// The record set's current data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<RecordData>,
-    /// Its data afterwards.
+    /// The record set's data after the change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<RecordData>,
 }
 
 impl Adoption {
-    /// Creates the proposed sites and service for a name, in place of its records, whether those are managed or not.
-    /// A dry run only says what that would do.
+    /// Replaces the records of a name, managed or not, with the proposed sites and service. A dry run only reports the
+    /// changes.
     pub async fn convert(
         &self,
         zone: &str,
@@ -106,7 +107,8 @@ impl Adoption {
         records.edit_with(zone, edits, EditOptions::default(), &beside, recorder).await.map(drop)
     }
 
-    /// Everything but the deletes of the fixed records.
+    /// Builds the transaction that stores the new sites, the service, its line owners and the record ownership. It does
+    /// not delete the fixed records.
     async fn writes(
         &self,
         drafts: &[ZoneDraft],
@@ -126,7 +128,8 @@ impl Adoption {
             };
         }
         txn = self.steering.catalogue.services.create_in(txn, &proposal.service).await?;
-        // Without owners, the lines would have no desired records until the first verdicts, and a round would delete them.
+        // Store the line owners too. Without them the lines would have no desired records until the first health
+        // verdicts, and the reconciler would delete the existing records.
         txn = txn.put(
             Space::Steering,
             keys::owners(&proposal.service.name),
@@ -140,13 +143,13 @@ impl Adoption {
     }
 }
 
-/// The deletes of the fixed records that a proposal replaces.
+/// Returns the edits that delete the fixed records which a proposal replaces.
 pub(crate) fn fixed_records(drafts: &[ZoneDraft], proposal: &ServiceProposal) -> Vec<SetEdit> {
     let fixed = proposal.replaces.iter().filter(|key| drafts[0].records.contains_key(*key));
     fixed.map(|key| SetEdit { key: key.clone(), expected: None, after: None }).collect()
 }
 
-/// The fixed record sets in the drafts, and the unmanaged ones.
+/// Collects the fixed and the unmanaged record sets of the drafts.
 pub(crate) fn present_sets(drafts: &[ZoneDraft]) -> BTreeMap<RecordKey, RecordData> {
     let fixed = drafts[0].records.iter();
     let mut sets: BTreeMap<RecordKey, RecordData> =
@@ -159,7 +162,7 @@ pub(crate) fn present_sets(drafts: &[ZoneDraft]) -> BTreeMap<RecordKey, RecordDa
     sets
 }
 
-/// The proposal for the fixed records of a name, and for its unmanaged ones.
+/// Proposes a service for the fixed and unmanaged records of a name.
 fn proposal_for(
     zone: &ZoneName,
     drafts: &[ZoneDraft],
@@ -191,7 +194,7 @@ pub(crate) fn with_sites(snapshot: &SteeringSnapshot, sites: &[ProposedSite]) ->
     snapshot
 }
 
-/// Asks the planner of each provider what it would do after the leader's first decision on the service.
+/// Plans what would change at each provider once the leader has assigned sites to the proposed service.
 pub(crate) async fn preview(
     drafts: &mut [ZoneDraft],
     snapshot: &Arc<SteeringSnapshot>,
@@ -235,7 +238,7 @@ pub(crate) async fn preview(
     Ok(ServiceConversion { proposal, changes, plans })
 }
 
-/// Refuses what a role that is limited to the zone could not do through the routes of sites and services.
+/// Refuses a proposal that a role limited to this zone could not create through the site and service APIs.
 fn check_within_zone(
     proposal: &ServiceProposal,
     snapshot: &SteeringSnapshot,
@@ -276,8 +279,8 @@ fn check_changes(
     Err(SteeringError::Conflict(reason))
 }
 
-/// New sites offer no lines to the services that run at all sites. But those get records in each family in which one of
-/// their sites has addresses.
+/// Refuses new sites that would change an existing service which runs at all sites. New sites offer no lines to such a
+/// service, but it gets records in every address family in which one of its sites has an address.
 pub(crate) fn check_other_services(
     before: &SteeringSnapshot,
     after: &SteeringSnapshot,

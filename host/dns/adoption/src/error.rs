@@ -7,10 +7,10 @@ use portolan_types::{Message, ToMessage};
 /// Why a request failed.
 #[derive(Debug, thiserror::Error, ToMessage)]
 pub enum AdoptionError {
-    /// It needs more than the right to one zone. The text says what for.
+    /// The request needs access to more than one zone. The message says why.
     #[error("{0}")]
     BeyondZone(Message),
-    /// Anything else.
+    /// Any other steering error.
     #[error(transparent)]
     Steering(#[from] SteeringError),
 }

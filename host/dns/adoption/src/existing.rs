@@ -23,22 +23,22 @@ use crate::{Adoption, AdoptionError, ClientRight};
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ExistingFilter {
-    /// Those at this provider. Defaults to the one that has served the zone longest, or whose account has it.
+    /// The provider to read. Defaults to the provider that has served the zone longest, or whose account has the zone.
     pub provider: Option<String>,
-    /// Those with this text in their name or in a value, in any case.
+    /// Lists only record sets with this text in their name or in a value, ignoring case.
     pub find: Option<String>,
-    /// Those of this type.
+    /// Lists only record sets of this type.
     #[serde(rename = "type")]
     pub rtype: Option<RecordType>,
-    /// Those on this line.
+    /// Lists only record sets on this line.
     pub line: Option<String>,
-    /// Those in this state.
+    /// Lists only record sets in this state.
     pub state: Option<SetState>,
-    /// Whether to ask the provider again, although this member has a reading.
+    /// Whether to query the provider again instead of using this member's cached copy of the zone.
     pub refresh: bool,
-    /// How many to skip.
+    /// How many record sets to skip.
     pub offset: Option<usize>,
-    /// How many at most: 1 to 1000, and 100 by default.
+    /// The page size: 1 to 1000, and 100 by default.
     pub limit: Option<usize>,
 }
 
@@ -47,11 +47,11 @@ pub struct ExistingFilter {
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "ExistingSetState")]
 pub enum SetState {
-    /// Portolan has created or adopted it.
+    /// Portolan has created or adopted the record set.
     Managed,
-    /// Portolan leaves it alone.
+    /// Portolan does not change the record set.
     Unmanaged,
-    /// At least one of its values is not served.
+    /// At least one value of the record set is not served.
     Paused,
 }
 
@@ -59,13 +59,13 @@ pub enum SetState {
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ProposalFilter {
-    /// Those for the records at this provider.
+    /// The provider whose records the proposals are based on.
     pub provider: Option<String>,
-    /// Those with this text in their name.
+    /// Lists only proposals with this text in their name.
     pub find: Option<String>,
-    /// How many to skip.
+    /// How many proposals to skip.
     pub offset: Option<usize>,
-    /// How many at most: 1 to 1000, and 100 by default.
+    /// The page size: 1 to 1000, and 100 by default.
     pub limit: Option<usize>,
 }
 
@@ -74,46 +74,46 @@ pub struct ProposalFilter {
 pub struct ExistingSets {
     /// The zone.
     pub zone: ZoneName,
-    /// The binding through which it was read.
+    /// The provider from which the zone was read.
     pub provider: BindingName,
-    /// The bindings that serve the zone; none if it has yet to be added to one.
+    /// The providers that serve the zone. Empty if the zone is not bound to a provider yet.
     pub served_by: Vec<BindingName>,
-    /// When it was read. Milliseconds since 1970.
+    /// When the zone was read from the provider. Milliseconds since 1970.
     pub read_ms: u64,
-    /// How many of all its record sets are managed now.
+    /// How many record sets of the whole zone are managed.
     pub managed: usize,
-    /// How many are not.
+    /// How many record sets of the whole zone are unmanaged.
     pub unmanaged: usize,
-    /// How many more the provider has, with names, types or lines that Portolan cannot express.
+    /// How many further record sets the provider has whose names, types or lines Portolan cannot express.
     pub foreign: usize,
     /// How many record sets match, on all pages.
     pub total: usize,
-    /// By name.
+    /// The record sets on this page, sorted by name.
     pub sets: Vec<ExistingSet>,
 }
 
 /// A record set at a provider.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ExistingSet {
-    /// Which set. A nested line has Portolan's code, and not the provider's.
+    /// Identifies the record set. A nested line is shown with Portolan's line code, not the provider's.
     #[serde(flatten)]
     pub key: RecordKey,
-    /// Its name as people write it, if it is internationalised.
+    /// The record set's name in Unicode, if it is internationalised.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unicode_name: Option<String>,
-    /// Its TTL and values.
+    /// The record set's TTL and values.
     #[serde(flatten)]
     pub data: RecordData,
-    /// Whether Portolan has created or adopted it.
+    /// Whether Portolan has created or adopted the record set.
     pub managed: bool,
-    /// What else the provider keeps with it, in the provider's words: the attributes of each value, a lock, weights that
-    /// Portolan does not manage.
+    /// Further details that the provider stores with the set, in the provider's terms: the attributes of each value, a
+    /// lock, or weights that Portolan does not manage.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub extras: Vec<String>,
-    /// The attributes that its records share.
+    /// The provider attributes that all records of the set share.
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
-    /// Whether it is locked, or is an alias that Portolan cannot change.
+    /// Whether the record set is locked, or is an alias that Portolan cannot change.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub read_only: bool,
 }
@@ -131,7 +131,7 @@ fn extras(set: &RecordSet) -> Vec<String> {
 }
 
 impl Adoption {
-    /// Lists the record sets of a zone at a provider, from a reading that may be some minutes old.
+    /// Lists the record sets of a zone at a provider, from a cache that may be some minutes old.
     pub async fn existing(
         &self,
         zone: &str,
@@ -190,7 +190,8 @@ impl Adoption {
         })
     }
 
-    /// Lists the names that have different addresses per line, in the fixed records or in the same reading.
+    /// Proposes services for the names that have different addresses per line, based on the fixed records and the
+    /// cached copy of the provider's zone.
     pub async fn proposals(
         &self,
         zone: &str,
@@ -216,7 +217,7 @@ impl Adoption {
     pub(crate) async fn snapshot(&self) -> Result<SteeringSnapshot, SteeringError> {
         let store = self.store();
         let mut snapshot = SteeringSnapshot::clone(&store.snapshot());
-        // The snapshot in memory follows the store by itself, a moment later.
+        // The in-memory snapshot lags slightly behind the store, so apply the newer sites and services.
         let state = store.member.state(Stale).await?;
         for prefix in [keys::SITES, keys::SERVICES] {
             for (key, record) in state.range(Space::Steering, prefix, "") {
@@ -234,7 +235,8 @@ pub(crate) fn proposer(snapshot: &SteeringSnapshot) -> Proposer {
     Proposer::new(snapshot.all_sites(), snapshot.addresses(), services)
 }
 
-/// The proposals for the names that match. A fixed set counts in place of the observed one, which may be older.
+/// Proposes services for the names that match `search`. A fixed record set overrides the provider's copy, which may be
+/// older.
 pub(crate) fn propose(
     mut proposer: Proposer,
     zone: &ZoneName,

@@ -1,5 +1,5 @@
-//! Makes a name fail over between addresses: its zone, its sites, and a service with a check. All that can be refused is
-//! refused before anything is stored.
+//! Sets up failover between addresses for a name: creates its zone, its sites, and a service with a health check. All
+//! validation happens before anything is stored.
 
 mod default_check;
 mod spec;
@@ -33,10 +33,11 @@ use crate::proposals::{ProposedSite, ServiceProposal, SitePool, service_name};
 use crate::{Adoption, AdoptionError, ClientRight};
 
 const MAX_SERVERS: usize = 16;
-/// The pauses between the looks at the name servers, each of which also reads the provider. Milliseconds.
+/// The pauses between attempts to verify the new records, in milliseconds. Each attempt queries the name servers and
+/// reads the provider.
 const PAUSES: [u64; 6] = [100, 200, 500, 1_000, 2_000, 4_000];
 
-/// The service that a request asks for, with what one run of its check has found.
+/// The service that a failover request asks for, with the result of one run of its health check at each server.
 struct Candidate {
     service: Service,
     servers: Vec<CheckedServer>,
@@ -47,7 +48,7 @@ impl Candidate {
         self.servers.iter().filter(|it| it.failure.is_none())
     }
 
-    /// Refuses the first server that has failed the check.
+    /// Returns an error for the first server that failed the health check, if any did.
     fn check_servers(&self, spec: &NameFailoverSpec) -> Result<(), SteeringError> {
         for (place, FailoverServer { address, .. }) in spec.servers.iter().enumerate() {
             let failure = self
@@ -66,7 +67,8 @@ impl Candidate {
         Ok(())
     }
 
-    /// Plans the service in place of what the drafts have. Also returns the deletes of fixed records.
+    /// Plans the service as a replacement for the records in the drafts. Also returns the edits that delete fixed
+    /// records.
     async fn propose(
         &self,
         spec: &NameFailoverSpec,
@@ -93,7 +95,8 @@ impl Candidate {
         Ok((planned.proposal, fixed, takeover))
     }
 
-    /// Without owners, the name would have no records until the first verdicts.
+    /// Assigns the default line to the first healthy server of each family. Without this, the name would have no
+    /// records until the first health verdicts.
     fn owners(&self) -> Owners {
         let mut owners = Owners::default();
         for family in Family::ALL {
@@ -114,7 +117,8 @@ impl Candidate {
 }
 
 impl Adoption {
-    /// Has a name point to the first healthy of some servers. A name that does so already gets these in place of its own.
+    /// Makes a name point to the first healthy server of a list. If the name already fails over, the list replaces its
+    /// current servers.
     pub async fn fail_over(&self, spec: &NameFailoverSpec) -> Result<NameFailover, AdoptionError> {
         let before = self.snapshot().await?;
         let sites = sites_for(spec, &before)?;
@@ -180,7 +184,8 @@ impl Adoption {
         })
     }
 
-    /// The mode is that of the whole zone, so a request about one name may change it only if Portolan has nothing else there.
+    /// Refuses to change the zone's mode (watch or manage) if Portolan has other records or services in the zone,
+    /// because the mode applies to the whole zone.
     async fn check_mode(
         &self,
         spec: &NameFailoverSpec,
@@ -206,7 +211,8 @@ impl Adoption {
         Ok(())
     }
 
-    /// Stores this mode if the request has it. `watch` is stored before the service, and `manage` after it.
+    /// Sets the zone's mode if the request asks for `mode`. Callers store `watch` before the service and `manage` after
+    /// it.
     async fn set_mode_if(
         &self,
         spec: &NameFailoverSpec,
@@ -219,7 +225,8 @@ impl Adoption {
         }
     }
 
-    /// Completes the `fields` of the service, and tries its check. A default check is the strongest that the first live server passes.
+    /// Completes the `fields` of the service and runs its health check. By default, picks the strongest check that the
+    /// first live server passes.
     async fn best_candidate(
         &self,
         spec: &NameFailoverSpec,
@@ -273,7 +280,7 @@ impl Adoption {
             .unwrap_or(port))
     }
 
-    /// Runs the check of a service once at each address. It fails if this member may not.
+    /// Runs the service's health check once at each address. Fails if this member is unable to run the check.
     async fn try_check(
         &self,
         service: &Service,
@@ -302,7 +309,8 @@ impl Adoption {
         join_all(tried).await.into_iter().collect()
     }
 
-    /// Returns the provider, and how it will serve the name.
+    /// Creates the failover service, and binds its zone if necessary. Returns the provider, and how it will serve the
+    /// name.
     async fn create(
         &self,
         spec: &NameFailoverSpec,
@@ -339,7 +347,8 @@ impl Adoption {
         .await
     }
 
-    /// Stores the new sites and the service in one transaction, which also takes over what the name has gained since.
+    /// Stores the new sites and the changed service in one transaction, which also takes over any records that were
+    /// added at the name since the service was created.
     async fn update(
         &self,
         spec: &NameFailoverSpec,
@@ -395,14 +404,16 @@ impl Adoption {
         .await
     }
 
-    /// What the name servers answer once they have the records, or after some seconds.
+    /// Polls the name servers until they serve the service's records, for some seconds at most, and returns their last
+    /// answers.
     async fn answers(
         &self,
         service: &Service,
         is_watched: bool,
     ) -> Result<Vec<Verification>, SteeringError> {
         let is_settled = |zone: &Verification| {
-            // The provider is read before the servers are asked, so they can be ahead of it.
+            // The provider is read before the name servers are queried, so their answers can be newer than the
+            // provider's data.
             let mut lines = zone.names.iter().flat_map(|name| &name.lines);
             zone.error.is_some()
                 || lines.all(|it| {
@@ -423,7 +434,7 @@ impl Adoption {
     }
 }
 
-/// The sites of the servers, in their order.
+/// Finds or proposes the site of each requested server, in the order of the servers.
 fn sites_for(
     spec: &NameFailoverSpec,
     snapshot: &SteeringSnapshot,

@@ -1,12 +1,12 @@
-//! Takes over what a provider has already, without changing it there.
+//! Adopts records that already exist at a DNS provider, without changing them there.
 //!
 //! * `adoption`: [`Adoption`], which has the operations, and finds the providers of a zone.
-//! * `account`, `existing`: list the zones of an account, and the record sets of a zone at its provider.
-//!   `readings` keeps what was read for them, and `managed` which of it is owned.
-//! * `adopt`: makes existing record sets desired and owned. `candidates` says which may be (pure), and the planner
-//!   proves that no write follows.
+//! * `account`, `existing`: list the zones of an account, and the record sets of a zone at its provider. `readings`
+//!   caches what was read from providers, and `managed` tracks which of those sets Portolan owns.
+//! * `adopt`: makes existing record sets desired and owned. `candidates` says which sets qualify (pure), and the
+//!   planner proves that no write follows.
 //! * `conversion`: turns a name into the service that `proposals` proposes.
-//! * `failover`: makes a name fail over between given addresses. This alone changes what the provider has.
+//! * `failover`: makes a name fail over between given addresses. Only this module causes changes at the provider.
 
 #![forbid(unsafe_code)]
 

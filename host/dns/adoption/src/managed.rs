@@ -1,4 +1,5 @@
-//! Which record sets of a reading are owned now. It follows the store, and decodes only what has changed.
+//! Tracks which record sets of a cached provider zone Portolan owns. Each update decodes only the ownership documents
+//! that have changed.
 
 use std::collections::HashSet;
 
@@ -11,18 +12,18 @@ use portolan_steering_store::{
 };
 use portolan_types::Revision;
 
-/// The owned record sets of one reading.
+/// The record sets of one cached provider zone that Portolan owns.
 #[derive(Default)]
 pub(crate) struct ManagedSets {
     pub(crate) keys: HashSet<RecordKey>,
-    /// Whose documents they were taken from.
+    /// The zone copy and provider whose ownership documents `keys` was built from.
     source: Option<(ZoneCopy, BindingIdentity)>,
-    /// The revision of the store that they reflect, and the number of documents then.
+    /// The store revision that `keys` reflects, and the number of ownership documents at that revision.
     seen: (Revision, usize),
 }
 
 impl ManagedSets {
-    /// Catches up with this member's store.
+    /// Updates `keys` from the ownership documents in this member's store.
     pub(crate) async fn update(
         &mut self,
         store: &SteeringStore,
@@ -35,7 +36,7 @@ impl ManagedSets {
         let documents = || state.range(Space::Steering, &prefix, "");
         let source = Some((copy.clone(), origin.clone()));
         let (revision, count) = self.seen;
-        // A deleted document leaves no trace but the number of the others.
+        // A deleted document shows only as a lower count of old documents. In that case, rebuild from scratch.
         let is_old = |record: &Record| record.created <= revision;
         if self.source != source || documents().filter(|it| is_old(&it.1)).count() != count {
             *self = Self { source, ..Self::default() };

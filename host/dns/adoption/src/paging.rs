@@ -1,4 +1,4 @@
-//! Pages of lists, and the search in them.
+//! Pagination and text search for lists.
 
 use std::ops::Range;
 
@@ -8,10 +8,10 @@ use portolan_types::message;
 
 const USUAL_LIMIT: usize = 100;
 const MAX_LIMIT: usize = 1_000;
-/// As long as the longest name. Characters.
+/// The most characters in a search text: the length of the longest domain name.
 const MAX_SEARCH: usize = 253;
 
-/// The numbers of the items on a page.
+/// Validates `offset` and `limit`, and returns the range of item indexes on the page.
 pub(crate) fn page(
     offset: Option<usize>,
     limit: Option<usize>,
@@ -26,7 +26,7 @@ pub(crate) fn page(
     }
 }
 
-/// The filter for the parameter `find`. Without a text, everything is found.
+/// Builds the filter for the parameter `find`. Without a text, the filter matches everything.
 pub(crate) fn text_filter(text: Option<&str>) -> Result<TextFilter, SteeringError> {
     let text = text.unwrap_or_default();
     match text.chars().count() > MAX_SEARCH {

@@ -1,6 +1,6 @@
-//! Proposes the sites and the service that answer a name as its fixed records do. Pure.
+//! Proposes sites and a service that give the same DNS answers for a name as its fixed records. Pure.
 //!
-//! * `answers`: which addresses each line of a name gets, and which of its record sets a service can stand for.
+//! * `answers`: which addresses each line of a name gets, and which of its record sets a service can replace.
 //! * `sites`: the sites that have those addresses, existing or new.
 //! * `proposer`: the service over those sites. `proposal`: the result, and what an operator may choose.
 

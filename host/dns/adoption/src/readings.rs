@@ -1,4 +1,4 @@
-//! What this member has read at providers lately, so that the pages of a list cost one read together.
+//! Caches what this member has read from providers, so that all pages of a list need only one provider read.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -12,18 +12,19 @@ use portolan_types::{message, now_ms};
 use tokio::sync::watch;
 use tracing::Instrument as _;
 
-/// How long a reading is kept.
+/// How long the result of a provider read stays in the cache.
 const KEPT: Duration = Duration::from_secs(600);
-/// For how long a reading counts as new if its request has given up waiting for it. Milliseconds.
+/// How long a result still counts as fresh if the request that started the read gave up before it arrived.
+/// Milliseconds.
 const UNCLAIMED_MS: u64 = 60_000;
-/// How many items the readings have together, beyond which the oldest are dropped. The newest always stays.
+/// The most items in all cached results together. Beyond this the oldest results are dropped, but never the newest.
 const MAX_ITEMS: usize = 250_000;
 
-/// A zone at an account, or the account itself.
+/// The cache key of a provider read: one zone of an account, or the account's list of zones.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct ReadingKey {
     binding: BindingName,
-    /// A hash of what decides what the binding sees.
+    /// A hash of the provider's plugin, settings and credentials, which determine the account that is read.
     account: u64,
     zone: Option<ZoneName>,
 }
@@ -37,7 +38,7 @@ impl ReadingKey {
     }
 }
 
-/// What was read.
+/// The result of one read from a provider.
 pub(crate) struct Reading<T> {
     pub(crate) content: T,
     /// When the read ended. Milliseconds since 1970.
@@ -48,9 +49,9 @@ pub(crate) struct Reading<T> {
 type Outcome<T> = Result<Arc<Reading<T>>, SteeringError>;
 
 struct CachedReading<T> {
-    /// None while the read goes on.
+    /// The result of the read. `None` while the read is running.
     outcome: watch::Receiver<Option<Outcome<T>>>,
-    /// Whether a request has got it.
+    /// Whether a request has received the result.
     is_claimed: bool,
 }
 
@@ -60,14 +61,14 @@ impl<T> CachedReading<T> {
     }
 
     fn will_do(&self, must_be_new: bool) -> bool {
-        // A task that has panicked leaves no outcome, and no sender.
+        // Check that the sender is alive: a read task that panicked leaves neither an outcome nor a sender.
         let is_running = self.outcome.borrow().is_none() && self.outcome.has_changed().is_ok();
         let is_new = |it: &Reading<T>| !self.is_claimed && now_ms() < it.at_ms + UNCLAIMED_MS;
         is_running || self.reading().is_some_and(|it| !must_be_new || is_new(&it))
     }
 }
 
-/// The readings of one kind.
+/// A cache of provider reads with results of type `T`.
 pub(crate) struct Readings<T>(Arc<Mutex<HashMap<ReadingKey, CachedReading<T>>>>);
 
 impl<T> Clone for Readings<T> {
@@ -83,8 +84,8 @@ impl<T> Default for Readings<T> {
 }
 
 impl<T: Send + Sync + 'static> Readings<T> {
-    /// The kept reading, or else the result of `read`, which also gives the number of its items. Requests at the same
-    /// time share one read. It goes on if they give up, so that a zone that takes long is there for the next one.
+    /// Returns the cached result, or else runs `read`, which also returns its number of items. Concurrent requests
+    /// share one read. The read continues if they give up, so that a slow zone is ready for the next request.
     pub(crate) async fn get(
         &self,
         key: ReadingKey,
@@ -133,7 +134,7 @@ impl<T: Send + Sync + 'static> Readings<T> {
                 let kept = if outcome.is_ok() { KEPT } else { Duration::ZERO };
                 sender.send_replace(Some(outcome));
                 drop_oldest(&mut entries.lock());
-                // The sender holds the reading, too, so it must go as soon as the entry does.
+                // The sender also holds the result, so drop it as soon as the cache entry is gone.
                 if tokio::time::timeout(kept, sender.closed()).await.is_err() {
                     let own = sender.subscribe();
                     entries
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_reading_serves_until_a_new_one_is_asked_for_or_its_room_is_needed() {
+    async fn cached_reading_is_used_until_refreshed_or_evicted() {
         let readings = Readings::default();
         let get = async |account, must_be_new, content: u8| {
             let read = ready(Ok((content, MAX_ITEMS)));
@@ -190,7 +191,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_read_that_outlasts_its_request_serves_the_next() {
+    async fn read_that_outlasts_its_request_serves_the_next_request() {
         let readings = Readings::default();
         let (answer, answered) = oneshot::channel();
         let slow = async { Ok((answered.await.unwrap(), 1)) };

@@ -1,5 +1,5 @@
-//! Which bindings serve a zone. Each has a copy of the zone, with documents of its own: ownership, status and
-//! findings.
+//! Which providers serve a zone. Each provider has its own copy of the zone, with separate ownership, status and
+//! findings documents.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,32 +13,32 @@ use serde::{Deserialize, Serialize};
 
 use crate::{SteeringError, SteeringStore, keys};
 
-/// How many bindings may serve a zone: two, and a third while one of them is replaced.
+/// How many providers may serve a zone: two, and a third while one of them is being replaced.
 pub const MAX_COPIES: u8 = 3;
 
 /// A zone at one of its providers.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ZoneCopy {
     pub zone: ZoneName,
-    /// Below [`MAX_COPIES`]. A binding keeps its slot as long as it serves the zone, so no document moves when
-    /// another binding leaves.
+    /// The copy's number, below [`MAX_COPIES`]. A provider keeps its slot as long as it serves the zone, so no document
+    /// moves when another provider leaves.
     pub slot: u8,
 }
 
 impl ZoneCopy {
-    /// The copy in slot 0, which is the only one of a zone that has never had two bindings.
+    /// The copy in slot 0. A zone that has never had two providers has no other copy.
     pub fn first(zone: &ZoneName) -> Self {
         let zone = zone.clone();
         Self { zone, slot: 0 }
     }
 
-    /// The copies in all slots, whether a binding has them or not.
+    /// The zone's copies in all slots, including slots that no provider holds.
     pub fn all(zone: &ZoneName) -> impl Iterator<Item = Self> + use<> {
         let zone = zone.clone();
         (0..MAX_COPIES).map(move |slot| Self { zone: zone.clone(), slot })
     }
 
-    /// The copy that a part of a key names.
+    /// Parses the part of a store key that names a zone copy, such as `example.com#1`.
     pub fn from_key(part: &str) -> Option<Self> {
         let zone = ZoneName::parse(part.split('#').next()?).ok()?;
         Self::all(&zone).find(|copy| copy.to_string() == part)
@@ -46,7 +46,8 @@ impl ZoneCopy {
 }
 
 impl fmt::Display for ZoneCopy {
-    /// As in keys: `example.com` for slot 0, and `example.com#1` for the next. No zone has a `#` in its name.
+    /// Formats the copy as in store keys: `example.com` for slot 0, `example.com#1` for slot 1. No zone name contains
+    /// `#`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.slot {
             0 => write!(f, "{}", self.zone),
@@ -55,17 +56,17 @@ impl fmt::Display for ZoneCopy {
     }
 }
 
-/// A binding that serves a zone, and the slot of its [`ZoneCopy`].
+/// A provider that serves a zone, and the slot of its [`ZoneCopy`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopyHolder {
     pub binding: BindingName,
-    /// The slot. Others than 0 from feature level 2.
+    /// The slot of the provider's zone copy. Slots other than 0 need feature level 2.
     #[serde(default, skip_serializing_if = "is_first")]
     pub slot: u8,
 }
 
 impl CopyHolder {
-    /// Its copy of the zone.
+    /// This provider's copy of the zone.
     pub fn copy(&self, zone: &ZoneName) -> ZoneCopy {
         let (zone, slot) = (zone.clone(), self.slot);
         ZoneCopy { zone, slot }
@@ -76,13 +77,13 @@ fn is_first(slot: &u8) -> bool {
     *slot == 0
 }
 
-/// The bindings that serve a zone.
+/// The providers that serve a zone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Serves {
-    /// The one that has served it longest. Answers that name only one provider name this one.
+    /// The provider that has served the zone longest. API responses that name only one provider name this one.
     #[serde(flatten)]
     pub first: CopyHolder,
-    /// The others. From feature level 2.
+    /// The other providers that serve the zone. From feature level 2.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mirrors: Vec<CopyHolder>,
 }
@@ -90,7 +91,7 @@ pub struct Serves {
 impl Document for Serves {}
 
 impl Serves {
-    /// The document for these bindings. None if there are none.
+    /// Builds the document from a list of providers. `None` if the list is empty.
     pub fn new(holders: impl IntoIterator<Item = CopyHolder>) -> Option<Self> {
         let mut holders = holders.into_iter();
         let first = holders.next()?;
@@ -98,42 +99,43 @@ impl Serves {
         Some(Self { first, mirrors })
     }
 
-    /// All of them, in the order in which they came.
+    /// All providers of the zone, in the order in which they were added.
     pub fn holders(&self) -> impl Iterator<Item = &CopyHolder> {
         std::iter::once(&self.first).chain(&self.mirrors)
     }
 
-    /// Their names, for a message: `ali and own`.
+    /// The names of the zone's providers, for a message: `ali and own`.
     pub fn names(&self) -> String {
         let names: Vec<&str> = self.holders().map(|it| it.binding.as_str()).collect();
         names.join(" and ")
     }
 }
 
-/// A copy that the leader keeps in sync.
+/// A zone at one provider, which the leader keeps in sync.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ActiveCopy {
     pub copy: ZoneCopy,
-    /// Its binding. None if no binding serves the zone; the rounds of its first copy then report that.
+    /// The provider that has this copy. `None` if no provider serves the zone; the reconciler then reports that for the
+    /// copy in slot 0.
     pub binding: Option<BindingName>,
-    /// Whether other bindings serve the zone, too.
+    /// Whether other providers serve the zone too.
     pub is_mirrored: bool,
 }
 
 impl ActiveCopy {
-    /// What follows a name in a message: ` at ali`, or nothing if the zone has only one provider.
+    /// A suffix that names the provider in a message: ` at ali`. Empty if the zone has only one provider.
     pub fn at(&self) -> Message {
         let binding = self.binding.as_ref().filter(|_| self.is_mirrored);
         binding.map_or_else(Message::default, |binding| message!("dns-at", " at {binding}"))
     }
 
-    /// Whether a request that names this provider, or none, is about it.
+    /// Whether this copy matches a provider filter. `None` matches every copy.
     pub fn is_at(&self, provider: Option<&BindingName>) -> bool {
         provider.is_none() || provider == self.binding.as_ref()
     }
 }
 
-/// The bindings of all zones.
+/// Which providers serve each zone.
 #[derive(Debug, Clone, Default)]
 pub struct CopyIndex(BTreeMap<ZoneName, Serves>);
 
@@ -165,7 +167,7 @@ impl CopyIndex {
         copies.filter(|it| it.is_at(provider)).collect()
     }
 
-    /// Parses the provider that a request names, if any.
+    /// Parses the provider filter of a request, and checks that the provider serves the zone.
     ///
     /// # Errors
     /// If it does not serve the request's zone, or no zone at all. An empty answer would look like good news.
@@ -190,7 +192,7 @@ impl CopyIndex {
         )))
     }
 
-    /// Applies a change of a zone's document.
+    /// Updates the providers of a zone. `None` removes the zone.
     pub fn set(&mut self, zone: &ZoneName, serves: Option<Serves>) {
         match serves {
             Some(serves) => self.0.insert(zone.clone(), serves),
@@ -200,7 +202,7 @@ impl CopyIndex {
 }
 
 impl SteeringStore {
-    /// The bindings of all zones. A document that cannot be read is left out, and its zone's rounds report it.
+    /// Loads the providers of all zones. An unreadable document is left out; the reconciler reports it for its zone.
     pub async fn copies(&self, consistency: Consistency) -> Result<CopyIndex, SteeringError> {
         let stored = self.list::<Serves>(keys::SERVES, consistency).await?;
         let readable = stored.into_iter().filter_map(|(zone, stored)| {
@@ -222,7 +224,8 @@ impl SteeringStore {
         Ok(index.of(zone))
     }
 
-    /// The binding that has a copy, and whether others serve its zone, too. None if its slot is free.
+    /// Returns the provider that has a zone copy, and whether other providers serve the zone too. `None` if the copy's
+    /// slot is free.
     pub async fn holder_of(
         &self,
         copy: &ZoneCopy,
@@ -233,8 +236,8 @@ impl SteeringStore {
         Ok(active.and_then(|it| Some((it.binding?, it.is_mirrored))))
     }
 
-    /// Refuses survivor mode in a zone with several bindings. Otherwise it has `txn` write the zone's [`Serves`] again,
-    /// so that a binding that joins at the same moment loses the race, and then finds the service.
+    /// Refuses survivor mode in a zone with several providers. Otherwise adds a rewrite of the zone's [`Serves`] to
+    /// `txn`, so that a concurrent request to add a provider conflicts, retries, and then sees the survivor service.
     pub async fn check_survivor_zone(
         &self,
         txn: Txn,

@@ -1,4 +1,4 @@
-//! The secrets of a binding: sealed in the store, opened for a call.
+//! The secrets of a provider. They are encrypted in the store, and decrypted for a call to the provider.
 
 use std::fmt::Display;
 
@@ -15,14 +15,14 @@ use super::documents::Binding;
 use super::{SteeringStore, keys};
 use crate::error::SteeringError;
 
-/// One of the secrets of a binding.
+/// Identifies one secret of a provider.
 #[derive(Clone, Copy)]
 pub enum BindingSecret<'a> {
-    /// The credential of this name.
+    /// The provider's credential with this name.
     Credential(&'a str),
-    /// The login of its proxy.
+    /// The login for the provider's proxy.
     ProxyLogin,
-    /// The key of its client certificate.
+    /// The private key of the provider's client certificate.
     ClientKey,
 }
 
@@ -101,7 +101,8 @@ impl Sealed for Binding {
     }
 }
 
-/// Binds a sealed value to one secret of one binding. Moved to another binding or name, it does not open.
+/// The encryption context that ties a sealed value to one secret of one provider. A value that is copied to another
+/// provider or secret cannot be decrypted.
 fn context(binding: impl Display, secret: BindingSecret<'_>) -> String {
     match secret {
         BindingSecret::Credential(name) => format!("steering/provider/{binding}/credential/{name}"),
@@ -110,7 +111,7 @@ fn context(binding: impl Display, secret: BindingSecret<'_>) -> String {
     }
 }
 
-/// A secret as it is stored.
+/// Encrypts a provider's secret and encodes it in base64 for the store.
 pub fn seal(
     key: &ClusterKey,
     binding: &BindingName,

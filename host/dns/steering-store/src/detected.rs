@@ -15,9 +15,9 @@ use crate::SteeringSnapshot;
 /// The detected addresses of a site.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DetectedAddresses {
-    /// By family.
+    /// The detected addresses of each family.
     pub known: BTreeMap<Family, KnownAddresses>,
-    /// The host name from which the leader has resolved them; from feature level 2.
+    /// The host name from which the leader resolved the addresses. From feature level 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<DomainName>,
 }
@@ -30,12 +30,12 @@ impl DetectedAddresses {
         self.known.get(&family).map_or(&[], |known| &known.addresses)
     }
 
-    /// Why they cannot be confirmed, in the first family where that is so.
+    /// Why the addresses cannot be confirmed, for the first family that has such a problem.
     pub fn failure(&self) -> Option<&Warning> {
         self.known.values().find_map(|it| it.trouble.as_ref())
     }
 
-    /// Without the time of the last detection. The store is updated only if this changes.
+    /// Returns a copy without the time of the last detection. The store is updated only when this copy changes.
     pub fn timeless(&self) -> Self {
         let mut timeless = self.clone();
         for known in timeless.known.values_mut() {
@@ -51,7 +51,7 @@ impl DetectedAddresses {
 }
 
 impl SteeringSnapshot {
-    /// The families in which the uplink of a site is down, each with the time since when.
+    /// The address families in which a site's uplink is down, each with the time at which it went down.
     pub fn dead_uplinks(&self, site: &Site) -> impl Iterator<Item = (Family, u64)> {
         detected_by_member(site)
             .filter_map(|(family, _)| Some((family, self.known_at(site, family)?.uplink_down_ms?)))

@@ -1,4 +1,4 @@
-//! The documents that steering stores for bindings and zones. `keys` lists them and all others.
+//! The documents that steering stores for providers and zones. `keys` lists all documents of steering.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
@@ -18,7 +18,7 @@ use super::copies::ZoneCopy;
 use super::history::HistoryEntry;
 use super::per_name::NameDocument;
 
-/// The documents with secrets.
+/// The kinds of steering documents that contain encrypted secrets.
 pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<Binding>()];
 
 /// A binding, as it is stored: a provider with settings, grants, sealed credentials and zones.
@@ -26,35 +26,35 @@ pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<Binding>()];
 pub struct Binding {
     /// The plugin's name.
     pub plugin: String,
-    /// A JSON object.
+    /// The plugin's settings, as a JSON object.
     pub settings: Map<String, Value>,
     /// The hosts to which the plugin may send requests.
     #[serde(deserialize_with = "HostGrant::stored")]
     pub hosts: Vec<HostGrant>,
-    /// The zones that it serves.
+    /// The zones that the provider serves.
     pub zones: Vec<ZoneName>,
     /// How many calls may be sent per second, if it differs from the members' configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub calls_per_second: Option<NonZeroU32>,
-    /// How its zones are verified. From feature level 2.
+    /// How the provider's zones are verified at their name servers. From feature level 2.
     #[serde(default, skip_serializing_if = "VerifySettings::is_default")]
     pub verify: VerifySettings,
-    /// Sealed with the cluster key, in base64, by name.
+    /// The credentials by name, each sealed with the cluster key and encoded in base64.
     pub credentials: BTreeMap<String, String>,
-    /// How it reaches its service. From feature level 2, like the next two.
+    /// How to connect to the provider's API. This, `proxy_login` and `client_key` are from feature level 2.
     #[serde(flatten)]
     pub access: Access,
-    /// `USER:PASSWORD` for its proxy, sealed like a credential.
+    /// `USER:PASSWORD` for the provider's proxy, sealed like a credential.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxy_login: Option<String>,
-    /// The private key of its client certificate, sealed like a credential.
+    /// The private key of the provider's client certificate, sealed like a credential.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_key: Option<String>,
 }
 
 impl Binding {
-    /// The lines that its setting `views` names. Each is a zone of its own, which does not fall back to
-    /// `default`.
+    /// The lines that the provider's setting `views` names. Each view is a separate zone, which does not fall back to
+    /// the line `default`.
     pub fn views(&self) -> Vec<LineCode> {
         let views = self.settings.get("views").and_then(|it| it.as_object());
         let codes = views.into_iter().flat_map(Map::keys);
@@ -62,10 +62,10 @@ impl Binding {
     }
 }
 
-/// Exists once operators have set the desired records of a zone, and changes whenever they do.
+/// Marks a zone that has desired records from operators. It is rewritten whenever they change the records.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZoneRecords {
-    /// About the number of record sets, for older members. `SteeringStore::count_sets` is exact.
+    /// The approximate number of record sets, kept for members of older releases. `SteeringStore::count_sets` is exact.
     #[serde(default)]
     pub count: usize,
     /// In format 1, the desired record sets were here instead of in [`DesiredSets`].
@@ -80,7 +80,7 @@ pub struct DesiredSets {
     pub records: Vec<Desired>,
 }
 
-/// Exists once a service has, or had, records in a zone.
+/// Marks a zone in which a service has, or had, records.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZoneServices {
     /// In format 1, the services were here instead of in [`ServicesAt`].
@@ -91,48 +91,48 @@ pub struct ZoneServices {
 /// The services that have records at a name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServicesAt {
-    /// At least one.
+    /// The names of the services; never empty.
     pub services: BTreeSet<ServiceName>,
 }
 
-/// How long a provider has lately taken from the start of a round until all name servers answered with its change.
+/// How long a provider recently took from the start of a reconcile round until all name servers served the change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProviderDelay {
-    /// Milliseconds.
+    /// The delay in milliseconds.
     pub delay_ms: u64,
 }
 
-/// An operator has asked for a round of a zone now.
+/// An operator's request to reconcile a zone at once.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApplyRequest {
-    /// When. Milliseconds since 1970.
+    /// When the request was made. Milliseconds since 1970.
     pub at_ms: u64,
-    /// The binding, if it is not asked of all. From feature level 2.
+    /// The provider to reconcile, or `None` for all providers. From feature level 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider: Option<BindingName>,
 }
 
-/// The binding through which the record sets of [`OwnedSets`] were written. If another one serves the zone now,
-/// their ownership is in doubt.
+/// The provider binding through which the record sets of [`OwnedSets`] were written. If another binding serves the
+/// zone, their ownership is in doubt.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BindingIdentity {
     pub binding: BindingName,
-    /// The revision at which the binding was created. A binding that was deleted and created again is another
-    /// one.
+    /// The revision at which the binding was created. This distinguishes it from a deleted binding of the same name.
     pub since: u64,
     pub plugin: String,
 }
 
-/// The owned record sets at a name. In format 1 there was one document for the whole zone.
+/// The record sets that Portolan owns at one name. In format 1 there was one document for the whole zone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnedSets {
-    /// The binding through which they were written.
+    /// The provider binding through which the record sets were written.
     #[serde(rename = "place")]
     pub origin: BindingIdentity,
     sets: Vec<OwnedSet>,
 }
 
-/// A key and the fields of [`Owned`]. With `flatten`, reading them would take several times as long.
+/// A record key and the fields of [`Owned`]. The fields are repeated because serde's `flatten` would make decoding
+/// several times slower.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct OwnedSet {
     key: RecordKey,
@@ -142,7 +142,7 @@ struct OwnedSet {
 }
 
 impl OwnedSets {
-    /// The document for some owned record sets. None if there are none.
+    /// Builds the document for some owned record sets. `None` if there are no sets.
     pub fn new<'a>(
         origin: &BindingIdentity,
         owned: impl Iterator<Item = (&'a RecordKey, &'a Owned)>,
@@ -171,7 +171,8 @@ impl OwnedSets {
         names
     }
 
-    /// The ownership under a binding: certain if the record sets were written through it, in doubt otherwise.
+    /// Returns the ownership as seen by the binding `origin`: certain if the record sets were written through that
+    /// binding, in doubt otherwise.
     pub fn at(self, origin: &BindingIdentity) -> Ownership {
         let certain = self.origin == *origin;
         let sets = self.sets.into_iter().map(|set| {
@@ -181,8 +182,8 @@ impl OwnedSets {
         sets.collect()
     }
 
-    /// Applies a change that a site made without the group, if it followed our last write. The record set is
-    /// then still owned.
+    /// Records a change that a site made in survivor mode, if the change started from the data that the group last
+    /// wrote. The record set then stays owned.
     pub fn follow(&mut self, change: &HistoryEntry) {
         let set = self.sets.iter_mut().find(|set| set.key == change.key);
         if let Some(set) = set
@@ -233,7 +234,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_without_the_group_is_ours_where_it_follows_upon_our_last() {
+    fn survivor_change_stays_owned_only_if_it_follows_our_last_write() {
         let key: RecordKey = serde_json::from_value(serde_json::json!(
             {"name": "www.example.com", "type": "A", "line": "default", "set_id": ""}
         ))
@@ -263,7 +264,7 @@ mod tests {
             owned.clone().at(&origin)[&key].last.clone()
         };
         assert_eq!(change("192.0.2.1", "192.0.2.2"), Some(data("192.0.2.2")));
-        // The group has written since.
+        // This change does not start from the last known data, as if the group had written since, so it is ignored.
         assert_eq!(change("192.0.2.1", "192.0.2.3"), Some(data("192.0.2.2")));
     }
 }

@@ -1,4 +1,4 @@
-//! Single record sets within the documents of their names: edits, `ETag`s and their number.
+//! Edits, `ETag`s and counting of single record sets, which are stored together in one document per name.
 
 use std::sync::LazyLock;
 
@@ -10,33 +10,34 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{DesiredSets, NameDocument as _, SteeringError, SteeringStore, keys};
 
-/// How the text of each set begins. No string can contain it, because JSON escapes quotation marks there.
+/// Finds the start of each record set in a document's JSON. The pattern cannot occur inside a string, because JSON
+/// escapes quotation marks there.
 static SET: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(br#"{"key":"#));
 
 /// What to do with one desired record set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetEdit {
-    /// Which set.
+    /// The record set to edit.
     pub key: RecordKey,
-    /// The [`set_tag`] of what must be there; none for whatever is.
+    /// The [`set_tag`] that the stored set must have. `None` makes the edit unconditional.
     pub expected: Option<Revision>,
-    /// The set afterwards, with that key. None deletes it.
+    /// The new record set, which must have `key`. `None` deletes the set.
     pub after: Option<Desired>,
 }
 
-/// What has happened to one desired record set.
+/// A change of one desired record set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetChange {
-    /// Which set.
+    /// The record set that changed.
     pub key: RecordKey,
-    /// None if it was created.
+    /// The record set before the change. `None` if it was created.
     pub before: Option<Desired>,
-    /// None if it was deleted.
+    /// The record set after the change. `None` if it was deleted.
     pub after: Option<Desired>,
 }
 
-/// The `ETag` of a record set; zero if there is none. The sets of a name share a document and its revision, so this is
-/// a hash of the set.
+/// The `ETag` of a record set, or zero for a missing set. It is a hash of the set, because all sets of a name share one
+/// document revision.
 pub fn set_tag(set: Option<&Desired>) -> Revision {
     set.map_or(Revision::ZERO, |set| {
         // Plain data, so serde_json cannot fail on it.
@@ -45,7 +46,8 @@ pub fn set_tag(set: Option<&Desired>) -> Revision {
     })
 }
 
-/// The text of each set in a stored [`DesiredSets`], in order. The last one includes the end of the document.
+/// Splits a stored [`DesiredSets`] into the JSON text of each record set. The last text includes the end of the
+/// document.
 pub fn set_texts(document: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut rest = SET.find(document).map(|at| &document[at..]);
     std::iter::from_fn(move || {
@@ -57,7 +59,7 @@ pub fn set_texts(document: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 impl SteeringStore {
-    /// The number of a zone's desired record sets, as this member has them. It decodes no document.
+    /// Counts a zone's desired record sets in this member's local store, without decoding the documents.
     pub async fn count_sets(&self, zone: &ZoneName) -> Result<usize, SteeringError> {
         let state = self.member.state(Consistency::Stale).await?;
         let prefix = keys::names_in(DesiredSets::PREFIX, zone);

@@ -4,7 +4,7 @@ use portolan_consensus::documents::{DocumentError, LostRace};
 use portolan_dns::{BindingName, ConnectError, InvalidField, ProviderError, ServiceName, ZoneName};
 use portolan_types::{ErrorKind, Message, ToMessage, message};
 
-/// Why a request to steering, or a round of it, failed.
+/// Why a DNS steering request or a reconcile round failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum SteeringError {
     /// Something in the request is wrong.
@@ -12,31 +12,31 @@ pub enum SteeringError {
     Invalid {
         /// The field's path in the request: `records[3].ttl`.
         at: String,
-        /// What is wrong with it and what to write instead.
+        /// What is wrong with the field, and what to write instead.
         message: Message,
     },
     /// There is nothing with this name.
     #[error("{0}")]
     NotFound(Message),
-    /// It conflicts with something that exists.
+    /// The request conflicts with something that exists.
     #[error("{0}")]
     Conflict(Message),
     /// The document is no longer at the revision that the request named.
     #[error("{0}")]
     Precondition(Message),
-    /// It may work later without any change.
+    /// A temporary failure: the same request may succeed later.
     #[error("{0}")]
     Unavailable(Message),
-    /// The provider's plugin is being compiled. It works afterwards, without any change.
+    /// The provider's plugin is being compiled. The same request can succeed afterwards.
     #[error("the plugin {plugin} is being compiled ({seconds} s so far); try again soon")]
     #[message("dns-plugin-being-compiled-far-try")]
     Compiling {
         /// The plugin's name.
         plugin: String,
-        /// For how long, in seconds.
+        /// How long the plugin has been compiling, in seconds.
         seconds: u64,
     },
-    /// This member is getting the provider's plugin. It works afterwards, without any change.
+    /// This member is fetching the provider's plugin from other members. The same request can succeed afterwards.
     #[error("this member is getting the plugin {plugin} from the others; try again soon")]
     #[message("dns-member-getting-plugin-others")]
     Awaited {
@@ -68,7 +68,7 @@ impl SteeringError {
         Self::Invalid { at: at.into(), message: message.into() }
     }
 
-    /// No provider serves the zone.
+    /// The error for a zone that no provider serves.
     pub fn not_served(zone: &ZoneName) -> Self {
         Self::NotFound(message!(
             "dns-no-provider-serves-zone-name",
@@ -76,7 +76,7 @@ impl SteeringError {
         ))
     }
 
-    /// There is no such service.
+    /// The error for a service that does not exist.
     pub fn no_service(name: &ServiceName) -> Self {
         Self::NotFound(message!(
             "dns-no-service-called-get-api",
@@ -84,7 +84,8 @@ impl SteeringError {
         ))
     }
 
-    /// The zone cannot be in survivor mode.
+    /// The error for survivor mode in a zone that the embedded DNS server serves, which cannot be written without a
+    /// quorum.
     pub fn needs_the_group(zone: &ZoneName) -> Self {
         Self::invalid(
             "survivor",

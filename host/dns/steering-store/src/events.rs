@@ -17,9 +17,9 @@ use crate::error::SteeringError;
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "DnsEventKind")]
 pub enum EventKind {
-    /// A majority of the voters cannot reach what is checked.
+    /// A majority of the voters cannot reach the target of a health check.
     Down,
-    /// What was down is up again. Its lines return when it has been up for long enough.
+    /// A target that was down is up again. Its site gets its lines back after it has been up for long enough.
     Up,
     /// An operator drained, forced or resumed a site.
     Site,
@@ -38,7 +38,7 @@ pub enum EventKind {
 }
 
 impl fmt::Display for EventKind {
-    /// As in JSON: `down`.
+    /// Formats the kind as in JSON, such as `down`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.serialize(f)
     }
@@ -57,14 +57,14 @@ impl EventLog<'_> {
         self.load(Linearizable).await
     }
 
-    /// The events that are kept.
+    /// Reads the stored events with the given consistency.
     pub async fn load(self, consistency: Consistency) -> Result<Vec<SteeringEvent>, SteeringError> {
         let journal = self.0.journal(keys::EVENTS, consistency).await?;
         Ok(journal.map_or_else(Vec::new, |stored| stored.document.entries.into()))
     }
 
-    /// The stored events after the one with the number `after` (all without it), and then each new one as it
-    /// happens, until this member stops.
+    /// Streams the stored events with numbers above `after` (all, if it is `None`), and then each new event, until this
+    /// member stops.
     pub async fn follow(
         self,
         after: Option<u64>,

@@ -1,22 +1,23 @@
-//! The addresses and aliases that a zone no longer gives, or no longer with that TTL, and that resolvers may still have.
+//! Addresses and CNAME targets that a zone no longer serves, or serves with another TTL, and that resolvers may still
+//! have cached.
 
 use std::collections::BTreeMap;
 
 use portolan_dns::{RecordData, RecordKey};
 use serde::{Deserialize, Serialize};
 
-/// How many values of each kind are told apart.
+/// How many values are tracked individually, for services and for other records each.
 const MAX_VALUES: usize = 256;
 
-/// Until when resolvers may have each value. Milliseconds since 1970.
+/// Until when resolvers may still cache each former record value. Milliseconds since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FormerAnswers {
-    /// From the records of services.
+    /// The cache expiry of each former value in the records of services.
     of_services: BTreeMap<String, u64>,
-    /// From other records.
+    /// The cache expiry of each former value in records that belong to no service.
     of_records: BTreeMap<String, u64>,
-    /// The latest time of all values beyond the limit.
+    /// The latest cache expiry of all values that did not fit under `MAX_VALUES`.
     of_others: u64,
 }
 
@@ -25,7 +26,7 @@ impl FormerAnswers {
         *self == Self::default()
     }
 
-    /// Notes the data that a record set had until `at_ms`.
+    /// Records that a record set had the data `before` until `at_ms`, so resolvers may cache it for one more TTL.
     pub fn add(
         &mut self,
         key: &RecordKey,
@@ -41,7 +42,7 @@ impl FormerAnswers {
         }
     }
 
-    /// Adds those of later changes.
+    /// Adds the former answers in `other`, keeping the later expiry of each value.
     pub fn merge(&mut self, other: &Self) {
         for (values, is_of_service) in [(&other.of_services, true), (&other.of_records, false)] {
             for (value, until_ms) in values {
@@ -70,7 +71,8 @@ impl FormerAnswers {
         }
     }
 
-    /// Until when a resolver may have a value that `counts`, which is also told whether a service had it.
+    /// The latest time until which a resolver may cache a value for which `counts` is true. `counts` gets the value,
+    /// and whether it came from a service.
     pub fn until_ms(&self, counts: impl Fn(&str, bool) -> bool) -> u64 {
         let steered = self.of_services.iter().filter(|it| counts(it.0, true));
         let fixed = self.of_records.iter().filter(|it| counts(it.0, false));
@@ -87,7 +89,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_value_is_forgotten_before_its_time(changes in prop::collection::vec((0..400u16, 0..600u32, any::<bool>()), 0..700)) {
+        fn no_former_answer_is_forgotten_before_its_ttl_expires(changes in prop::collection::vec((0..400u16, 0..600u32, any::<bool>()), 0..700)) {
             let key = serde_json::json!({"name": "www.example.com", "type": "A", "line": "default", "set_id": ""});
             let (key, mut all) = (serde_json::from_value(key).unwrap(), FormerAnswers::default());
             let at_ms = |index: usize| index as u64 * 100;

@@ -1,5 +1,5 @@
-//! The last changes that were sent to the providers of a zone. The leader adds its own, and any member adds what its
-//! site did without a quorum.
+//! The last changes that were sent to the providers of a zone. The leader adds its own changes, and any member adds
+//! those that its site made in survivor mode.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -20,33 +20,34 @@ use crate::error::SteeringError;
 /// A change that was made to a record set.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HistoryEntry {
-    /// Milliseconds since 1970.
+    /// When the change was made. Milliseconds since 1970.
     pub at_ms: u64,
-    /// The ID of the member that led then.
+    /// The ID of the member that was the leader at the time.
     pub by: u64,
-    /// The binding through which it was made. It is shown if the zone has, or lately had, more than one.
+    /// The provider at which the change was made. It is shown if the zone has, or recently had, more than one provider.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider: Option<BindingName>,
     /// `create`, `update` or `delete`.
     pub action: String,
     /// The record set.
     pub key: RecordKey,
-    /// Its data before.
+    /// The record set's data before the change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<RecordData>,
-    /// Its data after.
+    /// The record set's data after the change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<RecordData>,
-    /// Why.
+    /// Why the change was made.
     pub reason: Message,
 }
 
 /// The last changes of a zone, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
-    /// At most [`History::MAX_ENTRIES`].
+    /// The changes, oldest first; at most [`History::MAX_ENTRIES`].
     pub entries: VecDeque<HistoryEntry>,
-    /// What resolvers may still have from before all changes, also those that are no longer listed. From feature level 3.
+    /// The old values that resolvers may still have cached, including those of changes that have dropped out of
+    /// `entries`. From feature level 3.
     #[serde(default, skip_serializing_if = "FormerAnswers::is_empty")]
     pub former_answers: FormerAnswers,
 }
@@ -54,12 +55,12 @@ pub struct History {
 impl Document for History {}
 
 impl History {
-    /// How many changes are kept: enough to look back at a bad night, and small enough to be rewritten with
-    /// each change.
+    /// How many changes are kept: enough to review a night's incident, and few enough to rewrite the document with each
+    /// change.
     pub const MAX_ENTRIES: usize = 200;
 
-    /// The largest history document. Record sets can be large, and their history must not keep the zone from
-    /// being updated.
+    /// The size limit of a history document, in bytes. Record sets can be large, and an oversized history must not
+    /// block updates of the zone.
     const MAX_BYTES: usize = 512 << 10;
 
     /// Adds a change, and drops the oldest if there are too many.
@@ -67,7 +68,8 @@ impl History {
         self.insert_before(entry, &[]);
     }
 
-    /// Adds a change that is reported late, in front of those in `later`, which followed it and were reported first.
+    /// Inserts a change that is reported late before the changes in `later`, which happened after it but were reported
+    /// first.
     pub fn insert_before(&mut self, mut entry: HistoryEntry, later: &[HistoryEntry]) {
         let mut at = self.entries.len();
         for later in later.iter().rev() {
@@ -83,7 +85,8 @@ impl History {
         }
     }
 
-    /// The changes at one provider, or at all. They name it only if there is more than one to tell apart.
+    /// Returns the changes at one provider, or at all providers. The entries name their provider only if the zone has
+    /// or had more than one.
     fn shown(
         mut self,
         copies: &[ActiveCopy],
@@ -103,7 +106,7 @@ impl History {
         self.entries
     }
 
-    /// The text to store, without the oldest changes if it would be too large.
+    /// Encodes the history for the store, and drops the oldest changes if the document would be too large.
     pub fn encode(&mut self) -> Bytes {
         loop {
             let text = encode(self);
@@ -137,7 +140,7 @@ pub struct ZoneHistories<'a> {
 }
 
 impl<'a> ZoneHistories<'a> {
-    /// Lists only the changes at this provider, if one is named. It may have been deleted since.
+    /// Restricts the listing to the changes at `provider`, if one is given. The provider may have been deleted since.
     #[must_use]
     pub fn at(self, provider: Option<&'a str>) -> Self {
         Self { provider, ..self }
@@ -163,7 +166,8 @@ impl<'a> ZoneHistories<'a> {
             };
             let zone = zone_name(key.strip_prefix(keys::HISTORIES).unwrap_or(&key))?;
             let history: History = decode(&key, &record.value)?;
-            // The remaining histories were written even earlier.
+            // Histories are visited by time of last write. Stop at one that is too old for the result, because the rest
+            // are older still.
             let newest = history.entries.iter().map(|it| it.at_ms).max();
             let last = changes.get(limit - 1).map(|it| it.change.at_ms);
             if newest.zip(last).is_some_and(|(newest, last)| newest < last) {
@@ -190,8 +194,8 @@ impl<'a> ZoneHistories<'a> {
         Ok(entries.into_iter().rev().collect())
     }
 
-    /// What resolvers may still have of a zone. It looks at the listed changes, too, which an earlier release or a site
-    /// without the group may have made.
+    /// Returns the old values of a zone that resolvers may still have cached. It also scans the listed changes, because
+    /// an earlier release or a site in survivor mode may have made them.
     pub async fn former_answers(self, zone: &ZoneName) -> Result<FormerAnswers, SteeringError> {
         let stored = self.store.load::<History>(&keys::history(zone), Stale).await?;
         let History { entries, mut former_answers } =
@@ -209,8 +213,8 @@ impl<'a> ZoneHistories<'a> {
         rows.map(|row| zone_name(&row.key[keys::HISTORIES.len()..])).collect()
     }
 
-    /// Adds a change of a zone's history to a transaction, which then fails if somebody else changes the
-    /// history first. A damaged history starts anew.
+    /// Adds an update of a zone's history to a transaction, guarded against concurrent changes of the history. A
+    /// damaged history is replaced by a new one.
     pub async fn amend(
         self,
         txn: Txn,
@@ -238,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn history_keeps_the_newest() {
+    fn history_keeps_the_newest_entries() {
         let mut history = History::default();
         let key: RecordKey = serde_json::from_value(serde_json::json!(
             {"name": "www.example.com", "type": "A", "line": "default", "set_id": ""}

@@ -36,7 +36,7 @@
 //! | `contract` | what a `/v1` node has and a site lacks; kept by `portolan-cocoa` | pushes over `/v1` |
 //! | `events` | the journal of sites and lines | the leader, operators |
 //!
-//! A `<copy>` is a [`ZoneCopy`]: the name of the zone, followed by a slot unless that is the first.
+//! In a key, `<copy>` is a [`ZoneCopy`]: the zone's name, followed by the slot unless that is 0.
 
 use std::fmt::Display;
 
@@ -47,7 +47,7 @@ use portolan_dns::{
 use crate::copies::ZoneCopy;
 use crate::error::SteeringError;
 
-/// Declares the prefix of each kind of document, and the function that gives the key of one of them.
+/// Declares the key prefix of each kind of document, and a function that builds the key of such a document.
 macro_rules! prefixes {
     ($($prefix:ident = $text:literal, $key:ident($name:ty);)*) => {$(
         /// The prefix of one kind of document.
@@ -89,16 +89,16 @@ pub const SITES: &str = "site/";
 pub const DETECTED_ADDRESSES: &str = "presence/";
 /// The prefix of `LineHistory`.
 pub const LINE_HISTORIES: &str = "line-history/";
-/// The prefix of the entries in the history of what people changed.
+/// The key prefix of the entries in the history of operators' changes.
 pub const CHANGES: &str = "change/";
-/// The prefix of the parts of those entries.
+/// The key prefix of the parts that hold the content of an entry in the history of operators' changes.
 pub const CHANGE_PARTS: &str = "change-part/";
 /// The key of `EvacuatedSite`.
 pub const EVACUATION: &str = "evacuation";
 /// The key of the journal of sites and lines.
 pub const EVENTS: &str = "events";
 
-/// The key of a site. In lower case, because the codes of two sites differ in more than their case.
+/// The key of a site. It is in lower case, because two site codes may not differ only in case.
 pub fn site(code: &SiteCode) -> String {
     format!("{SITES}{}", code.as_str().to_ascii_lowercase())
 }
@@ -120,7 +120,7 @@ pub fn parse_line_and_site(rest: &str) -> Option<(LineCode, SiteCode)> {
     Some((line, SiteCode::parse(site).ok()?))
 }
 
-/// The prefix of a zone's documents of one kind. `prefix` is that of the kind.
+/// The key prefix of one zone's per-name documents. `prefix` selects the kind of document.
 pub fn names_in(prefix: &str, zone: &impl Display) -> String {
     format!("{prefix}{}/", to_key_part(&zone.to_string()))
 }
@@ -135,7 +135,7 @@ pub fn parse_name(rest: &str) -> Option<DomainName> {
     DomainName::parse(&from_key_part(rest)).ok()
 }
 
-/// Parses the zone and the name in the key of a document. `prefix` is that of its kind.
+/// Parses the zone and the name in the key of a per-name document. `prefix` is the key prefix of the document's kind.
 pub fn parse_zone_and_name(prefix: &str, key: &str) -> Option<(ZoneName, DomainName)> {
     let (zone, name) = key.strip_prefix(prefix)?.split_once('/')?;
     Some((ZoneName::parse(&from_key_part(zone)).ok()?, parse_name(name)?))
@@ -146,7 +146,7 @@ pub fn zone_name(text: &str) -> Result<ZoneName, SteeringError> {
     ZoneName::parse(text).map_err(|message| SteeringError::invalid("zone", message))
 }
 
-/// Parses the `provider` in the query of a request. An empty one selects all, like none.
+/// Parses the query parameter `provider`. An empty or missing value selects all providers.
 pub fn provider_filter(text: Option<&str>) -> Result<Option<BindingName>, SteeringError> {
     let name = text.filter(|it| !it.is_empty()).map(BindingName::parse);
     name.transpose().map_err(|message| SteeringError::invalid("provider", message))

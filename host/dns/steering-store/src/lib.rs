@@ -1,5 +1,5 @@
-//! What steering stores, and typed access to it. [`keys`] lists all documents. The options and the error
-//! of steering are here too, because all of its parts need them. [`records`] has the edits and the search of record sets.
+//! The documents of DNS steering, and typed access to them. [`keys`] lists all documents. The options and the error
+//! type of steering are here too, because all of its parts need them. [`records`] edits and searches record sets.
 
 #![forbid(unsafe_code)]
 
@@ -87,18 +87,19 @@ impl SteeringStore {
         Self { member, documents, snapshots: SnapshotFeed::default() }
     }
 
-    /// The same, read and written through another handle.
+    /// Returns a store that reads and writes through another member handle, and shares the in-memory snapshot.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         Self { member: member.clone(), documents: self.documents.through(member), ..self.clone() }
     }
 
-    /// The sites, the services and the decisions on them, as this member has them in memory now.
+    /// This member's in-memory snapshot of the sites, the services and the decisions about them.
     pub fn snapshot(&self) -> Arc<SteeringSnapshot> {
         self.snapshots.latest()
     }
 
-    /// The same with all that this member has applied, which the snapshot in memory gets a moment later.
+    /// Returns a snapshot that includes every log entry this member has applied. The in-memory snapshot lags slightly
+    /// behind that.
     pub async fn current_snapshot(&self) -> Result<SteeringSnapshot, SteeringError> {
         self.snapshot().caught_up(&self.member).await
     }
@@ -163,7 +164,7 @@ impl SteeringStore {
         Ok(self.load(&key, consistency).await?)
     }
 
-    /// The owners of a service's lines. None until there are any.
+    /// Loads which sites serve each line of a service. `None` until the lines have been assigned.
     pub async fn load_owners(
         &self,
         name: &ServiceName,
@@ -172,7 +173,7 @@ impl SteeringStore {
         Ok(self.load(&keys::owners(name), consistency).await?)
     }
 
-    /// The binding that has served a zone longest, and the revision of its list of bindings.
+    /// The provider that has served a zone longest, and the revision of the zone's list of providers.
     pub async fn serving(
         &self,
         zone: &ZoneName,
@@ -207,7 +208,7 @@ impl SteeringStore {
         Ok(zones)
     }
 
-    /// The desired record set of this type at a zone's own name.
+    /// The desired record set of this type at the zone's apex.
     pub async fn desired_at_apex(
         &self,
         zone: &portolan_dns::ZoneName,
@@ -218,7 +219,7 @@ impl SteeringStore {
         Ok(sets.into_documents().flat_map(|it| it.records).find(|it| it.key.rtype.is(rtype)))
     }
 
-    /// A zone's documents of one kind, at the names in `scope`.
+    /// Loads a zone's per-name documents of the kind `P`, for the names in `scope`.
     pub async fn at_names<P: NameDocument>(
         &self,
         zone: &P::Zone,
@@ -244,7 +245,7 @@ impl SteeringStore {
                     if let Some(stored) = self.load::<P>(&key, consistency).await? {
                         documents.insert(name.clone(), stored);
                     }
-                    // After one read that is not stale, the following ones are at least as new.
+                    // Only the first read needs the requested consistency: later local reads are at least as new.
                     consistency = Consistency::Stale;
                 }
             }

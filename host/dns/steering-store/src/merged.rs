@@ -7,13 +7,13 @@ use portolan_survivor::SurvivorAction;
 use portolan_types::Document;
 use serde::{Deserialize, Serialize};
 
-/// Older actions are dropped. By then no site hands them over again.
+/// The most survivor actions that are kept for a zone. Older ones are dropped; by then no site reports them again.
 const MAX_ENTRIES: usize = 1_000;
 
 /// What sites did in a zone while the group had no quorum, sorted so that causes come before effects.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MergedActions {
-    /// The highest sequence that was ever merged.
+    /// The highest sequence number of any action that was ever merged.
     pub floor: u64,
     #[serde(rename = "deeds")]
     actions: BTreeSet<SurvivorAction>,
@@ -22,7 +22,7 @@ pub struct MergedActions {
 impl Document for MergedActions {}
 
 impl MergedActions {
-    /// The moves of an action's line that followed it, in order.
+    /// The later actions that moved the same line as `action`, in order.
     pub fn moves_after<'a>(
         &'a self,
         action: &'a SurvivorAction,
@@ -31,7 +31,7 @@ impl MergedActions {
         later.filter(|it| it.line == action.line && it.is_move())
     }
 
-    /// Merges actions. Returns the new ones, in order.
+    /// Adds actions to the document, and returns those that it did not have yet, in order.
     pub fn merge(&mut self, actions: &[SurvivorAction]) -> Vec<SurvivorAction> {
         let given: BTreeSet<&SurvivorAction> = actions.iter().collect();
         let new = given.into_iter().filter(|action| !self.actions.contains(action));

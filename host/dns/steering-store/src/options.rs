@@ -1,4 +1,4 @@
-//! What an operator can tune.
+//! The configuration options of DNS steering.
 
 use std::num::NonZeroUsize;
 use std::time::Duration;
@@ -13,38 +13,42 @@ pub struct SteeringOptions {
     /// How often each zone is compared with the desired record sets, even if nothing is known to have
     /// changed. A vendor's quota can make it longer. Milliseconds.
     pub interval_ms: u64,
-    /// How many calls may be sent per second, for each binding without a rate of its own. One call may make
+    /// How many provider calls may be sent per second, for each provider without a rate of its own. One call may make
     /// several requests. The provider `local` has no limit.
     pub calls_per_second: u32,
-    /// How many zones of a binding are worked on at the same time: so many each for regular reads, for plans
-    /// and for changes, and four times as many for failovers.
+    /// How many zones of one provider are processed at the same time. Regular reads, plans and changes each get this
+    /// many; failovers get four times as many.
     pub zones_at_once: usize,
-    /// After this many pages, reading a zone is given up as endless.
+    /// The most pages of a zone that are read from a provider. Beyond this, the listing is taken to be endless and
+    /// fails.
     pub max_pages: usize,
-    /// After this time, too. It also limits a call that writes, which may read the zone first. Milliseconds.
+    /// The time limit for reading a zone from a provider. It also limits a write call, which may read the zone first.
+    /// Milliseconds.
     pub read_ms: u64,
-    /// The pause after a first failure. It doubles with each further one. Milliseconds.
+    /// The delay before the first retry after a failure. It doubles with each further failure. Milliseconds.
     pub backoff_min_ms: u64,
-    /// The longest pause. Milliseconds.
+    /// The longest delay between retries. Milliseconds.
     pub backoff_max_ms: u64,
-    /// How often the leader asks the voters what they see, and decides. Milliseconds.
+    /// How often the leader collects the voters' health check results and decides what is up. Milliseconds.
     pub judge_interval_ms: u64,
-    /// The line of this member's network. Its health checks then decide for the clients of that line.
+    /// The ISP line of this member's network. If it is set, this member's health checks decide for the clients of that
+    /// line.
     #[serde(deserialize_with = "crate::own_line::own_line")]
     pub line: Option<LineCode>,
-    /// How many observers of a line must agree to decide in place of the voters. The leader's value counts.
+    /// How many members that observe a line must agree for their verdict to override the voters' on that line. The
+    /// leader's setting applies.
     pub min_observers: NonZeroUsize,
-    /// How often a member detects the addresses of its own sites, if they are to be detected; six times as often
-    /// at an uplink. Milliseconds.
+    /// How often a member detects the addresses of its own sites that use detection; six times as often for an uplink.
+    /// Milliseconds.
     pub address_interval_ms: u64,
     /// How long something must be wrong before webhooks are notified. Milliseconds.
     pub alarm_hold_ms: u64,
-    /// After this time, webhooks are notified again if it is still wrong. 0: never. Milliseconds.
+    /// How long until webhooks are notified again of a trouble that persists. 0 means never. Milliseconds.
     pub alarm_repeat_ms: u64,
 }
 
 impl SteeringOptions {
-    /// The time between two decisions if voters keep calling for them.
+    /// The minimum time between two health decisions, however often voters ask for one.
     pub fn min_decision_interval(&self) -> Duration {
         Duration::from_millis(self.judge_interval_ms / 10)
     }

@@ -5,7 +5,8 @@ use portolan_types::message;
 use serde::de::Error as _;
 use serde::{Deserialize as _, Deserializer};
 
-/// Reads the line as a person may write it. `default` is refused, because nobody's network stands for all others.
+/// Parses the option `steering.line`, accepting other spellings such as `ct`. `default` is refused, because no single
+/// network represents all clients.
 pub(crate) fn own_line<'de, D: Deserializer<'de>>(from: D) -> Result<Option<LineCode>, D::Error> {
     let Some(word) = Option::<String>::deserialize(from)? else {
         return Ok(None);
@@ -28,7 +29,7 @@ mod tests {
     use crate::SteeringOptions;
 
     #[test]
-    fn a_line_is_read_as_it_is_meant_or_refused_with_the_cause() {
+    fn line_option_accepts_aliases_and_explains_refusals() {
         let read = |line: &str| match from_value::<SteeringOptions>(json!({"line": line})) {
             Ok(options) => options.line.unwrap().to_string(),
             Err(error) => error.to_string(),

@@ -11,14 +11,15 @@ use portolan_types::{Document, Revision};
 
 use super::keys;
 
-/// The size of one transaction. The store accepts several times as much, but others would wait. Bytes.
+/// The size at which a batch of documents is split into another transaction. The store accepts several times as much,
+/// but other writers would have to wait. Bytes.
 pub const BATCH_BYTES: usize = 1 << 20;
 
-/// A kind of document that a zone has for each name.
+/// A kind of document that is stored once for each name in a zone.
 pub trait NameDocument: Document {
-    /// Whose they are: the zone's, or those of one of its copies.
+    /// What the documents belong to: a zone, or a zone's copy at one provider.
     type Zone: Display + Sync;
-    /// The prefix of their keys.
+    /// The key prefix of this kind of document.
     const PREFIX: &'static str;
 }
 
@@ -37,7 +38,7 @@ impl<P: NameDocument> NameDocuments<P> {
         stored.map_or(Revision::ZERO, |stored| stored.modified)
     }
 
-    /// The revision at which each was written.
+    /// The revision at which each name's document was written.
     pub fn revisions(&self) -> HashMap<DomainName, Revision> {
         let stored = self.0.iter();
         stored.map(|(name, it)| (name.clone(), it.modified)).collect()
@@ -55,11 +56,11 @@ impl<P: NameDocument> NameDocuments<P> {
     }
 }
 
-/// A document to write. Without `after` it is deleted.
+/// A write or delete of one per-name document.
 pub struct NameWrite<P> {
-    /// The name whose document it is.
+    /// The domain name that the document belongs to.
     pub name: DomainName,
-    /// The revision at which it was read.
+    /// The revision at which the document was read. The write fails if the document has changed since.
     pub read: Revision,
     /// The new document. None deletes it.
     pub after: Option<P>,
@@ -88,8 +89,8 @@ pub fn write<P: NameDocument>(txn: Txn, zone: &P::Zone, document: &NameWrite<P>)
     add(txn, zone, document).0
 }
 
-/// The transactions that write some documents, in order, each with the documents that it writes. Usually it is one.
-/// `guard` adds the guards for what the document of a name depends on.
+/// Splits the writes into transactions of limited size (usually one), and returns each with the writes that it
+/// contains. `guard` adds the extra guards that a name's document depends on.
 pub fn transactions<'a, P: NameDocument>(
     zone: &P::Zone,
     mut writes: &'a [NameWrite<P>],

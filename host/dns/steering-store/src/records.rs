@@ -1,11 +1,11 @@
-//! A zone's desired record sets: as requests give them, how they are changed, and how they are found. The module does
-//! no I/O; `portolan-steering` reads and writes the store.
+//! A zone's desired record sets: their form in requests, edits, and search. The module does no I/O; `portolan-steering`
+//! reads and writes the store.
 //!
-//! * `spec`, `value`: record sets in requests, and their checks.
-//! * `address`: which set a request is about. `operation`: what it does to that set.
-//! * `edits`: what a list of edits does to the documents of a zone's names. `batch`: such a list in a request.
-//! * `view`: a set in answers. `notes`: what clients get in place of a paused one.
-//! * `page`: the list of a zone's sets. `matcher`: whether a stored set fits the filter of a list.
+//! * `spec`, `value`: record sets in requests, and their validation.
+//! * `address`: which set a request is about. `operation`: what the request does to that set.
+//! * `edits`: applies a list of edits to a zone's per-name documents. `batch`: such a list in a request.
+//! * `view`: a set in API responses. `notes`: what clients get in place of a paused set.
+//! * `page`: the paginated list of a zone's sets. `matcher`: whether a stored set matches a list's filter.
 
 mod address;
 mod batch;

@@ -1,4 +1,5 @@
-//! The zones that come from a backup. The old group may still run, so the new one yields them to another writer.
+//! Zones that were restored from a backup. The old group may still be running, so the new group stops writing to such a
+//! zone if another writer keeps changing it.
 
 use std::collections::BTreeSet;
 
@@ -12,13 +13,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::{EventKind, SteeringError, SteeringStore, WatchedZone, keys};
 
-/// Exists until an operator sets the zone's mode. If the zone is watched meanwhile, Portolan has yielded it.
+/// Marks a zone that was restored from a backup, until an operator sets the zone's mode. A zone that has this mark and
+/// is watched was yielded to another writer.
 #[derive(Serialize, Deserialize)]
 struct RestoredZone {}
 
 impl Document for RestoredZone {}
 
-/// Gives the managed zones of a backup their mode in the new group.
+/// Sets the mode (watch or manage) that the managed zones of a backup get in the restored group.
 pub fn restore_zones(restoration: &mut Restoration, mode: Mode) {
     let names = |prefix| BTreeSet::from_iter(restoration.names(Space::Steering, prefix));
     let known = [keys::SERVES, keys::ZONES, keys::ZONE_SERVICES].into_iter().flat_map(names);
@@ -45,13 +47,14 @@ fn yielded(zone: &ZoneName) -> Message {
 }
 
 impl SteeringStore {
-    /// The revision of a zone's mark; none unless the zone comes from a backup and no operator has set its mode.
+    /// The revision of a zone's `RestoredZone` mark. `None` unless the zone comes from a backup and no operator has set
+    /// its mode since.
     pub(crate) fn restored_at(&self, zone: &ZoneName) -> Option<Revision> {
         Some(self.member.modified(Space::Steering, &keys::restored(zone)))
             .filter(|it| *it != Revision::ZERO)
     }
 
-    /// Only watches a zone from now on, if it comes from a backup.
+    /// Switches a zone to watch mode if it was restored from a backup, which leaves it to the other writer.
     pub async fn yield_if_restored(&self, zone: &ZoneName) -> Result<(), SteeringError> {
         if let Some(revision) = self.restored_at(zone).filter(|_| !self.is_watched(zone)) {
             let txn = Txn::new().guard(Space::Steering, keys::restored(zone), revision);
@@ -61,7 +64,8 @@ impl SteeringStore {
         Ok(())
     }
 
-    /// A trouble for each zone that Portolan has yielded.
+    /// Returns a trouble for each restored zone that Portolan has stopped managing because another writer keeps
+    /// changing it.
     pub async fn yielded_zones(&self) -> Result<Vec<Trouble>, SteeringError> {
         let (watched, _) = self.names(keys::WATCHED, Stale).await?;
         let zones = watched.iter().filter_map(|it| ZoneName::parse(it).ok());

@@ -1,10 +1,10 @@
-//! The part of a zone that a round or a plan is about.
+//! The part of a zone that a reconcile round or a plan covers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_dns::{DomainName, RecordKey, at_name};
 
-/// The part of a zone that a round or a plan is about.
+/// The part of a zone that a reconcile round or a plan covers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Scope {
     /// The whole zone.
@@ -13,11 +13,11 @@ pub enum Scope {
     Names(BTreeSet<DomainName>),
 }
 
-/// How many names are worked on together, so that the first of many need not wait for the last.
+/// How many names are processed in one batch, so that the first of many changes need not wait for the last.
 const NAMES: usize = 500;
 
 impl Scope {
-    /// Splits it into parts of limited size that do not depend on one another.
+    /// Splits the scope into independent batches of at most `NAMES` names. A whole zone is not split.
     pub fn parts(self) -> Vec<Self> {
         let Self::Names(mut names) = self else {
             return vec![self];
@@ -31,7 +31,7 @@ impl Scope {
         parts
     }
 
-    /// The entries of a map that belong to it.
+    /// The entries of a map whose names are in the scope.
     pub fn entries<'a, T>(
         &'a self,
         map: &'a BTreeMap<RecordKey, T>,
@@ -42,7 +42,7 @@ impl Scope {
         }
     }
 
-    /// Whether a name belongs to it.
+    /// Whether a name is in the scope.
     pub fn has(&self, name: &DomainName) -> bool {
         match self {
             Self::Zone => true,

@@ -1,4 +1,5 @@
-//! What rounds have learnt at the providers of a name: the attributes of its records, and the TTL that its clients get.
+//! What the reconciler has learnt about a name from its providers: the attributes of its records, and the TTL that its
+//! clients get.
 
 use std::collections::BTreeMap;
 
@@ -10,19 +11,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::{NameDocument, Scope, SteeringError, SteeringStore, ZoneCopy};
 
-/// The attributes that one provider has or had at a name.
+/// The record attributes that one provider has or had at a name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttributesAt {
     pub records: KeptAttributes,
-    /// Since when nothing is desired at the name. Milliseconds since 1970.
+    /// Since when the name has had no desired records. Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unused_since_ms: Option<u64>,
 }
 
-/// For how long the clients of a service's name keep an answer, if that may differ from the service's TTL.
+/// How long the clients of a service's name cache an answer, where that may differ from the service's TTL.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientTtls {
-    /// By provider; 0 behind a proxy.
+    /// The effective TTL at each provider; 0 if the provider proxies the name.
     pub seconds: BTreeMap<BindingName, u32>,
 }
 
@@ -58,7 +59,7 @@ impl SteeringStore {
         Ok(())
     }
 
-    /// The same for services.
+    /// Adds to services the attributes that their address records were last seen to have at the providers.
     pub async fn add_attributes_to_services(
         &self,
         mut services: Vec<&mut Service>,
@@ -86,7 +87,7 @@ mod tests {
 
     use super::*;
 
-    /// The file must never change.
+    /// The fixture `level-4.json` pins the stored format of feature level 4, and must never change.
     #[test]
     fn the_documents_of_feature_level_4_read_back_whole() {
         let stored: Value = serde_json::from_str(include_str!("served/level-4.json")).unwrap();

@@ -1,4 +1,4 @@
-//! The stored sites and services, and the decisions on them, as every member has them in memory.
+//! The in-memory snapshot that every member keeps of the stored sites and services, and of the decisions about them.
 
 mod feed;
 mod health;
@@ -30,51 +30,52 @@ use crate::{ClientTtls, NameDocument as _, WatchedZone};
 /// Documents of one kind, by the part of their keys after the prefix.
 type DocumentMap<D> = OrdMap<String, Stored<D>>;
 
-/// Sites, services and what was decided on them, as of one revision. Cheap to clone.
+/// The sites, the services and the leader's decisions about them, as of one store revision. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct SteeringSnapshot {
-    /// The revision of the store that it reflects.
+    /// The store revision that the snapshot reflects.
     pub revision: Revision,
-    /// By code, in lower case.
+    /// The sites, by their code in lower case.
     pub sites: DocumentMap<Site>,
-    /// By name.
+    /// The services, by name.
     pub services: DocumentMap<Service>,
-    /// By the name of their service.
+    /// Which sites serve each line, by service name.
     pub owners: DocumentMap<Owners>,
-    /// By the name of their service.
+    /// The reported demand of lines and load of sites, by service name.
     pub figures: DocumentMap<Figures>,
-    /// By the name of their service.
+    /// The failure or warnings of each service's steering policy, by service name.
     pub policy_statuses: DocumentMap<PolicyStatus>,
-    /// By the id of their target.
+    /// The voters' verdict (up or down) on each health check target, by target id.
     pub verdicts: DocumentMap<Verdict>,
-    /// By the id of their target: what the observers of lines have found.
+    /// What the observers of each line have found for a health check target, by target id.
     pub line_verdicts: DocumentMap<LineVerdicts>,
-    /// By the code of their site, in lower case.
+    /// The detected addresses of each site, by its code in lower case.
     pub detected: DocumentMap<DetectedAddresses>,
     /// By zone: what sites did while the group had no quorum.
     pub merged: DocumentMap<MergedActions>,
-    /// The site that was evacuated last, at the empty key.
+    /// The site that was evacuated last. The map has at most one entry, under the empty key.
     pub evacuation: DocumentMap<EvacuatedSite>,
-    /// By `namespace/name` of the clusters that services follow.
+    /// The sites of the masters of each cluster that a service follows, by the cluster's `namespace/name`.
     pub masters: DocumentMap<MasterSites>,
-    /// By zone and name.
+    /// The effective TTLs of the names of services, by zone and name.
     pub client_ttls: DocumentMap<ClientTtls>,
-    /// By zone.
+    /// The zones that Portolan only watches, by name.
     pub watched: DocumentMap<WatchedZone>,
-    /// Documents that cannot be read, and why. Missing information must not move a line.
+    /// The keys of documents that cannot be decoded, each with the reason. No line may move while information is
+    /// missing.
     pub unreadable: OrdMap<String, Message>,
-    /// By key: when this member got the present version of a site, its detected addresses or a service. The
-    /// wait for the first verdicts on their checks begins then. Milliseconds since 1970.
+    /// When this member received the current version of each site, detected address or service document, by key. The
+    /// wait for the first health verdicts starts then. Milliseconds since 1970.
     pub arrived_ms: OrdMap<String, u64>,
-    /// The latest of these times.
+    /// When this member last received a change of a site, its detected addresses or a service. Milliseconds since 1970.
     pub last_arrival_ms: u64,
-    /// The owners that were decoded last, with their text. Services that have moved together have the same, and share
-    /// them.
+    /// The `Owners` document that was decoded last, with its JSON text. Services that failed over together have
+    /// identical documents, and share one decoded copy.
     pub last_owners: Option<(Bytes, Owners)>,
 }
 
 impl SteeringSnapshot {
-    /// Where its documents are in the store.
+    /// The store key prefixes of all documents in a snapshot.
     pub const PREFIXES: [&str; 13] = [
         keys::SITES,
         keys::SERVICES,
@@ -103,7 +104,8 @@ impl SteeringSnapshot {
         Ok(snapshot)
     }
 
-    /// A copy with all that the member has applied since. It decodes only what has changed, unless a document is gone.
+    /// Returns a copy of the snapshot that includes every log entry the member has applied since. It decodes only
+    /// changed documents, but reloads everything if one was deleted.
     pub(crate) async fn caught_up(&self, member: &Member) -> Result<Self, SteeringError> {
         let state = member.state(Consistency::Stale).await?;
         let (mut newer, mut stored) = (self.clone(), 0);
@@ -141,7 +143,7 @@ impl SteeringSnapshot {
         each.into_iter().sum()
     }
 
-    /// Sets or deletes a document in this copy alone, to see what would follow.
+    /// Sets or deletes a document in this snapshot only, without writing to the store, to preview the effects.
     pub fn assume(&mut self, key: &str, value: Option<Bytes>) {
         let record =
             value.map(|value| Record { value, created: self.revision, modified: self.revision });
@@ -181,12 +183,13 @@ impl SteeringSnapshot {
         self.evacuation.get("").map(|it| &it.document).filter(|it| !it.has_returned)
     }
 
-    /// The site with this code, in whatever case.
+    /// The site with this code, ignoring case.
     pub fn site(&self, code: &str) -> Option<&Site> {
         self.sites.get(&code.to_ascii_lowercase()).map(|it| &it.document)
     }
 
-    /// Whether the same targets are checked as in another snapshot, with the same patience.
+    /// Whether another snapshot has the same health check targets and the same client TTLs, which determine how long a
+    /// silent server is tolerated.
     pub fn has_same_targets(&self, other: &Self) -> bool {
         self.sites.ptr_eq(&other.sites)
             && self.services.ptr_eq(&other.services)
@@ -194,7 +197,8 @@ impl SteeringSnapshot {
             && self.client_ttls.ptr_eq(&other.client_ttls)
     }
 
-    /// Whether the same decisions on lines follow as in another snapshot, apart from the time.
+    /// Whether another snapshot has the same inputs for assigning lines to sites, so that only the passing of time
+    /// could change a decision.
     pub fn has_same_decisions(&self, other: &Self) -> bool {
         self.has_same_targets(other)
             && self.owners.ptr_eq(&other.owners)
@@ -204,7 +208,7 @@ impl SteeringSnapshot {
             && self.masters.ptr_eq(&other.masters)
     }
 
-    /// All targets of checks, and what each is for.
+    /// All health check targets, each with descriptions of what it is checked for.
     pub fn purposes(&self) -> BTreeMap<TargetId, (Target, Vec<Message>)> {
         let sites: Vec<&Site> = self.sites.values().map(|it| &it.document).collect();
         let services = self.services.values().map(|it| &it.document);
@@ -228,7 +232,8 @@ impl SteeringSnapshot {
         } else if let Some(rest) = key.strip_prefix(keys::OWNERS) {
             self.update_owners(rest, key, record)
         } else if let Some(rest) = key.strip_prefix(keys::FIGURES) {
-            // No failover depends on these three, so one that cannot be read must not stop the lines.
+            // No failover depends on figures, policy statuses or client TTLs, so an unreadable one must not stop lines
+            // from moving.
             return drop(update(&mut self.figures, rest, key, record));
         } else if let Some(rest) = key.strip_prefix(keys::POLICY_STATUSES) {
             return drop(update(&mut self.policy_statuses, rest, key, record));
@@ -326,7 +331,7 @@ impl SteeringSnapshot {
         (!self.client_ttls.is_empty()).then(learnt).flatten().unwrap_or(service.ttl.seconds())
     }
 
-    /// For how many seconds a service stays at a server that is silent.
+    /// For how many seconds a service tolerates a server that does not answer its checks before it fails over.
     pub fn patience_s(&self, service: &Service) -> u32 {
         Silence::patience_s(self.client_ttl(service))
     }
@@ -341,7 +346,8 @@ impl SteeringSnapshot {
         self.line_verdicts.get(&target.0).map(|it| &it.document)
     }
 
-    /// The verdict that holds for a line: that of its observers if they decide, and otherwise that of the voters.
+    /// The verdict on a target that applies to a line: the verdict of the line's observers if it is in force, and
+    /// otherwise that of the voters.
     pub fn verdict_on(&self, line: Option<&LineCode>, target: &TargetId) -> Option<&Verdict> {
         let observed = line.and_then(|line| self.observed(target)?.verdict(line));
         observed.or_else(|| self.verdict(target))

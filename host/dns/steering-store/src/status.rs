@@ -7,21 +7,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ActiveCopy, Scope};
 
-/// How many record sets in trouble a status lists. All of them are counted.
+/// The most troubled record sets that a status lists. The counters still include all of them.
 const NAMED: usize = 100;
 
 /// The state of a zone in one word.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ZoneState {
-    /// Not compared yet, or not now, because the provider's plugin is being compiled.
+    /// The zone has not been compared with the provider yet, or cannot be while the provider's plugin is being
+    /// compiled.
     #[default]
     Unknown,
-    /// It has the desired record sets, except those that are refused.
+    /// The provider has all desired record sets, except the refused ones.
     InSync,
     /// Some changes still have to be made.
     Pending,
-    /// It could not be read or changed.
+    /// The zone could not be read or changed at the provider.
     Failing,
 }
 
@@ -30,14 +31,14 @@ pub enum ZoneState {
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "ZoneTroubleKind")]
 pub enum RecordTroubleKind {
-    /// It needs an operator.
+    /// The change of the record set was refused, and an operator has to resolve that.
     Refused,
     /// A change failed, and will be tried again.
     Failing,
-    /// It changed together with a change that Portolan made, but Portolan did not ask for this.
+    /// The record set changed as a side effect of a change that Portolan made, although Portolan did not ask for that.
     #[serde(rename = "beside")]
     Unmanaged,
-    /// The provider lists it in the zone, but its name is outside of the zone.
+    /// The provider lists the record set in the zone, but its name is outside the zone.
     Stray,
 }
 
@@ -49,10 +50,9 @@ pub struct RecordTrouble {
     pub key: RecordKey,
     /// The kind of trouble.
     pub kind: RecordTroubleKind,
-    /// Why.
+    /// Why the record set is not in the desired state.
     pub reason: Message,
-    /// When the provider last rejected its change, for a reason that does not pass by itself. Milliseconds since
-    /// 1970.
+    /// When the provider last rejected the record set's change with a permanent error. Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejected_ms: Option<u64>,
     /// Whether only comments or tags are missing, so that clients get the desired answers. From feature level 4.
@@ -61,7 +61,7 @@ pub struct RecordTrouble {
 }
 
 impl RecordTrouble {
-    /// A trouble that is no rejection.
+    /// Creates a trouble that does not come from a provider's rejection.
     pub fn new(key: RecordKey, kind: RecordTroubleKind, reason: Message) -> Self {
         Self { key, kind, reason, rejected_ms: None, only_texts: false }
     }
@@ -70,57 +70,57 @@ impl RecordTrouble {
 /// The state of a zone at one of its several providers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ProviderStatus {
-    /// The binding.
+    /// The provider's name.
     pub provider: BindingName,
     /// The state in one word.
     pub state: ZoneState,
-    /// The error that concerns the whole zone there.
+    /// The error that affects the whole zone at this provider.
     pub error: Option<Message>,
-    /// How many changes still have to be made there.
+    /// How many changes still have to be made at this provider.
     pub pending: usize,
-    /// How many record sets need an operator there.
+    /// How many record sets at this provider are refused and need an operator.
     pub refused: usize,
-    /// When it last was in sync there. Milliseconds since 1970.
+    /// When the zone was last in sync at this provider. Milliseconds since 1970.
     pub last_good_ms: Option<u64>,
 }
 
-/// The state of a zone. The leader's is live. Other members show what the leader stored last. The leader
-/// stores it when anything but a time has changed.
+/// The state of a zone. The leader reports it live, and other members show what the leader last stored. The leader
+/// stores it whenever anything but a timestamp changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ZoneStatus {
     /// The zone.
     pub zone: ZoneName,
-    /// The binding that serves it; of several, the one that has served it longest.
+    /// The provider that serves the zone. If there are several, the one that has served it longest.
     pub provider: Option<BindingName>,
-    /// Its state in one word.
+    /// The zone's state in one word.
     pub state: ZoneState,
-    /// Whether Portolan only watches it, so that its changes stay pending.
+    /// Whether Portolan only watches the zone, so that its changes stay pending.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub watched: bool,
     /// The error that concerns the zone as a whole.
     pub error: Option<Message>,
     /// How many changes still have to be made.
     pub pending: usize,
-    /// How many record sets need an operator.
+    /// How many record sets are refused and need an operator.
     pub refused: usize,
     /// How many record sets are unmanaged.
     pub unmanaged: usize,
     /// The record sets in trouble; at most the first hundred.
     pub troubles: Vec<RecordTrouble>,
-    /// How many record sets were repaired after drift, since this daemon leads.
+    /// How many record sets were repaired after drift since the current leader took over.
     pub drift_repaired: u64,
-    /// When the zone was last compared. Milliseconds since 1970, like the other times.
+    /// When the zone was last compared with the provider. Milliseconds since 1970.
     pub last_reconcile_ms: Option<u64>,
-    /// When it last was in sync.
+    /// When the zone was last in sync. Milliseconds since 1970.
     pub last_good_ms: Option<u64>,
-    /// When it is compared next.
+    /// When the zone is next compared with the provider. Milliseconds since 1970.
     pub next_attempt_ms: Option<u64>,
-    /// About how often it is read while nothing changes: `steering.interval_ms`, and the time that its last regular
-    /// read waited for other zones and for the vendor's quota. Milliseconds.
+    /// The approximate interval at which the zone is read while nothing changes: `steering.interval_ms`, plus the time
+    /// that its last regular read waited for other zones and for the vendor's quota. Milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_interval_ms: Option<u64>,
-    /// Its state at each provider, if it has several. The other fields then have the worst state, the oldest times, and
-    /// the sums.
+    /// The zone's state at each provider, if it has several. The other fields then hold the worst state, the oldest
+    /// times, and the sums.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub providers: Vec<ProviderStatus>,
 }
@@ -149,7 +149,7 @@ impl ZoneStatus {
         }
     }
 
-    /// The status of a zone as a whole, from those of its copies. None if there are none.
+    /// Combines the statuses of a zone at its providers into one. `None` if the list is empty.
     pub fn of_copies(copies: &[Self]) -> Option<Self> {
         let [first, _, ..] = copies else {
             return copies.first().cloned();
@@ -198,19 +198,20 @@ impl ZoneStatus {
         })
     }
 
-    /// Whether it is about this copy, and not left from a binding that had the slot before.
+    /// Whether this status belongs to the copy's current provider, and is not left over from an earlier provider in the
+    /// same slot.
     pub fn is_of(&self, active: &ActiveCopy) -> bool {
         active.binding.is_none() || active.binding == self.provider
     }
 
-    /// Replaces the record sets in trouble in a part of the zone, up to the number that a status lists.
+    /// Replaces the listed troubles of the names in `scope`. The list keeps at most `NAMED` entries.
     pub fn name_troubles(&mut self, scope: &Scope, troubles: impl Iterator<Item = RecordTrouble>) {
         self.troubles.retain(|trouble| !scope.has(&trouble.key.name));
         let room = NAMED - self.troubles.len().min(NAMED);
         self.troubles.extend(troubles.take(room));
     }
 
-    /// Without its times. The status is stored only if this changes.
+    /// Returns a copy without the timestamps. The status is stored only when this copy changes.
     pub fn timeless(&self) -> Self {
         Self { last_reconcile_ms: None, last_good_ms: None, next_attempt_ms: None, ..self.clone() }
     }

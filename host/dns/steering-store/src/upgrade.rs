@@ -1,4 +1,4 @@
-//! Splits documents of format 1, which had one document per zone, into one for each name before anybody uses them.
+//! Migrates storage format 1, which had one document per zone, to one document per name, before the documents are used.
 
 use std::collections::BTreeMap;
 

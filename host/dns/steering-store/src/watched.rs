@@ -13,13 +13,13 @@ use crate::{
     SteeringStore, ZoneCopy, keys, per_name,
 };
 
-/// Exists while no provider may get a change for a zone.
+/// Marks a zone as watched: while this document exists, no change of the zone is sent to a provider.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchedZone {}
 
 impl Document for WatchedZone {}
 
-/// Why a zone may not be changed, as far as this member knows; none if Portolan manages it.
+/// Returns why a zone must not be changed, according to this member's local store. `None` if Portolan manages the zone.
 pub fn why_unchangeable(member: &Member, zone: &ZoneName) -> Option<Message> {
     (member.modified(Space::Steering, &keys::watched(zone)) != Revision::ZERO).then(|| {
         message!(
@@ -29,7 +29,7 @@ pub fn why_unchangeable(member: &Member, zone: &ZoneName) -> Option<Message> {
     })
 }
 
-/// Whether clients get the set `new` where they got the set `old` of the same name.
+/// Whether the record set `new` replaces the set `old` at the same name, from the clients' point of view.
 pub fn takes_place_of(new: &RecordKey, old: &RecordKey) -> bool {
     new.rtype == old.rtype
         || cannot_coexist(new, old)
@@ -42,12 +42,13 @@ impl SteeringStore {
         why_unchangeable(&self.member, zone).is_some()
     }
 
-    /// An error if Portolan only watches a zone.
+    /// Fails if Portolan only watches the zone.
     pub fn check_managed(&self, zone: &ZoneName) -> Result<(), SteeringError> {
         why_unchangeable(&self.member, zone).map_or(Ok(()), |why| Err(SteeringError::Conflict(why)))
     }
 
-    /// Changes the mode of a zone, and asks for a round. The zone needs no provider yet.
+    /// Sets the mode of a zone (manage or watch), and requests a reconcile round. The zone need not have a provider
+    /// yet.
     pub async fn set_mode(&self, zone: &ZoneName, mode: Mode) -> Result<(), SteeringError> {
         let key = keys::watched(zone);
         let stored = self.load::<WatchedZone>(&key, Consistency::Linearizable).await?;
@@ -70,7 +71,8 @@ impl SteeringStore {
         Ok(())
     }
 
-    /// Gives up the owned record sets that nothing declares or replaces any more. A takeover would delete them otherwise.
+    /// Releases the owned record sets that no fixed record or service declares or replaces. Otherwise switching the
+    /// zone to `manage` would delete them.
     async fn release_undeclared(&self, zone: &ZoneName) -> Result<(), SteeringError> {
         let (scope, current) = (&Scope::Zone, Consistency::Linearizable);
         let fixed = self.at_names::<DesiredSets>(zone, scope, current).await?;

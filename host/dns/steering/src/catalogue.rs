@@ -36,7 +36,8 @@ use crate::HealthMonitor;
 use crate::connections::Connections;
 use crate::policies::Policies;
 
-/// How long a change waits for what providers say about it. After that it is accepted, and its round finds out.
+/// How long a request waits for providers to validate a change. After that the change is accepted, and the reconciler
+/// reports any problem.
 const ASKS_WITHIN: Duration = Duration::from_secs(3);
 
 /// The catalogue of the desired state. It works on any member, and changes nothing but the store.
@@ -45,9 +46,9 @@ pub struct Catalogue {
     pub bindings: Bindings,
     /// The record sets that operators define themselves.
     pub records: Records,
-    /// Places that serve lines.
+    /// The sites: places with public addresses that serve DNS lines.
     pub sites: Sites,
-    /// Names whose records follow sites or a cluster.
+    /// The services: names whose records follow the health of sites or a database cluster.
     pub services: Services,
 }
 

@@ -1,13 +1,13 @@
-//! The history of what people changed in a zone's desired state, and the way back.
+//! The history of operators' changes to a zone's desired state, and reverting them.
 //!
 //! * `delta`: one record set or service, before and after. `entry`: the stored documents.
 //! * `transaction`: finds the deltas in a transaction (pure). `recorder`: adds them to that transaction.
-//! * `log`: reads the history of a zone. `view`: its requests and answers.
-//! * `plan`: what a revert has to change (pure). `time`: times as people write them.
-//! * `bounds`: which entries go (pure). `sweep`: the leader removes them.
+//! * `log`: reads the history of a zone. `view`: its API requests and responses.
+//! * `plan`: what a revert has to change (pure). `time`: parses times as people write them.
+//! * `bounds`: which entries to remove (pure). `sweep`: the leader's task that removes them.
 //!
-//! An entry has a key of its own and guards nothing, so writers never conflict because of the history. Its number is
-//! the revision at which it was created.
+//! Each history entry has its own key and no guards, so writers never conflict because of the history. An entry's
+//! number is the store revision at which it was created.
 
 mod bounds;
 mod delta;

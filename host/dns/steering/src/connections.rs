@@ -35,17 +35,17 @@ pub use self::queue::{Postponed, backoff, concerns_all};
 pub use self::ticket::Ticket;
 use crate::connections::meter::CallMeter;
 
-/// The binding that has a copy of a zone.
+/// The provider binding that has a copy of a zone.
 pub struct CopyBinding {
     pub name: BindingName,
-    /// Its document.
+    /// The binding's stored document.
     pub stored: Arc<Stored<Binding>>,
-    /// Whether other bindings serve the zone, too.
+    /// Whether other providers serve the zone too.
     pub is_mirrored: bool,
 }
 
 impl CopyBinding {
-    /// The binding, as the documents of ownership name it.
+    /// The identity by which ownership documents refer to this binding.
     pub fn identity(&self) -> BindingIdentity {
         BindingIdentity {
             binding: self.name.clone(),
@@ -55,11 +55,11 @@ impl CopyBinding {
     }
 }
 
-/// The connection and the queue of each binding on this member.
+/// This member's connection to each provider, and each provider's call queue.
 #[derive(Clone)]
 pub struct Connections {
     store: SteeringStore,
-    /// Where providers come from.
+    /// The factory that connects provider bindings to their plugins.
     pub providers: Arc<dyn Providers>,
     options: SteeringOptions,
     meter: Arc<CallMeter>,
@@ -68,7 +68,7 @@ pub struct Connections {
 }
 
 impl Connections {
-    /// Registers the metrics of calls. No binding is connected before it is needed.
+    /// Registers the metrics of provider calls. A provider is connected only when it is first needed.
     pub fn new(
         store: &SteeringStore,
         providers: Arc<dyn Providers>,
@@ -85,13 +85,13 @@ impl Connections {
         })
     }
 
-    /// The same queues, with bindings that are read through another handle.
+    /// Returns a copy that shares the queues, but reads bindings through another member handle.
     #[must_use]
     pub(crate) fn through(&self, member: &Member) -> Self {
         Self { store: self.store.through(member), ..self.clone() }
     }
 
-    /// Connects the provider of a binding, at the rate of its queue.
+    /// Connects to a provider, or reuses the connection. The returned calls are rate-limited by the provider's queue.
     pub fn connect(
         &self,
         name: &BindingName,
@@ -130,8 +130,8 @@ impl Connections {
         }
     }
 
-    /// The bindings whose files of rotating credentials this member cannot use, and why. It reads them all, so that a
-    /// member knows before it leads.
+    /// Lists the providers whose rotating credentials file this member cannot use, each with the reason. It reads all
+    /// files, so that a member learns of a problem before it becomes the leader.
     pub async fn credential_faults(&self) -> Result<Vec<(BindingName, Message)>, SteeringError> {
         let mut faults = Vec::new();
         for (name, stored) in self.store.load_bindings(Consistency::Stale).await? {
@@ -145,7 +145,7 @@ impl Connections {
         Ok(faults)
     }
 
-    /// The time between two calls for a binding.
+    /// The minimum time between two calls to a provider.
     fn spacing(&self, binding: &Binding, provider: &dyn DnsProvider) -> Duration {
         let own = binding.calls_per_second.map(NonZeroU32::get);
         match provider.is_remote() {
@@ -189,14 +189,16 @@ impl Connections {
         let holder = self.store.holder_of(copy, consistency).await?;
         let (name, is_mirrored) = holder.ok_or_else(|| SteeringError::not_served(&copy.zone))?;
         let stored = self.load(&name, &copy.zone).await?;
-        // It may have given up the zone between the two reads, and the guards of a round rest on its revision alone.
+        // The binding may have given up the zone between the two reads. Check again, because a reconcile round guards
+        // only the binding's revision.
         if !stored.document.zones.contains(&copy.zone) {
             return Err(SteeringError::not_served(&copy.zone));
         }
         Ok(CopyBinding { name, stored, is_mirrored })
     }
 
-    /// A binding of `zone`. It lists all of its zones, so it is not decoded for each of them.
+    /// Loads a binding of `zone`, cached by revision. A binding lists all its zones, so decoding it once per zone would
+    /// be slow.
     async fn load(
         &self,
         name: &BindingName,
@@ -218,7 +220,7 @@ impl Connections {
         self.store.member.modified(Space::Steering, &key)
     }
 
-    /// The name and revision of the binding whose queue the rounds of a copy use.
+    /// The name and revision of the binding whose call queue is used to reconcile a zone copy.
     pub async fn queue_of(
         &self,
         copy: &ZoneCopy,
@@ -243,7 +245,7 @@ impl Connections {
         self.queue(binding).pacer.quotas.is_limited()
     }
 
-    /// Ends the pauses of all bindings, because their cause may be gone.
+    /// Ends the backoff of all providers, because its cause may be gone.
     pub fn forget_pauses(&self) {
         self.queues.lock().values().for_each(|queue| queue.resume());
     }

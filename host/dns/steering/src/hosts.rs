@@ -1,4 +1,4 @@
-//! Sites that are host names: the leader resolves them, and stores their addresses like detected ones.
+//! Sites that are given by a host name: the leader resolves the name, and stores the addresses like detected addresses.
 
 mod resolution;
 
@@ -19,7 +19,7 @@ use tokio_util::task::AbortOnDropHandle;
 use self::resolution::{Answers, RETRY, Resolution};
 use crate::verify::ZoneVerifier;
 
-/// Keeps a task for each site with a host name. It never returns.
+/// Runs one resolver task for each site with a host name, and starts and stops tasks as the sites change.
 pub(crate) async fn resolve_hosts(verifier: &Arc<ZoneVerifier>) {
     let mut tasks: BTreeMap<String, (SiteHost, AbortOnDropHandle<()>)> = BTreeMap::new();
     let mut snapshots = verifier.store.snapshots.subscribe();
@@ -44,7 +44,7 @@ pub(crate) async fn resolve_hosts(verifier: &Arc<ZoneVerifier>) {
     }
 }
 
-/// `key` is the site's in the snapshot.
+/// Resolves a site's host name repeatedly and stores the addresses. `key` is the site's key in the snapshot.
 async fn keep_resolving(verifier: Arc<ZoneVerifier>, key: String, host: SiteHost) {
     let mut resolution = Resolution::new(host.name.clone());
     loop {
@@ -65,7 +65,7 @@ async fn keep_resolving(verifier: Arc<ZoneVerifier>, key: String, host: SiteHost
     }
 }
 
-/// Stores what follows from the answers, if that is new.
+/// Updates the site's stored addresses from the resolver's answers, if they have changed.
 async fn record(
     verifier: &ZoneVerifier,
     key: &str,
@@ -86,7 +86,7 @@ async fn record(
     if after.timeless() == before.timeless() {
         return Ok(());
     }
-    // The addresses of a CDN change all day, which deserves no event.
+    // Report only failures, recoveries and a new host name. The addresses of a CDN change too often for events.
     let event = match (before.failure(), after.failure()) {
         (None, Some(failure)) => {
             Some(message!("dns-site", "the site {code}: {message}", message = failure.message))
@@ -105,7 +105,8 @@ async fn record(
     events.commit(txn, event.as_slice()).await.map(drop)
 }
 
-/// An answer that came through the name of one of the site's own services only repeats that service's records.
+/// Turns an answer into an error if its CNAME chain passes through a service that runs at the site. Such an answer
+/// would only repeat that service's records.
 fn refuse_loops(answers: &mut Answers, code: &SiteCode, snapshot: &SteeringSnapshot) {
     let services = snapshot.services.values().map(|it| &it.document);
     let names = services.filter(|it| it.runs_at(code));
@@ -122,8 +123,8 @@ fn refuse_loops(answers: &mut Answers, code: &SiteCode, snapshot: &SteeringSnaps
     }
 }
 
-/// The host names to which lines may have a CNAME. After a change of a site, that is its old name until the new one
-/// has been resolved.
+/// The host name of each site that lines may point to with a CNAME. After a site's host name changes, the old name is
+/// used until the new one has been resolved.
 pub(crate) fn cname_targets(snapshot: &SteeringSnapshot) -> BTreeMap<SiteCode, CnameTarget> {
     let targets = snapshot.sites.iter().filter_map(|(key, site)| {
         site.document.host.as_ref().filter(|host| !host.flatten)?;

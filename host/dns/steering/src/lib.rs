@@ -1,6 +1,6 @@
 //! DNS steering: decides which record sets a zone has, and keeps the zone that way.
 //!
-//! [`Steering`] builds and runs the parts. Each has a folder, and imports only those below it in this list:
+//! [`Steering`] builds and runs the parts. Each part has a folder, and imports only the parts below it in this list:
 //!
 //! * `reconciler`: [`Reconciler`] brings each zone to its desired state, round after round.
 //! * `verify`: [`ZoneVerifier`] asks the name servers whether clients get the desired addresses.

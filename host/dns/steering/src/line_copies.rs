@@ -2,7 +2,7 @@
 //! PowerDNS. A binding asks for that with the setting `imported_lines`; `plugins/powerdns/src/imported.rs` describes the
 //! record set that its plugin gets.
 //!
-//! The copy is no desired record set. No plan shows it, and a failover does not wait for it.
+//! The copied line data is not a desired record set: no plan shows it, and a failover does not wait for it.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -22,17 +22,18 @@ use tokio::sync::watch;
 
 use crate::connections::{Connections, ProviderCalls};
 
-/// A copy is written in one request, and PowerDNS takes 2 MB in one unless it is told otherwise. The plugin also reads
-/// the whole zone for each call, a failover's too.
+/// The size limit of the line data in one zone. It is written in one request, and PowerDNS accepts 2 MB by default. The
+/// plugin also reads the whole zone on every call, even for a failover.
 const MAX_BYTES: usize = 1_500_000;
-/// The server reads through one part for each query.
+/// How many address ranges go into one record. The name server scans one such record for each query.
 const RANGES_PER_PART: usize = 250;
 const TTL: u32 = 3_600;
-/// How often the copies are compared with the data while nothing changes, and after a failure.
+/// How often the providers' copies of the line data are checked while nothing changes. After a failure, `RETRY`
+/// applies.
 const INTERVAL: Duration = Duration::from_secs(600);
 const RETRY: Duration = Duration::from_secs(10);
 
-/// The leader's work on the copies.
+/// The leader's task that copies imported line data into the zones of providers.
 pub(crate) struct LineCopies<'a> {
     pub(crate) store: &'a SteeringStore,
     pub(crate) connections: &'a Connections,
@@ -40,7 +41,7 @@ pub(crate) struct LineCopies<'a> {
 }
 
 impl LineCopies<'_> {
-    /// Keeps all copies equal to the data.
+    /// Keeps the line data in all providers' zones equal to the imported data.
     pub(crate) async fn run(mut self, worker: Worker) {
         let [mut bindings, mut modes] = [keys::BINDINGS, keys::WATCHED]
             .map(|prefix| self.store.member.watch(Space::Steering, prefix, Revision::LATEST));
@@ -58,7 +59,8 @@ impl LineCopies<'_> {
         }
     }
 
-    /// A zone that fails does not hold up the others. The error is that of the first.
+    /// Copies the line data into every zone that needs it. A zone that fails does not hold up the others. Returns the
+    /// first error.
     async fn copy_all(&self, table: &Arc<LineTable>) -> Result<(), Message> {
         let bindings = self.store.load_bindings(Consistency::Stale).await;
         let mut result = Ok(());
@@ -132,8 +134,8 @@ impl LineCopies<'_> {
     }
 }
 
-/// The ranges of a table, each with those of `lines` that its clients are on or fall back to. Neighbours that do not
-/// differ in these are one range.
+/// Encodes the address ranges of a line table as record values. Each range lists those of `lines` that its clients are
+/// on or fall back to. Adjacent ranges with the same list are merged.
 fn parts(table: &LineTable, lines: &BTreeSet<LineCode>) -> Result<Vec<String>, Message> {
     let chain = |line: &LineCode| {
         let chain = line.lineage().filter(|it| lines.contains(it));

@@ -1,11 +1,11 @@
 //! Imported line data: named sources of networks, which the group stores and every member merges into one table.
 //!
-//! * `operations`: the entry point, with what operators ask for. `spec`, `view`: their requests and the answers.
+//! * `operations`: the entry point, with the operators' operations. `spec`, `view`: their requests and responses.
 //! * `source`: the stored document. `store`: writes it, and its networks in chunks.
-//! * `current`: what a member makes of the store.
-//! * `schedule`: the leader's work. `download` fetches a file.
+//! * `current`: a member's decoded and merged view of the stored sources.
+//! * `schedule`: the leader's download schedule. `download` fetches a file.
 //!
-//! `portolan-networks` reads the files and merges their networks.
+//! The crate `portolan-networks` parses the files of line sources and merges their networks.
 
 mod current;
 mod download;

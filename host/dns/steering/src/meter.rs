@@ -5,7 +5,7 @@ use prometheus::{GaugeVec, IntCounterVec, IntGaugeVec, Opts, Registry};
 
 use crate::monitor::HealthMeter;
 
-/// Steering's metrics. Only the leader has those of zones. They are removed when its leadership ends.
+/// The metrics of DNS steering. Only the leader has the per-zone metrics, and removes them when its leadership ends.
 pub(crate) struct Meter {
     pub(crate) health: HealthMeter,
     planned: IntGaugeVec,
@@ -85,7 +85,7 @@ impl Meter {
         self.last_good.reset();
     }
 
-    /// Sets how many lines of a zone this member's site holds and wants without a quorum.
+    /// Sets how many lines of a zone this member's site holds, and how many it wants, in survivor mode.
     pub(crate) fn survives(&self, zone: &ZoneName, held: usize, wanted: usize) {
         set(&self.survivor_lines, &[zone.as_str(), "held"], held);
         set(&self.survivor_lines, &[zone.as_str(), "wanted"], wanted);

@@ -1,13 +1,14 @@
-//! The health monitor. Every member probes the targets of checks by itself, and keeps its `observations`. The
-//! leader's `evaluator` collects those of all voters, and stores the `verdicts` and the owners of lines
-//! (`assignment`) that follow. The member of a site also detects that site's `addresses`.
+//! The health monitor. Every member probes the targets of checks by itself, and keeps its `observations`. The leader's
+//! `evaluator` collects the observations of all voters, and stores the resulting `verdicts` and which sites serve each
+//! line (`assignment`). The member at a site also detects that site's `addresses`.
 //!
-//! A member that is on a line, voter or learner, is an observer of it (`vantage`). The leader stores `line_verdicts`
-//! from their votes, which make the `matrix` of lines and sites, and the `recorder` keeps its history.
+//! A member whose network is on an ISP line, whether voter or learner, is an observer of that line (`vantage`). The
+//! leader stores `line_verdicts` from the observers' votes. They form the `matrix` of lines and sites, whose history
+//! the `recorder` keeps.
 //!
-//! `patience` keeps names where they are during a short silence.
+//! `patience` delays a failover while a server has been silent for only a short time.
 //!
-//! `loss` makes the same decisions on the `reports` that the members would give if a site died.
+//! `loss` predicts the leader's decisions from the `reports` that the members would give if a site died.
 
 mod addresses;
 mod assignment;

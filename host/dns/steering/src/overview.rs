@@ -1,4 +1,4 @@
-//! What the parts of steering report together, for a status of everything. It waits for no other member.
+//! The combined state of DNS steering, for the overall status. Building it waits for no other member.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ pub struct Overview {
     pub sites: Vec<SiteView>,
     /// All zones with desired records.
     pub zones: Vec<ZoneStatus>,
-    /// The zones that bindings serve.
+    /// The zones that have a provider.
     pub served: BTreeSet<ZoneName>,
     /// What is wrong with sites, services and zones.
     pub troubles: Vec<Trouble>,

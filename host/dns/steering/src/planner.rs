@@ -36,37 +36,37 @@ pub(crate) use self::wildcards::is_below_wildcard;
 use crate::connections::{BindingWatch, Connections, CopyBinding, ProviderCalls, Ticket};
 use crate::survivor::{MovePermit, SurvivorSupervisor};
 
-/// How many record sets are listed whose names are outside of their zone.
+/// The most stray record sets (whose names are outside their zone) that a plan warns about.
 const STRAYS_NAMED: usize = 10;
 
 /// The plan for a zone, or for some of its names, and everything that it is based on.
 pub(crate) struct Survey {
     pub(crate) copy: ZoneCopy,
-    /// Whether other bindings serve the zone, too.
+    /// Whether other providers serve the zone too.
     pub(crate) is_mirrored: bool,
     pub(crate) origin: BindingIdentity,
     pub(crate) provider: ProviderCalls,
     pub(crate) caps: Caps,
     pub(crate) index: OwnershipIndex,
-    /// The zone as it was read.
+    /// The zone as it was read from the provider.
     pub(crate) observed: Observation,
     pub(crate) plan: Plan,
     /// The attributes that operators have set for the sets that the plan changes.
     pub(crate) requested_attributes: BTreeMap<RecordKey, Attributes>,
-    /// What a round stores of what was read.
+    /// The writes with which a reconcile round stores the record attributes that were read from the provider.
     pub(crate) attributes: Vec<NameWrite<AttributesAt>>,
     pub(crate) client_ttls: Vec<NameWrite<ClientTtls>>,
     /// The services, each with the name of its records.
     pub(crate) services: Vec<(DomainName, ServiceName)>,
-    /// The desired record sets at those names.
+    /// The desired record sets at the names that have services.
     pub(crate) desired: Vec<Desired>,
     /// The record sets that stay as they are, because their desired state is not known.
     pub(crate) kept: Vec<RecordKey>,
-    /// The nested lines that the provider's codes in all these keys stand for.
+    /// Maps the provider's own line codes in this survey's record keys to the nested lines that they stand for.
     pub(crate) nested_lines: BTreeMap<LineCode, LineCode>,
     /// Whether any record set is desired.
     pub(crate) has_records: bool,
-    /// Whether the binding lets its zones be verified.
+    /// Whether verification at the name servers is enabled for the provider.
     pub(crate) is_verified: bool,
     pub(crate) basis: Basis,
     /// Which lines in survivor mode the group may move, and until when.
@@ -84,7 +84,7 @@ fn service_names(documents: &NameDocuments<ServicesAt>) -> Vec<(DomainName, Serv
     names
 }
 
-/// The error of a survey whose task has panicked.
+/// The error for a task that panicked while reading and planning a zone.
 pub(crate) fn ended_abnormally(error: &JoinError) -> SteeringError {
     SteeringError::Unavailable(message!(
         "dns-reading-zone-ended-abnormally",
@@ -92,12 +92,13 @@ pub(crate) fn ended_abnormally(error: &JoinError) -> SteeringError {
     ))
 }
 
-/// The desired record sets of a part of a zone, as far as they follow without a call of the provider's service.
+/// The desired record sets of a part of a zone, as far as they can be computed without a request to the vendor.
 pub(crate) struct Composition {
     /// The services, each with the name of its records.
     pub(crate) names: Vec<(DomainName, ServiceName)>,
     pub(crate) composed: Composed,
-    /// In a zone with several providers: the record sets of services whose line or weights this one lacks.
+    /// In a zone with several providers: the record sets of services that need a line or weights which this provider
+    /// does not support.
     pub(crate) unheld: Vec<Desired>,
     services: Vec<Served>,
     provider: ProviderCalls,
@@ -127,7 +128,7 @@ impl Planner {
         self.survey_with(Ticket::of(Priority::Plan), copy, scope, consistency).await
     }
 
-    /// The same for a round, whose ticket its calls of the provider get.
+    /// Reads a zone at one provider and plans the changes, with the priority of `ticket` for the provider calls.
     pub(crate) async fn survey_with(
         &self,
         ticket: Arc<Ticket>,
@@ -138,7 +139,7 @@ impl Planner {
         loop {
             let held = self.connections.binding_at(copy, consistency).await?;
             let watch = BindingWatch::new(&self.store.member, &held.name, held.stored.modified);
-            // What is read with a binding that has changed is of no use: begin again, if there still is one.
+            // If the binding changes during the read, the result is useless. Start again, unless the binding is gone.
             let survey = Box::pin(self.survey_at(Arc::clone(&ticket), copy, &scope, &held));
             if let Some(survey) = watch.unless_changed(survey).await {
                 return survey;
@@ -170,8 +171,8 @@ impl Planner {
         let permit = self.survivor.permit_to_move(zone).await;
         let read = || provider.observe(zone, scope);
         let mut observed = read().await.map_err(failed)?;
-        // A failed read that a service or a plugin reports as an empty list looks the same. Believing it would
-        // create every set again, and forget those that are to be deleted.
+        // If none of the owned sets was found, read again: a vendor or plugin may report a failed read as an empty
+        // list. Believing that would create every set again, and forget the sets that are to be deleted.
         if has_lost_all(&index.owned, &observed) {
             drop(observed);
             observed = read().await.map_err(failed)?;
@@ -190,7 +191,8 @@ impl Planner {
         let declared = index.still_declared(&composed.desired, &names);
         let Compared { mut plan, attributes, mut desired, kept, nested_lines } =
             comparer.compare(composed, &mut observed, &index.owned).await?;
-        // A mirror that returns has to lose what the other providers have lost.
+        // Do not spare inherited sets at one of several providers: a provider that rejoins the zone must lose the sets
+        // that the others have deleted meanwhile.
         if is_watched || !held.is_mirrored {
             index.spare_inherited(&mut plan, &declared);
         }
@@ -233,7 +235,7 @@ impl Planner {
         })
     }
 
-    /// Loads the desired state of a part of a zone. All of it is at least as new as the binding.
+    /// Loads the desired state of a part of a zone. Everything that is loaded is at least as new as the binding `held`.
     pub(crate) async fn compose(
         &self,
         zone: &ZoneName,
@@ -258,7 +260,8 @@ impl Planner {
         let caps = caps.map_err(|error| provider.failed("describe", error))?;
         let own = records.into_documents().flat_map(|it| it.records).chain(cnames).collect();
         let mut snapshot = self.store.snapshot();
-        // A service may be stored together with new sites. Without those, its records would lose their addresses.
+        // Reload the sites if a service is newer than the snapshot. It may have been stored together with new sites,
+        // without which its records would lose their addresses.
         let mut read = basis.others.values().flatten();
         if read.any(|(_, revision)| *revision > snapshot.revision) {
             let prefixes = [keys::SITES, keys::DETECTED_ADDRESSES];
@@ -274,8 +277,8 @@ impl Planner {
         Ok(Composition { names, composed, unheld, services, provider, caps, snapshot, basis })
     }
 
-    /// Fails if nobody ever set desired records for the zone. An empty list of them is a document too.
-    /// Without a document, nothing says what to do with owned record sets.
+    /// Fails if no desired records or services were ever set for the zone, because then nothing says what to do with
+    /// its owned record sets. An empty list of records counts as set.
     pub(crate) async fn check_desired(&self, zone: &ZoneName) -> Result<(), SteeringError> {
         let (records, services) = (keys::zone(zone), keys::zone_services(zone));
         let records = self.store.load::<ZoneRecords>(&records, Stale).await?;
@@ -289,7 +292,8 @@ impl Planner {
         Ok(())
     }
 
-    /// The services at these names, with the facts that their records follow from. `read` gets the revisions of those.
+    /// Loads the services at these names, with the line owners and cluster nodes that determine their records. The
+    /// revisions of the loaded documents are added to `read`.
     async fn served_at(
         &self,
         names: &[(DomainName, ServiceName)],
@@ -321,7 +325,7 @@ impl Planner {
     }
 }
 
-/// Whether sets were written, and none of them was read.
+/// Whether Portolan has written record sets, but the provider returned none of the owned sets.
 fn has_lost_all(owned: &Ownership, observed: &Observation) -> bool {
     owned.values().any(|set| set.last.is_some())
         && !owned.keys().any(|key| observed.sets.contains_key(key))

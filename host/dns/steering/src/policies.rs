@@ -1,11 +1,11 @@
-//! The steering policies of services: plugins that propose who serves the lines.
+//! The steering policies of services: plugins that propose which sites serve the lines.
 //!
 //! * `lookup`: [`Policies`] finds the plugin of a service, and checks it before the service is stored.
-//! * `adviser`: the leader's loop, which calls a policy when its `input` has changed. It runs beside the decision on
-//!   lines and only leaves `advices` for it, so no failover waits for a policy.
+//! * `adviser`: the leader's loop, which calls a policy when its `input` has changed. It runs separately from line
+//!   assignment and only publishes `advices` for it, so no failover waits for a policy.
 //! * `figures`: the demand and the load that operators report. `status`: failures and warnings, and their troubles.
 //!
-//! `portolan-lines` decides what comes of an advice.
+//! The crate `portolan-lines` decides how a policy's advice is used.
 
 mod advices;
 mod adviser;

@@ -1,10 +1,10 @@
 //! The reconciler: keeps each zone in its desired state.
 //!
-//! On the leader, the `scheduler` runs a `round` for each copy of a zone, again and again. A zone has a copy at each
-//! of its providers, and no copy waits for another.
+//! On the leader, the `scheduler` repeatedly runs a `round` for each copy of a zone. A zone has one copy at each of its
+//! providers, and no copy waits for another.
 //!
-//! `zone_memory` remembers what was
-//! tried, and `unmanaged` what else has changed. Any member shows the `plans` and the `statuses` of zones.
+//! `zone_memory` remembers which changes were tried, and `unmanaged` notices changes of unmanaged records. Any member
+//! can show the `plans` and the `statuses` of zones.
 
 mod contested;
 mod gauges;
@@ -47,20 +47,20 @@ use crate::verify::Inboxes;
 /// A summary of a zone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ZoneView {
-    /// Its name.
+    /// The zone's name.
     pub zone: ZoneName,
-    /// The binding that serves it; of several, the one that has served it longest.
+    /// The provider that serves the zone. If there are several, the one that has served it longest.
     pub provider: Option<BindingName>,
-    /// Its state; with several providers, the worst.
+    /// The zone's state. With several providers, the worst of their states.
     pub state: ZoneState,
-    /// Whether Portolan only watches it, so that its changes stay pending.
+    /// Whether Portolan only watches the zone, so that its changes stay pending.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub watched: bool,
     /// The number of desired record sets that operators have set.
     pub records: usize,
-    /// The services that have records there.
+    /// The services that have records in the zone.
     pub services: Vec<ServiceName>,
-    /// Its state at each provider, if it has several.
+    /// The zone's state at each provider, if it has several.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub providers: Vec<ProviderStatus>,
 }
@@ -71,7 +71,7 @@ pub struct Reconciler {
     pub(crate) store: SteeringStore,
     pub(crate) connections: Arc<Connections>,
     pub(crate) planner: Arc<Planner>,
-    /// Takes what rounds have read, for verification.
+    /// Passes the records that reconcile rounds have read on to verification.
     pub(crate) inboxes: Arc<Inboxes>,
     pub(crate) statuses: ZoneStatuses,
     pub(crate) options: SteeringOptions,
@@ -84,7 +84,7 @@ impl Reconciler {
         self.status_at(None).await
     }
 
-    /// The same at one provider, if one is named.
+    /// The state of each zone with desired records. If `provider` is given, only at that provider.
     pub async fn status_at(
         &self,
         provider: Option<&str>,
@@ -132,10 +132,12 @@ impl Reconciler {
         Ok(views)
     }
 
-    /// Takes a zone over, or goes back to watching it. Its records stay as they are until the next round.
+    /// Switches a zone between being managed and being only watched. Its records do not change until the next reconcile
+    /// round.
     pub async fn set_mode(&self, zone: &str, mode: Mode) -> Result<(), SteeringError> {
         let zone = zone_name(zone)?;
-        // A mistyped name must not pass for a zone that is safe now.
+        // Refuse an unknown zone, so that a mistyped name does not make the operator believe the real zone is only
+        // watched.
         if self.store.serving(&zone, Linearizable).await?.is_none()
             && !self.store.is_watched(&zone)
             && self.planner.check_desired(&zone).await.is_err()
@@ -145,8 +147,8 @@ impl Reconciler {
         self.store.set_mode(&zone, mode).await
     }
 
-    /// Makes the leader apply the desired state of one zone or of all, at one provider or at all, now, even if it was
-    /// waiting to retry. Returns the plans.
+    /// Makes the leader reconcile one zone or all zones at once, even if it is waiting to retry. `provider` limits this
+    /// to one provider. Returns the plans.
     pub async fn apply(
         self: &Arc<Self>,
         zone: Option<&str>,

@@ -27,7 +27,7 @@ use crate::reconciler::{Reconciler, Scheduler, ZoneStatuses};
 use crate::survivor::SurvivorSupervisor;
 use crate::verify::{ZoneVerifier, measure_delays, watch_zones};
 
-/// DNS steering on this member. Everything that must last is in the store; what its parts hold can be lost.
+/// DNS steering on this member. All durable state is in the store; the in-memory state of its parts may be lost.
 pub struct Steering {
     /// The stored documents, events and histories.
     pub store: SteeringStore,
@@ -39,15 +39,15 @@ pub struct Steering {
     pub addresses: AddressTracker,
     /// Plans and the status of zones.
     pub reconciler: Arc<Reconciler>,
-    /// Survivor mode.
+    /// Runs survivor mode, which keeps lines served while the group has no quorum.
     pub survivor: Arc<SurvivorSupervisor>,
-    /// Verification.
+    /// Verifies that the name servers give the desired answers.
     pub verifier: Arc<ZoneVerifier>,
     /// The imported line data.
     pub line_data: Arc<LineData>,
-    /// Plans for a desired state that is not stored yet.
+    /// Plans the changes of zones, also for a desired state that is not stored yet.
     pub planner: Arc<Planner>,
-    /// The calls of providers.
+    /// The connections and call queues of the DNS providers.
     pub connections: Arc<Connections>,
     /// The steering policies of services.
     pub policies: Policies,
@@ -55,19 +55,19 @@ pub struct Steering {
     meter: Arc<Meter>,
 }
 
-/// What steering uses to reach the outside.
+/// The interfaces through which steering reaches the outside world.
 pub struct Ports {
-    /// DNS services.
+    /// Connects provider bindings to their DNS services.
     pub providers: Arc<dyn Providers>,
-    /// Has the group trust the plugins that bindings and services begin to use.
+    /// Makes the group trust a plugin when a binding or a service starts to use it.
     pub adopter: Adopter,
     /// Sharded clusters, whose nodes services can follow.
     pub clusters: Arc<dyn Clusters>,
-    /// Health checks.
+    /// Runs the probes of health checks.
     pub prober: Box<dyn Probes>,
     /// Detects the addresses of this member's site.
     pub detector: Detector,
-    /// Name servers.
+    /// Queries name servers.
     pub verifier: Verifier,
     /// Which networks are on which line.
     pub line_data: Arc<LineData>,
@@ -76,8 +76,8 @@ pub struct Ports {
 }
 
 impl Steering {
-    /// Steering on top of a member. [`Steering::run`] starts its work. Without it, every query works, but
-    /// nothing outside is changed.
+    /// Builds steering on top of a member. Queries work at once, but nothing outside the store changes until
+    /// [`Steering::run`] is called.
     pub fn new(
         member: Member,
         ports: Ports,
@@ -135,20 +135,20 @@ impl Steering {
         }))
     }
 
-    /// Where the providers of bindings come from.
+    /// The factory that connects provider bindings to their DNS services.
     pub fn providers(&self) -> Arc<dyn Providers> {
         Arc::clone(&self.connections.providers)
     }
 
-    /// The same, read and written through another handle. The parts that only the daemon's own work writes with are
-    /// shared.
+    /// Returns a copy that reads and writes the store through another member handle. The parts that only the daemon's
+    /// background work writes through are shared.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         self.rebuilt(member, self.connections.through(member))
     }
 
-    /// The same for one request, with other providers. Its calls share no connection and no queue with the rounds, so
-    /// those providers must make few.
+    /// Returns a copy with other providers, for one request. Its calls share no connection or queue with the reconciler
+    /// and are not rate-limited, so those providers must make few requests.
     pub fn with_providers(&self, providers: Arc<dyn Providers>) -> Result<Self, SteeringError> {
         let options =
             SteeringOptions { calls_per_second: u32::MAX, ..self.reconciler.options.clone() };
@@ -213,7 +213,7 @@ impl Steering {
         let sweeping = crate::changes::sweep_histories(&self.store, worker.part("history"));
         let sweeping = term.clone().run_until_cancelled_owned(sweeping);
         let advising = self.policies.lead(term.clone(), worker.part("policies"));
-        // Only its parts have something to report.
+        // Drop the parent worker, because only its parts report a status.
         drop(worker);
         let evaluator = Evaluator {
             monitor: &self.health,

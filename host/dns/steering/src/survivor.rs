@@ -53,21 +53,21 @@ use crate::monitor::OwnObservations;
 pub struct SurvivorView {
     /// The zone.
     pub zone: ZoneName,
-    /// The site of the member that answers.
+    /// The site of the member that answers this request.
     pub site: String,
-    /// How often a site without a quorum renews its value. Milliseconds.
+    /// How often a site without a quorum renews its heartbeat value in the zone. Milliseconds.
     pub interval_ms: u64,
-    /// `whole`, `partial` or `lost`.
+    /// The group's quorum as this member sees it: `whole`, `partial` or `lost`.
     pub quorum: Quorum,
-    /// Whether the site has a value in the zone.
+    /// Whether the site has a heartbeat value in the zone.
     pub shows_itself: bool,
-    /// The other sites whose values count as signs of life.
+    /// The other sites whose heartbeat values in the zone show that they are alive.
     pub live: Vec<String>,
     /// The lines that the site holds without the group.
     pub held: Vec<String>,
-    /// The lines that it claims but does not hold yet.
+    /// The lines that the site claims but does not hold yet.
     pub wanted: Vec<String>,
-    /// Why survivor mode does not work here.
+    /// Why survivor mode does not work for this zone on this member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Message>,
     /// Lines that no site could take over without the group, and why.
@@ -89,7 +89,7 @@ pub struct SurvivorSupervisor {
 }
 
 impl SurvivorSupervisor {
-    /// A supervisor that answers the other members from now on.
+    /// Creates the supervisor, and registers its handlers for the other members' requests.
     pub(crate) fn new(
         store: &SteeringStore,
         connections: &Arc<Connections>,
@@ -138,7 +138,7 @@ impl SurvivorSupervisor {
         shutdown.run_until_cancelled(surviving).await;
     }
 
-    /// The plans in which this member's site takes part.
+    /// Selects the survivor plans of the zones in which this member's site takes part.
     fn plans_of_this_member(
         &self,
         plans: BTreeMap<ZoneName, SurvivorPlan>,
@@ -220,7 +220,7 @@ struct LocalZone {
     plan: Arc<SurvivorPlan>,
 }
 
-/// The runner of a zone, while it runs.
+/// The handle of a zone's running survivor task.
 struct RunnerHandle {
     site: SiteName,
     plans: watch::Sender<Arc<SurvivorPlan>>,

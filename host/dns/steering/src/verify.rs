@@ -1,10 +1,11 @@
 //! Verification: whether the name servers give clients the desired addresses. `portolan-verify` asks and compares.
 //!
-//! * `inbox`: what rounds pass to the leader's `zone_watch`, which asks again and again, and stores its findings.
-//! * `shared_servers`: what to expect of name servers that may be those of a zone's other provider.
+//! * `inbox`: what reconcile rounds pass to the leader's `zone_watch`, which queries the name servers periodically and
+//!   stores its findings.
+//! * `shared_servers`: what to expect of name servers that may belong to another provider of the zone.
 //! * `troubles`: the findings as troubles.
-//! * `now`: the same questions on an operator's request, on any member.
-//! * `confirm`: the same questions until a planned move is answered. `delays`: how long providers take for a change.
+//! * `now`: verification on an operator's request, on any member.
+//! * `confirm`: waits until the name servers serve a planned move. `delays`: how long providers take for a change.
 //! * `answered`: when the name servers give the new answers of a failover.
 
 mod answered;
@@ -38,20 +39,21 @@ pub(crate) use self::zone_watch::watch_zones;
 use crate::connections::{Connections, CopyBinding};
 use crate::planner::{Composition, Planner};
 
-/// Verifies the names of services: on request on any member, and all the time on the leader.
+/// Verifies that name servers give the desired answers for services: on request on any member, and continuously on the
+/// leader.
 pub struct ZoneVerifier {
     pub(crate) store: SteeringStore,
     pub(crate) connections: Arc<Connections>,
     pub(crate) planner: Arc<Planner>,
     /// Asks name servers and resolvers.
     pub verifier: Verifier,
-    /// What rounds have read, while this member leads.
+    /// The records that reconcile rounds have read, for verification, while this member leads.
     pub(crate) inboxes: Arc<Inboxes>,
 }
 
 impl ZoneVerifier {
-    /// The members whose embedded servers answer for a copy, as the leader has last found them. Empty if other servers
-    /// do, or if that is not known.
+    /// The members whose embedded DNS servers answer for a zone copy, as the leader last found them. Empty if other
+    /// servers answer, or if it is not known.
     pub fn serving_members(&self, copy: &ZoneCopy) -> BTreeSet<MemberId> {
         self.inboxes.peek(copy, |known| known.members.clone())
     }
@@ -81,7 +83,7 @@ impl ZoneVerifier {
         Ok(members.collect())
     }
 
-    /// The servers that are asked for a zone at one of its providers.
+    /// Finds the name servers to query for a zone at one of its providers.
     async fn find_servers(
         &self,
         zone: &ZoneName,
@@ -121,7 +123,7 @@ impl ZoneVerifier {
         }
         let names = match setting.and_then(Value::as_array) {
             Some(names) => names.iter().filter_map(Value::as_str).collect(),
-            // No parent refers to such a zone, so it can do without.
+            // No parent zone delegates to a reserved name, so such a zone needs no name servers.
             None if is_reserved(zone.as_str()) => Vec::new(),
             None => vec!["ns"],
         };
@@ -132,7 +134,7 @@ impl ZoneVerifier {
         names.into_iter().flat_map(name).collect()
     }
 
-    /// The desired record sets of a copy, without a look at the provider.
+    /// Computes the desired record sets of a zone copy, without reading the provider.
     async fn composition(
         &self,
         copy: &ZoneCopy,

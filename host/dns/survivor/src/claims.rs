@@ -12,32 +12,33 @@ use crate::value::ClaimSummary;
 /// The state of this member's claim on a line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OwnClaim {
-    /// It shows that it wants the line.
+    /// This member's heartbeat value shows that it wants the line.
     Wanting {
-        /// From when on every read shows the claim. None as long as the claim may not be in the zone.
+        /// The time from which every read of the zone shows the claim. `None` as long as the claim may not be in the
+        /// zone.
         shown_ms: Option<u64>,
     },
-    /// It has read its claim back, and no other site claimed the line.
+    /// This member has read its claim back from the zone, and no other site claimed the line.
     Holding,
-    /// It no longer uses the line, and waits until its own writes have taken effect.
+    /// This member is giving up the line, and waits until its own writes have taken effect.
     Leaving,
 }
 
-/// What another site's value says about a line.
+/// The claim on a line that another site's heartbeat value shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Claim {
     Want,
     Hold,
-    /// It claims some line, but in terms of another plan.
+    /// The site claims some line, but under a different plan, so it is not known which.
     Unreadable,
 }
 
-/// The smaller one comes first: the newest configuration, then the order of the line, then the name. It is
-/// built only from what all sites see alike.
+/// The rank of a site's claim on a line; the smaller one wins. It compares the newest configuration, then the line's
+/// order of sites, then the site's name, all of which every site sees alike.
 type Precedence<'a> = (Reverse<u64>, usize, &'a SiteName);
 
 impl Survivor {
-    /// What this member's value has to show.
+    /// The claims and the quorum flag that this member's heartbeat value must show.
     pub(super) fn summary(&self) -> ClaimSummary {
         let chosen = |wanted: fn(&OwnClaim) -> bool| {
             let claims = self.claims.iter().filter(|(_, claim)| wanted(claim));
@@ -92,7 +93,7 @@ impl Survivor {
         able && cool && in_turn && given && self.has_reason(at, rank)
     }
 
-    /// Whether this member may have the line, whoever else claims it.
+    /// Whether this member has grounds to take the line, regardless of other sites' claims.
     fn has_reason(&self, at: usize, rank: usize) -> bool {
         let others_decide = self.group_is_seen() && !self.flaws.has(Flaw::IgnoresTheGroup);
         if others_decide || self.health(&self.me, at) != OwnVerdict::Up {
@@ -119,7 +120,8 @@ impl Survivor {
         stale && down
     }
 
-    /// What [`Flaw::TrustsClocks`] does: compares the writer's clock with the reader's.
+    /// Judges a site's value as old by comparing the writer's clock with the reader's. Only the deliberate mistake
+    /// [`Flaw::TrustsClocks`] uses this.
     fn looks_old(&self, site: &SiteName) -> bool {
         let written = self.sightings.value(site).and_then(|value| value.at);
         let limit = self.plan.timing.patience() / 1000;
@@ -127,8 +129,8 @@ impl Survivor {
         written.is_none_or(|at| now > at + limit)
     }
 
-    /// The record may have been moved before. Then the site that has it now must be gone too, or have
-    /// released the line.
+    /// Whether the site that the line's record points to allows a takeover. If that is a third site, it must be gone
+    /// too, or have released the line.
     fn owner_is_gone(&self, at: usize) -> bool {
         let home = &self.plan.lines[at].home;
         match self.owner(at) {
@@ -142,8 +144,8 @@ impl Survivor {
         }
     }
 
-    /// Takers that come first get two intervals each, as long as they are alive. They may see something that
-    /// this member does not, or be unable to serve, so the wait is limited.
+    /// Whether this member has waited long enough to claim the line. Each live taker ahead of it in the order gets two
+    /// intervals. The wait is limited, because such a taker may see things differently or be unable to serve.
     fn is_its_turn(&self, at: usize, rank: usize) -> bool {
         let rule = &self.plan.lines[at];
         let before = rule.takers.iter().take(rank - 1);
@@ -181,7 +183,7 @@ impl Survivor {
         let home = &self.plan.lines[at].home;
         let home_asks = self.presence(home).is_live() && self.claim_of(home, at).is_some();
         let ill = self.health(&self.me, at) == OwnVerdict::Down;
-        // Impossible as long as the assumptions hold.
+        // Give way to a higher-ranked holder. Two holders are impossible as long as the protocol's assumptions hold.
         let mine = self.precedence(at, &self.me);
         let beaten = self
             .rivals(at)
@@ -189,15 +191,15 @@ impl Survivor {
         home_asks || ill || beaten
     }
 
-    /// Whether the line has to be left to another site: one that holds it, or one that comes first.
+    /// Whether this member must leave the line to another site that holds it, or that claims it with a higher rank.
     fn is_outranked(&self, at: usize) -> bool {
         let mine = self.precedence(at, &self.me);
         self.contenders(at)
             .any(|(site, claim)| claim == Claim::Hold || self.precedence(at, site) < mine)
     }
 
-    /// Whether another site claims the line, or may claim it. A value that has not changed since this member
-    /// watches may be an old one that has replaced a newer one.
+    /// Whether another site claims the line, or may claim it. A heartbeat value that has not changed since this member
+    /// began to watch could be an old one that has replaced a newer claim.
     fn is_contested(&self, at: usize) -> bool {
         let rule = &self.plan.lines[at];
         let mut able = self.others().filter(|site| rule.rank(site).is_some());
@@ -240,7 +242,7 @@ impl Survivor {
         (Reverse(revision), rank, site)
     }
 
-    /// Whether a live member shows that it has a quorum. Then the group decides.
+    /// Whether a live site's heartbeat value shows that it has a quorum. Then the group decides, not survivor mode.
     fn group_is_seen(&self) -> bool {
         let mut living = self.others().filter(|site| self.presence(site).is_live());
         living.any(|site| self.sightings.value(site).is_some_and(|it| it.summary.group))
@@ -258,7 +260,7 @@ impl Survivor {
         })
     }
 
-    /// Notes from when on reads show the claims.
+    /// Records the time from which reads of the zone show this member's pending claims.
     pub(super) fn claims_stand(&mut self) {
         let settle = self.plan.timing.settle;
         let mut first = None;
@@ -274,7 +276,7 @@ impl Survivor {
         }
     }
 
-    /// Others may never have seen the claims, so they have to be in the zone anew.
+    /// Marks the pending claims as not yet in the zone, because other sites may never have seen them.
     pub(super) fn claims_are_hidden(&mut self) {
         for claim in self.claims.values_mut() {
             if let OwnClaim::Wanting { shown_ms } = claim {
@@ -283,7 +285,7 @@ impl Survivor {
         }
     }
 
-    /// Gives up all lines once the lease is over.
+    /// Gives up all lines if this member's lease has expired.
     pub(super) fn lapse(&mut self, now_ms: u64) {
         let counts = |claim: &OwnClaim| !matches!(claim, OwnClaim::Wanting { .. });
         let since = self.own_value.acknowledged_ms().is_some();
@@ -301,7 +303,7 @@ impl Survivor {
         }
     }
 
-    /// Releases the lines that can be released now.
+    /// Releases the lines that this member is leaving, once none of its writes can still take effect.
     pub(super) fn let_go(&mut self, now_ms: u64) {
         if self.quorum.stands() {
             self.give_all_up();
@@ -345,7 +347,7 @@ impl Survivor {
         }
     }
 
-    /// From when on other sites may count as gone.
+    /// The time from which other sites may count as gone.
     fn acts_from_ms(&self) -> u64 {
         match self.quorum.stands() {
             true => 0,

@@ -1,32 +1,32 @@
-//! Mistakes that tests switch on, to show that the simulation finds them. Outside of tests none can be
-//! switched on.
+//! Deliberate protocol mistakes that tests switch on, to show that the simulation finds them. They cannot be switched
+//! on outside tests.
 
 /// A deliberate mistake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Flaw {
     /// Acts on a claim without reading it back.
     SkipsReadBack,
-    /// Takes lines from a site whose service is down, even if the site's value is renewed.
+    /// Takes lines from a site whose service is down, even if the site still renews its heartbeat value.
     TrustsChecksAlone,
-    /// Takes lines from a site whose value is old, even if this member's checks find its service up.
+    /// Takes lines from a site whose heartbeat value is stale, even if this member's checks find its service up.
     TrustsValuesAlone,
-    /// Judges the age of a value by the time that is written in it.
+    /// Judges the age of a heartbeat value by the time that is written in it.
     TrustsClocks,
-    /// Accepts values that are not signed.
+    /// Accepts heartbeat values that are not signed.
     IgnoresSignatures,
-    /// Takes any value other than the last one for a sign of life.
+    /// Takes any heartbeat value other than the last one as a sign of life, even a replayed one.
     TakesReplaysForChanges,
     /// Holds a line although another site claims it.
     IgnoresClaims,
-    /// Keeps a line when its home is back.
+    /// Keeps a line when the line's home site is back.
     NeverReleases,
-    /// Keeps its lines although its value can no longer be renewed.
+    /// Keeps its lines although it can no longer renew its heartbeat value.
     NeverLapses,
-    /// Restarts the sequence of its values with each start.
+    /// Resets the sequence number of its heartbeat values at each start.
     ForgetsSequence,
     /// Writes immediately after a start, or while an earlier write is in flight.
     WritesWithoutWaiting,
-    /// Takes lines although others have a quorum.
+    /// Takes lines although other members have a quorum.
     IgnoresTheGroup,
 }
 

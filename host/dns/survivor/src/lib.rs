@@ -1,9 +1,9 @@
 //! Survivor mode: how the sites of a zone share its lines while the group has no quorum. The zone itself is
 //! the only channel between them.
 //!
-//! A group of two members has no quorum without both. So each site without a quorum keeps a signed value in
-//! the zone (`value`), and reads the values of the others. [`Survivor`] is this protocol for one member and
-//! one zone, as a pure state machine: it takes inputs and its caller's clock, and returns orders.
+//! A group of two members has no quorum without both. So each site without a quorum keeps a signed heartbeat value in a
+//! TXT record of the zone (`value`), and reads the values of the others. [`Survivor`] is this protocol for one member
+//! and one zone, as a pure state machine: it takes inputs and its caller's clock, and returns orders.
 //!
 //! # The rules
 //!
@@ -33,20 +33,20 @@
 //!
 //! # What counts as a sign of life
 //!
-//! A value counts if all of this is true:
+//! Another site's heartbeat value counts as a sign of life if all of this is true:
 //!
-//! * It is signed for this site and name.
+//! * The value is signed for that site and record name.
 //! * Its sequence is higher than all that were seen from that site ([`Memory`] keeps them).
-//! * It says that its writer has read a recent value of this member (`saw`). This is required once this
-//!   member's own values have been readable for three intervals.
+//! * It says that its writer has read a recent value of this member (`saw`). This is required once this member's own
+//!   values have been readable for three intervals.
 //!
-//! So a forged or replayed value never counts, not even one that nobody has seen before. Time is measured by
-//! the reader's own clock, between its own reads. A value that does not count changes nothing: the last one
+//! A forged or replayed heartbeat value therefore never counts, not even one that nobody has seen before. Time is
+//! measured by the reader's own clock, between its own reads. A value that does not count changes nothing: the last one
 //! that counted remains valid.
 //!
-//! Sequences are Lamport clocks: each is higher than all that its writer has read from anyone. At its start,
-//! a writer takes the highest of its memory, its plan's floor and everything in the zone. If its disk is
-//! lost, the zone tells it where it was.
+//! The sequence numbers of heartbeat values are Lamport clocks: each is higher than all that its writer has read from
+//! anyone. At its start, a writer takes the highest number from its memory, its plan's floor and the zone. If its disk
+//! is lost, it recovers its number from the zone.
 //!
 //! # Why two sites never hold one line
 //!
@@ -59,9 +59,9 @@
 //! next one only when the last can no longer take effect, so an older value never replaces a newer one. After
 //! a start it first stays silent for one `flight`, and then reads.
 //!
-//! *Two claims.* Suppose that both were read back. The claim that reached the zone last was read back when
-//! both were there. So its reader saw the other claim and did not hold the line, unless it considered the
-//! other site gone.
+//! *Two claims on one line.* Suppose that both were read back. The claim that reached the zone last was read back when
+//! both were there. So its reader saw the other claim and did not hold the line, unless it considered the other site
+//! gone.
 //!
 //! *Gone.* X considers Y gone after it has watched Y's value for 3 intervals of its own clock, up to the
 //! request of the last read. That is at least 5/2 intervals of true time. Y's lease is 2 intervals minus 2
@@ -71,24 +71,24 @@
 //! sends nothing that points lines in the last flight of its lease, so those changes have taken effect too.
 //! This is why there are three intervals, and a lease of less than two.
 //!
-//! *If (a) or (b) is violated*, two sites may hold a line for a while. Each reads the other's claim within
-//! half an interval, and the one that comes later in the order releases the line. If a late write has moved a
-//! record, the holder's next read shows it, and the holder points the record back. If a home comes back at
-//! the very moment when a taker has read back its claim, the home loses its line until the taker's next read.
-//! Only a compare-and-set over two records at the provider could prevent that.
+//! *If a call takes effect late (a), or a read is stale (b)*, two sites may hold a line for a while. Each reads the
+//! other's claim within half an interval, and the one that comes later in the order releases the line. If a late write
+//! has moved a record, the holder's next read shows it, and the holder points the record back. If a home comes back at
+//! the very moment when a taker has read back its claim, the home loses its line until the taker's next read. Only a
+//! compare-and-set over two records at the provider could prevent that.
 //!
 //! # What the caller does
 //!
-//! * It has one [`Survivor`] per zone with survivor mode, on one member per site. It calls [`Survivor::step`]
+//! * The caller has one [`Survivor`] per zone with survivor mode, on one member per site. It calls [`Survivor::step`]
 //!   for every input, and with [`Input::Tick`] at least every half `flight`, also while there is a quorum.
 //! * It carries out [`Order`]s as they say. It stores the memory first and durably, and sends nothing after
-//!   `not_after_ms`. The deadline of a call must be within what `flight` allows. For [`Order::Point`] it
-//!   makes the checks that are described there. An answer that never comes need not be reported.
-//! * It reports [`Quorum`] and [`Verdicts`] whenever they change. [`Quorum::Partial`] must reach the members
-//!   of a group that has lost a voter within about an interval, or that voter may take their lines.
+//!   `not_after_ms`. The deadline of a call must be within what `flight` allows. For [`Order::Point`] it makes the
+//!   checks that are described there. An answer that never comes need not be reported.
+//! * It reports [`Quorum`] and [`Verdicts`] whenever they change. [`Quorum::Partial`] must reach the members of a group
+//!   that has lost a voter within about an interval, or that voter may take their lines.
 //! * After a restart it passes a new `tag`, and the [`Memory`] that was stored last.
-//! * On [`Order::HandBack`] it merges the actions into the store, replies with [`Input::Merged`], and sets the
-//!   highest sequence as the floor of later [`ProtocolPlan`]s. The order of [`SurvivorAction`] sorts the actions of all sites
+//! * On [`Order::HandBack`] it merges the actions into the store, replies with [`Input::Merged`], and sets the highest
+//!   sequence as the floor of later [`ProtocolPlan`]s. The order of [`SurvivorAction`] sorts the actions of all sites
 //!   into one history; repeated actions are equal.
 //!
 //! # Modules

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 
-/// The positions of lines, as bits.
+/// A bit set of lines, indexed by their positions in the survivor plan.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Lines(Vec<u8>);
 
@@ -34,7 +34,7 @@ impl Lines {
         BASE64.encode(&self.0)
     }
 
-    /// Of several encodings of the same set, only the shortest is accepted.
+    /// Decodes a set of lines from base64. Trailing zero bytes are refused, so that each set has only one encoding.
     pub(crate) fn from_text(text: &str) -> Option<Self> {
         let bytes = BASE64.decode(text).ok()?;
         (bytes.last() != Some(&0)).then_some(Self(bytes))

@@ -1,4 +1,4 @@
-//! The state machine: takes an input and returns what to do. It has no clock and does no I/O.
+//! The state machine of survivor mode: it takes an input and returns orders. It has no clock and does no I/O.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -21,22 +21,22 @@ pub struct Survivor {
     pub(super) plan: Arc<ProtocolPlan>,
     /// The latest plan of the group. It replaces `plan` as soon as there is a quorum and no claim is left.
     pub(super) next_plan: Option<Arc<ProtocolPlan>>,
-    /// The plan's fingerprint, as it appears in values.
+    /// The plan's fingerprint, as it appears in heartbeat values.
     pub(super) plan_mark: u32,
     pub(super) me: SiteName,
     pub(super) key: ClusterKey,
     pub(super) tag: u32,
     pub(super) started_ms: u64,
     pub(super) quorum: Quorum,
-    /// Since when there has been a quorum, or has been none.
+    /// When the group last gained or lost its quorum.
     pub(super) quorum_ms: u64,
     pub(super) verdicts: Verdicts,
     pub(super) sightings: Sightings,
     pub(super) own_value: OwnValue,
-    /// The highest sequence of any value that is known to be, or to have been, in the zone.
+    /// The Lamport clock: the highest sequence number of any heartbeat value that is known to have been in the zone.
     pub(super) clock: u64,
     pub(super) claims: BTreeMap<usize, OwnClaim>,
-    /// Until when a line must not be claimed again.
+    /// For each line that this member gave up, the time until which it must not claim the line again.
     pub(super) cooling: BTreeMap<usize, u64>,
     /// Where the lines' records pointed at the last read.
     pub(super) owners: BTreeMap<LineKey, RecordOwner>,
@@ -44,25 +44,25 @@ pub struct Survivor {
     pub(super) read_ms: Option<u64>,
     pub(super) read_soon_ms: Option<u64>,
     pub(super) pointing: Option<(Call, BTreeMap<LineKey, SiteName>)>,
-    /// When the last order to point can no longer take effect, and when reads show its result.
+    /// When the last order to change records can no longer take effect. `point_shown_ms` is when reads show its result.
     pub(super) point_quiet_ms: u64,
     pub(super) point_shown_ms: u64,
-    /// From when on reads show a value with the word `group`.
+    /// The time from which reads of the zone show this member's heartbeat value with the flag `group`.
     pub(super) group_shown_ms: Option<u64>,
-    /// When its own values were first known to be in the zone, with their sequences. Only since the zone has
-    /// been watched without a gap.
+    /// When each of this member's heartbeat values was first known to be in the zone, with its sequence number. Cleared
+    /// after a gap in reading the zone.
     pub(super) shown: VecDeque<(u64, u64)>,
-    /// The earliest time for the next attempt to remove its value.
+    /// The earliest time for the next attempt to remove this member's heartbeat value.
     pub(super) withdraw_ms: u64,
-    /// When a value of another writer with this site's name was last seen.
+    /// When a heartbeat value from another writer under this site's name was last seen.
     pub(super) twin_ms: Option<u64>,
-    /// Lines that were ordered to point here with an unknown result, and the sites that they pointed to
-    /// before.
+    /// The lines whose records this member tried to point to its site with an unknown result, each with the site that
+    /// it pointed to before.
     pub(super) unsure: BTreeMap<LineKey, SiteName>,
-    /// Whether the group is whole and nothing is left to do.
+    /// Whether all voters are back and nothing is left to do, so the zone need not be read.
     pub(super) rested: bool,
     pub(super) actions: Vec<SurvivorAction>,
-    /// Whether actions were handed back, and the answer is awaited.
+    /// Whether the actions were handed to the group for merging, and the confirmation is still awaited.
     pub(super) handed_back: bool,
     pub(super) remembered: Memory,
     /// Whether the memory may have changed since it was last stored.
@@ -75,13 +75,13 @@ pub struct Survivor {
 /// The state of survivor mode, for operators.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SurvivorStatus {
-    /// Whether this member keeps a value in the zone.
+    /// Whether this member keeps a heartbeat value in the zone.
     pub shows_itself: bool,
     /// The other sites that count as alive.
     pub live: Vec<SiteName>,
     /// The lines that this member holds.
     pub held: Vec<LineKey>,
-    /// The lines that it claims but does not hold yet.
+    /// The lines that this member claims but does not hold yet.
     pub wanted: Vec<LineKey>,
     /// Whether another writer uses this site's name: two members are configured as the same site. Neither
     /// takes a line.
@@ -89,8 +89,8 @@ pub struct SurvivorStatus {
 }
 
 impl Survivor {
-    /// A member that has just started and does not know of a quorum yet. `tag` must be random. `memory` is
-    /// what the last [`Order::Remember`] contained.
+    /// Creates the state machine of a member that has just started and knows of no quorum yet. `tag` must be random.
+    /// `memory` is what the last [`Order::Remember`] contained.
     pub fn new(
         plan: Arc<ProtocolPlan>,
         me: SiteName,
@@ -158,7 +158,7 @@ impl Survivor {
     /// the flight time. `now_ms` is this member's own monotonic clock, preferably one that runs on while the
     /// machine sleeps (`CLOCK_BOOTTIME`).
     pub fn step(&mut self, now_ms: u64, input: Input) -> Vec<Order> {
-        // First, so that an answer that comes now does not revive what has lapsed before it.
+        // Check the lease first, so that an answer which arrives now does not revive claims that have already lapsed.
         self.lapse(now_ms);
         self.take(now_ms, input);
         self.expire(now_ms);
@@ -195,8 +195,8 @@ impl Survivor {
         self.quorum.stands() && !claimed && is_done && !self.has_unmerged_moves(now_ms)
     }
 
-    /// Whether the group should wait for actions. Without them it would take a moved record for drift. It does
-    /// not wait for long: serving the lines matters more than their history.
+    /// Whether the group should wait for this member's moves to be merged; otherwise it would treat a moved record as
+    /// drift. The wait is limited, because serving the lines matters more than their history.
     fn has_unmerged_moves(&self, now_ms: u64) -> bool {
         let moved = self.actions.iter().any(SurvivorAction::is_move) || !self.unsure.is_empty();
         moved && now_ms < self.quorum_ms + self.plan.timing.patience()
@@ -309,8 +309,8 @@ impl Survivor {
         self.rested = self.may_rest(asked_ms, now_ms);
     }
 
-    /// The sequence of this member's latest value that has been in the zone for three intervals. Every live
-    /// site has read it. A value whose writer has not is an old one that was replayed.
+    /// The sequence number of this member's latest heartbeat value that has been in the zone for three intervals. Every
+    /// live site has read it, so a value whose writer has not read it is a replay.
     fn echo(&mut self, now_ms: u64) -> Option<u64> {
         let patience = self.plan.timing.patience();
         let heard = |it: &&(u64, u64)| now_ms >= it.0 + patience;
@@ -340,7 +340,7 @@ impl Survivor {
         self.raise(shown.seq);
     }
 
-    /// Makes sure that later values of this member have a higher sequence.
+    /// Makes sure that this member's later heartbeat values have a sequence number above `seq`.
     fn raise(&mut self, seq: u64) {
         self.clock = self.clock.max(seq);
         if !self.flaws.has(Flaw::ForgetsSequence) {
@@ -420,19 +420,19 @@ impl Survivor {
         self.twin_ms.is_some_and(|seen| now_ms < seen + patience)
     }
 
-    /// Whether its own value was renewed recently.
+    /// Whether this member's heartbeat value was renewed within the last two intervals.
     fn writes_arrive(&self, now_ms: u64) -> bool {
         let ordered = self.own_value.acknowledged_ms();
         ordered.is_some_and(|ordered| now_ms <= ordered + 2 * self.plan.timing.interval)
     }
 
-    /// Whether this member keeps a value in the zone.
+    /// Whether this member should currently keep a heartbeat value in the zone.
     pub(super) fn shows_itself(&self, now_ms: u64) -> bool {
         let times = &self.plan.timing;
         match self.quorum {
             Quorum::Lost => now_ms >= self.quorum_ms + times.announce_delay(),
             Quorum::Partial => true,
-            // Until the others have noticed the quorum, too.
+            // Keep the heartbeat value until the other sites have noticed the quorum too.
             Quorum::Whole => {
                 let late = now_ms >= self.quorum_ms + times.patience();
                 let shown = self.own_value.last_ordered_ms().is_some();
@@ -461,7 +461,7 @@ impl Survivor {
         }
     }
 
-    /// Whether the last order to point can no longer take effect.
+    /// Whether the last order to change records can no longer take effect.
     pub(super) fn lines_are_quiet(&self, now_ms: u64) -> bool {
         self.pointing.is_none() && now_ms >= self.point_quiet_ms
     }
@@ -469,7 +469,7 @@ impl Survivor {
     pub(super) fn lease_runs(&self, now_ms: u64) -> bool {
         let until = self.own_value.lease_until_ms(&self.plan.timing);
         let asked = self.sightings.asked_ms.unwrap_or(0);
-        // A member that cannot read does not see that the home claims its line back.
+        // The lease also needs recent reads: a member that cannot read does not see the home site claim its line back.
         let reads = now_ms <= asked + 2 * self.plan.timing.interval;
         reads && until.is_some_and(|until| now_ms < until)
     }
@@ -507,8 +507,8 @@ impl Survivor {
     }
 }
 
-/// A hash of the plan's lines (FNV-1a). It does not depend on the cluster key: while that is rotated, two sites
-/// may sign with different ones.
+/// A hash of the plan's lines (FNV-1a). It does not depend on the cluster key, because two sites may sign with
+/// different keys during a rotation.
 fn mark(plan: &ProtocolPlan) -> u32 {
     const START: u32 = 0x811c_9dc5;
     const PRIME: u32 = 0x0100_0193;

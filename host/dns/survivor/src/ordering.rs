@@ -10,7 +10,7 @@ use crate::plan::{LineKey, SiteName};
 use crate::value::{ClaimSummary, Value};
 
 impl Survivor {
-    /// Whether this member may write its value: no earlier write can still take effect, not even one from
+    /// Whether this member may write its heartbeat value: no earlier write can still take effect, not even one from
     /// before a restart.
     fn may_write(&self, now_ms: u64) -> bool {
         let times = &self.plan.timing;
@@ -20,7 +20,8 @@ impl Survivor {
         let over_ms = self.started_ms + times.flight;
         let read = self.sightings.asked_ms;
         let known = read.is_some_and(|asked| asked >= over_ms + times.settle);
-        // A value says what its writer has read. With an old read, it would not count as a sign of life.
+        // Require a recent read: a heartbeat value lists what its writer has read, and would not count as a sign of
+        // life with old data.
         let recent = read.is_some_and(|asked| now_ms <= asked + times.interval);
         known && recent && self.own_value.is_quiet(now_ms)
     }
@@ -49,7 +50,7 @@ impl Survivor {
         {
             let id = self.fresh_id();
             self.own_value.withdraw(id, now_ms);
-            // It is removed again only if a read still shows it after that.
+            // Wait an interval before another removal, which is sent only if a read still shows the value.
             self.withdraw_ms = now_ms + times.interval;
             orders.push(Order::Withdraw {
                 id,

@@ -17,16 +17,16 @@ pub type CallId = u64;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Quorum {
-    /// It has, and every voter takes part.
+    /// The group has a quorum, and every voter takes part.
     Whole,
-    /// It has, but a voter is missing. That voter may be alone and still reach the provider.
+    /// The group has a quorum, but a voter is missing. That voter may be cut off and still reach the DNS provider.
     Partial,
-    /// It has none, as far as this member can tell.
+    /// The group has no quorum, as far as this member can tell.
     Lost,
 }
 
 impl fmt::Display for Quorum {
-    /// As in JSON: `whole`.
+    /// Formats the state as in JSON, such as `whole`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.serialize(f)
     }
@@ -41,11 +41,11 @@ impl Quorum {
 /// What this member's own checks find about a service at a site.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum OwnVerdict {
-    /// It serves.
+    /// The service is up at the site.
     Up,
-    /// It does not.
+    /// The service is down at the site.
     Down,
-    /// It was not checked, or could not be.
+    /// The service was not checked at the site, or could not be.
     #[default]
     Unknown,
 }
@@ -57,7 +57,7 @@ pub type Verdicts = BTreeMap<(SiteName, Arc<str>, Family), OwnVerdict>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RecordOwner {
-    /// Only to addresses of this site.
+    /// The record points only to addresses of this site.
     Site(SiteName),
     /// There is no record, or it points to something else. Survivor mode does not touch it.
     Other,
@@ -66,8 +66,8 @@ pub enum RecordOwner {
 /// A zone, as the provider returned it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ZoneReading {
-    /// All TXT values under each site's name ([`ProtocolPlan::value_name`](crate::Plan::value_name)), as plain text
-    /// without quotes. Sites that have none may be left out.
+    /// All TXT values under each site's name ([`ProtocolPlan::value_name`](crate::ProtocolPlan::value_name)), as plain
+    /// text without quotes. Sites that have none may be left out.
     pub values: BTreeMap<SiteName, Vec<String>>,
     /// Where each line's record points.
     pub owners: BTreeMap<LineKey, RecordOwner>,
@@ -91,9 +91,9 @@ pub enum CallResult {
 pub enum Input {
     /// Only time has passed.
     Tick,
-    /// Whether the group has a quorum. Sent whenever that changes.
+    /// The state of the group's quorum. Sent whenever it changes.
     Quorum(Quorum),
-    /// All that this member's checks find. Sent whenever that changes.
+    /// All results of this member's own health checks. Sent whenever they change.
     Verdicts(Verdicts),
     /// The answer to [`Order::Read`]. None if any part of the read failed.
     Read(CallId, Option<ZoneReading>),
@@ -103,36 +103,36 @@ pub enum Input {
     Merged(Vec<SurvivorAction>),
 }
 
-/// What the caller has to do. The orders of one step are started in this order. None waits for the answer to
-/// an earlier one, except that [`Order::Remember`] must be finished first.
+/// An action that the caller of the state machine must carry out. The orders of one step are started in sequence. None
+/// waits for the answer to an earlier one, except that [`Order::Remember`] must be finished first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Order {
     /// Store this durably, in place of the previous memory, *before* any later order starts.
     Remember(Memory),
-    /// Read the values of all sites and the records of all lines, from the provider and never from a cache.
+    /// Read the heartbeat values of all sites and the records of all lines, from the provider and never from a cache.
     /// Every part must be requested after the order was given.
     Read {
-        /// Identifies the answer.
+        /// The id to pass back with the result of the read.
         id: CallId,
     },
     /// Make this the only TXT value under this name.
     Publish {
-        /// Identifies the answer.
+        /// The id to pass back with the result of the call.
         id: CallId,
-        /// The name. It is always that of this member's own site.
+        /// The name of the TXT record. It is always that of this member's own site.
         name: DomainName,
-        /// The value, without quotes.
+        /// The heartbeat value, without quotes.
         text: String,
-        /// It must not be sent after this time.
+        /// The call must not be sent after this time.
         not_after_ms: u64,
     },
     /// Remove all TXT values under this name.
     Withdraw {
-        /// Identifies the answer.
+        /// The id to pass back with the result of the call.
         id: CallId,
-        /// The name. It is always that of this member's own site.
+        /// The name of the TXT record. It is always that of this member's own site.
         name: DomainName,
-        /// It must not be sent after this time.
+        /// The call must not be sent after this time.
         not_after_ms: u64,
     },
     /// Point the records of these lines to this member's own site, in place.
@@ -142,12 +142,11 @@ pub enum Order {
     /// compare-and-set where it has one: that is what `Change::before` is for. A line that fails the check is
     /// left out. If no line is left, the answer is [`CallResult::NotDone`].
     Point {
-        /// Identifies the answer.
+        /// The id to pass back with the result of the call.
         id: CallId,
         /// The lines, each with the site that its record points to now.
         lines: BTreeMap<LineKey, SiteName>,
-        /// It must not be sent after this time: from then on another site may believe that it holds the
-        /// lines.
+        /// The call must not be sent after this time, because another site may then believe that it holds the lines.
         not_after_ms: u64,
     },
     /// There is a quorum again, and none of this member's writes is in flight: merge these actions into the
@@ -155,12 +154,12 @@ pub enum Order {
     HandBack(Vec<SurvivorAction>),
 }
 
-/// What a state machine needs after a restart. Any of it may be lost: then it is read from the zone.
+/// The state that survivor mode keeps across a restart. If any of it is lost, it is recovered from the zone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Memory {
-    /// The last sequence of this member's own values.
+    /// The last sequence number of this member's own heartbeat values.
     pub seq: u64,
-    /// The last sequence seen from each other site. A value that is not above it is a replay.
+    /// The last sequence number seen from each other site. A heartbeat value that is not above it is a replay.
     pub seen: BTreeMap<SiteName, u64>,
     /// The actions that are not yet in the group's history.
     #[serde(rename = "deeds")]
@@ -170,46 +169,47 @@ pub struct Memory {
 /// Something that a member did, or noticed, while there was no quorum.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SurvivorAction {
-    /// The sequence of the member's value at that time. Sequences are Lamport clocks: if a site acts on what
-    /// it has read from another, its action has the greater sequence. So the sorted actions of all sites form one
-    /// history with causes before effects.
+    /// The sequence number of the member's heartbeat value at that time. Sequences are Lamport clocks: if a site acts
+    /// on what it has read from another, its action has the greater sequence. So the sorted actions of all sites form
+    /// one history with causes before effects.
     pub seq: u64,
-    /// The site that did it.
+    /// The site that took the action.
     pub site: SiteName,
     pub line: LineKey,
-    /// What it did.
+    /// The kind of action.
     pub what: SurvivorActionKind,
     /// The provider's time in its last reply, in seconds since 1970. It is only shown to people.
     pub at: Option<u64>,
 }
 
 impl SurvivorAction {
-    /// Whether it changed a record.
+    /// Whether the action changed a DNS record.
     pub fn is_move(&self) -> bool {
         matches!(self.what, SurvivorActionKind::Pointed { .. })
     }
 }
 
-/// What a [`SurvivorAction`] is.
+/// The kind of a [`SurvivorAction`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SurvivorActionKind {
-    /// It showed that it wants the line.
+    /// The site showed that it wants the line.
     Claimed,
-    /// It withdrew its claim, because another's came first or the reason for it was gone.
+    /// The site withdrew its claim, because another site's claim ranked higher or the reason for it was gone.
     Withdrew,
-    /// It read its claim back, and no other site claimed the line.
+    /// The site read its claim back, and no other site claimed the line.
     Held,
-    /// It pointed the record to itself.
+    /// The site pointed the line's record to itself.
     Pointed {
         /// The site that the record pointed to before.
         from: SiteName,
     },
-    /// It released the line: to the home, to the group, or because its own service is down.
+    /// The site released the line: to its home site, to the group, or because its own service is down.
     Released,
-    /// It could not renew its value in time and gave the line up.
+    /// The site could not renew its heartbeat value in time, and gave up the line.
     Lapsed,
 }
 
-/// Later actions are dropped, and are missing from the history.
+/// The most survivor actions that a member keeps for the group. Later actions are dropped, and are missing from the
+/// history.
 pub(crate) const MAX_ACTIONS: usize = 500;

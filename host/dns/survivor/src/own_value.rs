@@ -1,11 +1,12 @@
-//! A member's own value: its sequence, the one write that may be in flight, and the lease that follows from
-//! values in the zone.
+//! A member's own heartbeat value: its sequence number, the one write that may be in flight, and the lease that follows
+//! from the values that reached the zone.
 
 use crate::orders::{CallId, CallResult};
 use crate::plan::Times;
 use crate::value::{ClaimSummary, Value};
 
-/// The sequences of sites that write in turn never differ by this much.
+/// A heartbeat value counts as far behind if it lags the highest known sequence number by more than this. Sites that
+/// write in turn never differ by so much.
 const FAR_BEHIND: u64 = 4;
 
 /// A call that has not been answered.
@@ -16,7 +17,7 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// From when on it can no longer take effect, if its answer comes now or never.
+    /// The time from which the call can no longer take effect, assuming that its answer arrives at `now_ms` or never.
     pub(crate) fn quiet_ms(&self, times: &Times, now_ms: u64) -> u64 {
         let sent_ms = now_ms.min(self.ordered_ms + times.send_window);
         sent_ms + times.flight
@@ -27,33 +28,33 @@ impl Call {
     }
 }
 
-/// The value that was written last.
+/// The heartbeat value that this member wrote last.
 #[derive(Debug, Clone)]
 struct Written {
     seq: u64,
     ordered_ms: u64,
     summary: ClaimSummary,
-    /// When it was first known to be in the zone.
+    /// When the value was first known to be in the zone.
     stands_ms: Option<u64>,
 }
 
-/// See the module's documentation.
+/// The state of this member's own heartbeat value: its sequence number, the write in flight, and the lease.
 #[derive(Debug, Default)]
 pub(crate) struct OwnValue {
-    /// The highest sequence that was used, or seen anywhere.
+    /// The highest sequence number that this member has used or seen.
     pub(crate) seq: u64,
-    /// The first sequence since the start.
+    /// The first sequence number that this member has used since it started.
     pub(crate) first_seq: Option<u64>,
     call: Option<Call>,
     quiet_ms: u64,
     written: Option<Written>,
-    /// When the last value that is known to have reached the zone was ordered, and the same for the last one
-    /// that was read back.
+    /// When the last value that is known to have reached the zone was ordered. `read_back_ms` is that time for the last
+    /// value that was read back.
     acknowledged_ms: Option<u64>,
     read_back_ms: Option<u64>,
-    /// Whether the last value may be missing from the zone, so that it has to be written again at once.
+    /// Whether the last heartbeat value may be missing from the zone, so that it has to be written again at once.
     pub(crate) again: bool,
-    /// Whether a value of this site may be in the zone.
+    /// Whether a heartbeat value of this site may be in the zone.
     pub(crate) in_zone: bool,
 }
 
@@ -71,7 +72,7 @@ impl OwnValue {
         self.quiet_ms = self.quiet_ms.max(quiet_ms);
     }
 
-    /// Notes that a value is about to be written. Returns its sequence.
+    /// Records that a heartbeat value is about to be written. Returns its sequence number.
     pub(crate) fn write(&mut self, id: CallId, now_ms: u64, summary: ClaimSummary) -> u64 {
         self.seq += 1;
         self.first_seq.get_or_insert(self.seq);
@@ -83,13 +84,13 @@ impl OwnValue {
         self.seq
     }
 
-    /// Notes that the value is about to be removed.
+    /// Records that the heartbeat value is about to be removed.
     pub(crate) fn withdraw(&mut self, id: CallId, now_ms: u64) {
         self.call = Some(Call { id, ordered_ms: now_ms });
         self.forget();
     }
 
-    /// Forgets what was written.
+    /// Forgets the last written heartbeat value, and with it the lease.
     pub(crate) fn forget(&mut self) {
         self.written = None;
         self.acknowledged_ms = None;
@@ -97,13 +98,13 @@ impl OwnValue {
         self.again = false;
     }
 
-    /// Handles an answer if it belongs to this call.
+    /// Handles the result of a call, if `id` is that of the write in flight.
     pub(crate) fn answered(&mut self, times: &Times, now_ms: u64, id: CallId, answer: CallResult) {
         let Some(call) = self.call.take_if(|call| call.id == id) else {
             return;
         };
         match answer {
-            // Duplicates of the call may still arrive.
+            // Wait before the next write, because duplicates of the call may still arrive.
             CallResult::Done | CallResult::Unknown => self.wait_until(call.quiet_ms(times, now_ms)),
             CallResult::NotDone => {}
         }
@@ -158,25 +159,25 @@ impl OwnValue {
         must_show
     }
 
-    /// When the last value was first known to be in the zone, if `enough` accepts what it shows.
+    /// When the last heartbeat value was first known to be in the zone, provided that `enough` accepts its claims.
     pub(crate) fn stands_ms(&self, enough: impl Fn(&ClaimSummary) -> bool) -> Option<u64> {
         let written = self.written.as_ref()?;
         written.stands_ms.filter(|_| enough(&written.summary))
     }
 
-    /// When the last value that is known to be in the zone was ordered.
+    /// When the write of the last heartbeat value that is known to be in the zone was ordered.
     pub(crate) fn acknowledged_ms(&self) -> Option<u64> {
         self.acknowledged_ms
     }
 
-    /// Whether the last value is far behind a sequence that was read since. A site that has lost its memory,
-    /// or whose value was forgotten by others, may not be counted with such a value.
+    /// Whether the last heartbeat value's sequence number is far behind one that was read since. Other sites may then
+    /// ignore the value, as happens after a site has lost its memory.
     pub(crate) fn is_behind(&self) -> bool {
         let written = self.written.as_ref();
         written.is_some_and(|written| written.seq + FAR_BEHIND < self.seq)
     }
 
-    /// The sequence of the last value if it is in the zone, 0 otherwise.
+    /// The sequence number of the last heartbeat value if it is in the zone, and 0 otherwise.
     pub(crate) fn standing_seq(&self) -> u64 {
         let standing = self.written.as_ref();
         let standing = standing.filter(|written| written.stands_ms.is_some());
@@ -191,7 +192,7 @@ impl OwnValue {
         self.written.as_ref().map(|written| written.ordered_ms)
     }
 
-    /// Until when no other site can consider this member gone. None before its first value is in the zone.
+    /// Until when no other site can consider this member gone. `None` before its first heartbeat value is in the zone.
     pub(crate) fn lease_until_ms(&self, times: &Times) -> Option<u64> {
         self.acknowledged_ms.map(|ordered| ordered + times.lease)
     }

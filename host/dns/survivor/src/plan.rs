@@ -1,4 +1,4 @@
-//! What a member follows while there is no quorum: the last configuration that the group agreed on.
+//! The survivor plan, which a member follows while there is no quorum: the last configuration that the group agreed on.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::value::fits;
 
-/// How fast a member's clock may run. Members measure durations with clocks whose rate is between four fifths
-/// and six fifths of true time.
+/// The fastest rate of a member's clock, as a fraction. The protocol assumes that clocks run at between 4/5 and 6/5 of
+/// true time.
 const FASTEST: (u64, u64) = (6, 5);
 
 /// A site's name: one label of a DNS name.
@@ -21,7 +21,7 @@ const FASTEST: (u64, u64) = (6, 5);
 pub struct SiteName(Arc<str>);
 
 impl SiteName {
-    /// Checks the syntax. The error is a message for the user.
+    /// Parses a site's name. The error is a message for the user.
     pub fn parse(text: &str) -> Result<Self, InvalidValue> {
         let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         if text.is_empty() || text.len() > 63 || !text.chars().all(allowed) {
@@ -31,11 +31,11 @@ impl SiteName {
                 text = text.escape_debug()
             )));
         }
-        // The remaining rule of labels: no hyphen at either end.
+        // Parsing it as a domain name checks the remaining rule for labels: no hyphen at either end.
         DomainName::parse(text).map(|_| Self(text.into()))
     }
 
-    /// The name.
+    /// The site's name as a string.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -66,7 +66,7 @@ pub struct LineKey {
     /// The service's name.
     pub service: Arc<str>,
     pub line: LineCode,
-    /// The family of its addresses.
+    /// The address family of the record set.
     pub family: Family,
 }
 
@@ -81,19 +81,20 @@ impl fmt::Display for LineKey {
 pub struct LineRule {
     /// The line.
     pub key: LineKey,
-    /// The site that serves it as long as all are well.
+    /// The site that serves the line as long as all sites are healthy.
     pub home: SiteName,
-    /// The sites that take it over when its home is gone, in order. The home is not among them.
+    /// The sites that take the line over when its home site is gone, in order. The home site is not among them.
     pub takers: Vec<SiteName>,
 }
 
 impl LineRule {
-    /// The home, then the takers.
+    /// All sites of the line: the home site first, then the sites that can take over.
     pub fn sites(&self) -> impl Iterator<Item = &SiteName> {
         std::iter::once(&self.home).chain(&self.takers)
     }
 
-    /// A site's rank: 0 for the home, then the takers. None for a site that never serves the line.
+    /// A site's rank for this line: 0 for the home site, then the takers in order. `None` for a site that never serves
+    /// the line.
     pub(crate) fn rank(&self, site: &SiteName) -> Option<usize> {
         if *site == self.home {
             return Some(0);
@@ -106,21 +107,21 @@ impl LineRule {
 /// The durations that the protocol relies on. They are the same for all sites of a zone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
-    /// How often a site renews its value.
+    /// How often a site renews its heartbeat value in the zone.
     pub interval: Duration,
     /// How long the group must have had no quorum before any line is taken over.
     pub quorum_delay: Duration,
     /// How long after a change the provider may still return the old state ([`portolan_dns::Caps::settle`]).
     pub settle: Duration,
-    /// How long after it was sent a change may still take effect, whatever its caller was told: the deadline
-    /// of a call plus the time that the provider may queue it.
+    /// How long a change may still take effect after it was sent, whatever result its caller got: the deadline of a
+    /// call, plus the time for which the provider may queue it.
     pub flight: Duration,
 }
 
 /// Why a plan is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum PlanError {
-    /// The durations do not fit together.
+    /// The survivor interval is too short for the settle time or the flight time.
     #[error(
         "survivor mode in {zone}: the {what} of {found:?} is too long for an interval of {interval:?}; \
          set the interval to {needed:?} or more"
@@ -128,9 +129,9 @@ pub enum PlanError {
     #[message("survivor-mode-too-long-interval-set")]
     Timing {
         zone: ZoneName,
-        /// `settle time` or `flight time`.
+        /// Which duration is too long: `settle time` or `flight time`.
         what: Message,
-        /// Its length.
+        /// The length of the duration that is too long.
         found: Duration,
         interval: Duration,
         /// The shortest interval that works.
@@ -140,7 +141,7 @@ pub enum PlanError {
     #[error("survivor mode in {zone}: {line} is listed with {site} twice")]
     #[message("survivor-mode-listed-twice")]
     Twice { zone: ZoneName, line: LineKey, site: SiteName },
-    /// A signed value would not fit into one TXT string.
+    /// A signed heartbeat value would not fit into one TXT string.
     #[error(
         "survivor mode in {zone}: {lines} lines do not fit into the value of site {site}, which is at \
          most 255 bytes; enable it for fewer services of this zone"
@@ -148,7 +149,7 @@ pub enum PlanError {
     #[message("survivor-mode-lines-not-fit-into")]
     TooManyLines {
         zone: ZoneName,
-        /// The site whose value it is.
+        /// The site whose heartbeat value would be too long.
         site: SiteName,
         /// The number of lines.
         lines: usize,
@@ -163,12 +164,12 @@ pub enum PlanError {
 #[derive(Debug, Clone)]
 pub struct ProtocolPlan {
     pub zone: ZoneName,
-    /// The revision of the configuration that this was made from.
+    /// The revision of the configuration that this plan was made from.
     pub revision: u64,
     /// The highest sequence of the actions that the group has merged into its history ([`crate::SurvivorAction::seq`]).
     /// Later actions get higher ones.
     pub floor: u64,
-    /// Sorted by key. The position of a line is its bit in the sets of lines in values.
+    /// The rules of the lines, sorted by key. A line's position is its bit in the line sets of heartbeat values.
     pub(crate) lines: Vec<LineRule>,
     pub(crate) sites: BTreeSet<SiteName>,
     pub(crate) timing: Times,
@@ -223,18 +224,18 @@ impl ProtocolPlan {
         Ok(Self { zone, revision, floor, lines, sites, timing: times })
     }
 
-    /// The name of a site's value: `_portolan.<site>.<zone>`.
+    /// The name of the TXT record with a site's heartbeat value: `_portolan.<site>.<zone>`.
     pub fn value_name(&self, site: &SiteName) -> DomainName {
-        // `new` has already built this name for each site.
+        // The fallback is never used, because `new` has already validated this name for each site.
         value_name(&self.zone, site).unwrap_or_else(|_| DomainName::apex(&self.zone))
     }
 
-    /// The sites whose values are to be read.
+    /// The sites whose heartbeat values must be read from the zone.
     pub fn sites(&self) -> impl Iterator<Item = &SiteName> {
         self.sites.iter()
     }
 
-    /// The lines whose records are to be read.
+    /// The lines whose records must be read from the zone.
     pub fn lines(&self) -> impl Iterator<Item = &LineRule> {
         self.lines.iter()
     }
@@ -243,7 +244,7 @@ impl ProtocolPlan {
         self.lines.binary_search_by(|rule| rule.key.cmp(line)).ok()
     }
 
-    /// Differs between two plans that encode sets of lines differently.
+    /// A text that differs between two plans if they encode sets of lines differently.
     pub(crate) fn fingerprint(&self) -> String {
         let mut text = String::new();
         for rule in &self.lines {
@@ -261,18 +262,19 @@ fn value_name(zone: &ZoneName, site: &SiteName) -> Result<DomainName, Message> {
     Ok(DomainName::parse(&format!("_portolan.{site}.{zone}"))?)
 }
 
-/// [`Timing`] and what follows from it, in milliseconds of a member's own clock.
+/// The durations of [`Timing`] and those derived from them, in milliseconds of a member's own clock.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Times {
     pub(crate) interval: u64,
     pub(crate) quorum_delay: u64,
-    /// How long to wait so that `settle` has surely passed, even on a fast clock.
+    /// How long to wait so that the provider's settle time has surely passed, even on a fast clock.
     pub(crate) settle: u64,
-    /// The same for `flight`.
+    /// How long to wait so that the flight time of a call has surely passed, even on a fast clock.
     pub(crate) flight: u64,
-    /// How long after it was given an order may be sent.
+    /// How long after the state machine gave an order its call may still be sent.
     pub(crate) send_window: u64,
-    /// How long a value counts, from the order to write it. See the crate's documentation.
+    /// How long a heartbeat value keeps this member's claims valid, counted from the order to write it. See the crate's
+    /// documentation.
     pub(crate) lease: u64,
 }
 
@@ -306,14 +308,14 @@ impl Times {
         })
     }
 
-    /// How long a value must be unchanged before its site counts as gone.
+    /// How long a site's heartbeat value must be unchanged before the site counts as gone.
     pub(crate) fn patience(&self) -> u64 {
         3 * self.interval
     }
 
-    /// How long after the loss of the quorum a member starts to show its value. It does so before it may take
-    /// over any line. While there was a quorum it rightly had no value, and others must not mistake that for
-    /// its death.
+    /// How long after the loss of the quorum a member starts to publish its heartbeat value. This is before any line
+    /// may be taken over: the member had no value while there was a quorum, and others must not mistake that for its
+    /// death.
     pub(crate) fn announce_delay(&self) -> u64 {
         self.quorum_delay.min(self.interval)
     }

@@ -1,7 +1,7 @@
-//! What a member has seen of the other sites' values, and what follows from it.
+//! What a member has seen of the other sites' heartbeat values, and whether those sites count as alive.
 //!
-//! Time is measured by this member's own clock. A value's age counts from the answer that first showed it to
-//! the request of the last read that still showed it. Times that are written in values are never used.
+//! Time is measured by this member's own clock. A heartbeat value's age counts from the answer that first showed it to
+//! the request of the last read that still showed it. The timestamps in values are never used.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +12,14 @@ use crate::orders::ZoneReading;
 use crate::plan::{ProtocolPlan, SiteName};
 use crate::value::Value;
 
-/// What another site's value says about that site.
+/// Whether another site is alive, according to its heartbeat value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Presence {
-    /// Its value changed to a later one within three intervals, while this member watched.
+    /// The site's heartbeat value was renewed within the last three intervals, while this member was watching.
     Fresh,
-    /// Its value has been watched for less than three intervals, and has not changed.
+    /// The site's heartbeat value has not changed, but has been watched for less than three intervals.
     Unknown,
-    /// Its value has been watched for three intervals without a gap, and has not changed.
+    /// The site's heartbeat value has been watched for three intervals without a gap, and has not changed.
     Stale,
 }
 
@@ -32,24 +32,24 @@ impl Presence {
 
 #[derive(Debug, Default)]
 struct Sighting {
-    /// Only values with a higher sequence count.
+    /// The highest sequence number accepted from this site. Only heartbeat values above it count.
     seen_seq: u64,
-    /// The last value that counted.
+    /// The site's last accepted heartbeat value.
     value: Option<Value>,
     changed_ms: Option<u64>,
-    /// Whether the value changed while it was being watched.
+    /// Whether the site's heartbeat value changed while it was being watched.
     moved: bool,
-    /// The text of the last read, so that an unchanged text is verified only once.
+    /// The site's TXT values at the last read, so that an unchanged text is verified only once.
     text: Vec<String>,
 }
 
-/// See the module's documentation.
+/// What this member has seen of the other sites' heartbeat values, timed by its own clock.
 #[derive(Debug, Default)]
 pub(crate) struct Sightings {
     sites: BTreeMap<SiteName, Sighting>,
     /// Since when the zone has been watched without a gap.
     since_ms: Option<u64>,
-    /// When the last successful read was requested, and when it was answered.
+    /// When the last successful read of the zone was requested. `answered_ms` is when it was answered.
     pub(crate) asked_ms: Option<u64>,
     answered_ms: u64,
     pub(crate) flaws: Flaws,
@@ -64,13 +64,13 @@ impl Sightings {
         Self { sites: sites.collect(), ..Self::default() }
     }
 
-    /// The last sequence that counted, by site.
+    /// The last accepted sequence number of each site.
     pub(crate) fn seen(&self) -> BTreeMap<SiteName, u64> {
         let seen = self.sites.iter().filter(|(_, it)| it.seen_seq > 0);
         seen.map(|(site, it)| (site.clone(), it.seen_seq)).collect()
     }
 
-    /// Restarts the watch: values may have changed unseen.
+    /// Restarts the period of continuous watching, because heartbeat values may have changed unseen.
     pub(crate) fn interrupt(&mut self) {
         self.since_ms = None;
     }
@@ -79,15 +79,15 @@ impl Sightings {
         self.since_ms.is_some()
     }
 
-    /// Restarts the watch if the last read is too long ago.
+    /// Restarts the period of continuous watching if the last read was more than `longest_ms` ago.
     pub(crate) fn interrupt_after_gap(&mut self, longest_ms: u64, now_ms: u64) {
         if now_ms > self.answered_ms + longest_ms {
             self.interrupt();
         }
     }
 
-    /// Takes over what a read shows. Ignores sites that are not in the plan, and values whose writer has not
-    /// yet read this member's value with the sequence `echo`.
+    /// Records the heartbeat values in a read of the zone. Ignores sites that are not in the plan, and values whose
+    /// writer has not yet read this member's value with the sequence number `echo`.
     pub(crate) fn observe(
         &mut self,
         key: &ClusterKey,
@@ -100,7 +100,7 @@ impl Sightings {
         let place = plan.sites().position(|site| site == me);
         let echoes = |value: &Value| {
             let seen = place.and_then(|at| value.saw.get(at));
-            // If that cannot be told, the value counts as a sign of life.
+            // If the value follows another plan, its `saw` list cannot be interpreted, so it counts as a sign of life.
             let told = seen.filter(|_| value.plan == plan_mark);
             echo.is_none_or(|needed| told.is_none_or(|&seen| seen >= needed))
         };
@@ -121,7 +121,7 @@ impl Sightings {
             let known = sighting.seen_seq;
             let any = self.flaws.has(Flaw::TakesReplaysForChanges);
             if value.seq > known && !any && !echoes(&value) {
-                // A later read may require less, so the text has to be checked again.
+                // Forget the text so that it is checked again: a later read may require a lower `echo`.
                 sighting.text.clear();
                 continue;
             }
@@ -130,7 +130,7 @@ impl Sightings {
                 sighting.seen_seq = value.seq;
                 sighting.value = Some(value);
                 sighting.changed_ms = Some(now_ms);
-                // The first read shows what was there before.
+                // A value found by the first read was there before, so it does not count as a renewal.
                 sighting.moved = !begins;
             }
         }
@@ -139,7 +139,7 @@ impl Sightings {
         self.answered_ms = now_ms;
     }
 
-    /// How long a site's value has been watched without a change, as of the last read.
+    /// How long a site's heartbeat value has been watched without a change, as of the last read.
     pub(crate) fn unchanged_for(&self, site: &SiteName, not_before_ms: u64) -> u64 {
         let (Some(since), Some(asked)) = (self.since_ms, self.asked_ms) else {
             return 0;
@@ -149,7 +149,8 @@ impl Sightings {
         asked.saturating_sub(from)
     }
 
-    /// See [`Presence`]. Time before `not_before_ms` does not count towards a site being gone.
+    /// Whether a site is alive, as a [`Presence`]. Time before `not_before_ms` does not count towards a site being
+    /// gone.
     pub(crate) fn presence(
         &self,
         plan: &ProtocolPlan,
@@ -166,24 +167,24 @@ impl Sightings {
         }
     }
 
-    /// The last value of a site that counted.
+    /// The last accepted heartbeat value of a site.
     pub(crate) fn value(&self, site: &SiteName) -> Option<&Value> {
         self.sites.get(site)?.value.as_ref()
     }
 
-    /// The last sequence of a site that counted.
+    /// The last accepted sequence number of a site, or 0.
     pub(crate) fn seq(&self, site: &SiteName) -> u64 {
         self.sites.get(site).map_or(0, |it| it.seen_seq)
     }
 
-    /// The highest sequence of all.
+    /// The highest sequence number accepted from any site.
     pub(crate) fn highest(&self) -> u64 {
         let all = self.sites.values().map(|it| it.seen_seq);
         all.max().unwrap_or(0)
     }
 }
 
-/// The latest of the texts that are validly signed values of this site.
+/// Returns the validly signed heartbeat value of this site with the highest sequence number among `texts`.
 pub(crate) fn latest(
     key: &ClusterKey,
     plan: &ProtocolPlan,

@@ -14,7 +14,7 @@ fn two(seed: u64) -> Simulator {
     simulator
 }
 
-/// The site that each site's line points to.
+/// The site that each line's record points to.
 fn owners(simulator: &Simulator) -> Vec<usize> {
     simulator.provider.records.iter().map(|it| *it.now()).collect()
 }
@@ -40,7 +40,7 @@ fn two_sites_that_lose_one_another_keep_their_own_lines() {
 }
 
 #[test]
-fn when_one_of_them_dies_its_lines_move_and_come_home_with_it() {
+fn lines_of_a_dead_site_move_and_return_when_it_is_back() {
     let mut simulator = two(2);
     cut(&mut simulator);
     pass(&mut simulator, 5);
@@ -54,13 +54,13 @@ fn when_one_of_them_dies_its_lines_move_and_come_home_with_it() {
 }
 
 #[test]
-fn a_site_that_cannot_reach_the_provider_takes_nothing_and_one_that_serves_loses_nothing() {
+fn no_takeover_without_provider_access_or_from_a_serving_site() {
     let mut simulator = two(3);
     simulator.sites[SH].link = Link::Cut;
     simulator.kill(BJ);
     pass(&mut simulator, 20);
     assert_eq!(owners(&simulator), [BJ, SH]);
-    // Both daemons are alive and find each other's service up. Only the quorum is lost.
+    // The daemon at `bj` stops, but its service stays up. Only the quorum is lost.
     let mut simulator = two(4);
     simulator.stop(BJ);
     pass(&mut simulator, 20);
@@ -68,7 +68,7 @@ fn a_site_that_cannot_reach_the_provider_takes_nothing_and_one_that_serves_loses
 }
 
 #[test]
-fn whenever_it_heals_each_line_has_one_owner_and_there_is_one_history() {
+fn partition_that_heals_at_any_moment_leaves_one_owner_and_history() {
     for step in 0..120 {
         let mut simulator = two(100 + step);
         cut(&mut simulator);
@@ -90,13 +90,13 @@ fn whenever_it_heals_each_line_has_one_owner_and_there_is_one_history() {
     }
 }
 
-/// How many moves of a site the group's history has.
+/// How many line moves by a site are in the group's history.
 fn moves_reported(simulator: &Simulator, at: usize) -> usize {
     let moves = simulator.history.iter().filter(|action| action.is_move());
     moves.filter(|action| action.site == simulator.setup.sites[at]).count()
 }
 
-/// Runs until something holds, and stops right after that.
+/// Runs the simulation until a condition holds, and stops right after that.
 fn pass_until(simulator: &mut Simulator, holds: impl Fn(&Simulator) -> bool) {
     let end = simulator.now + 100 * INTERVAL;
     while !holds(simulator) {
@@ -106,7 +106,7 @@ fn pass_until(simulator: &mut Simulator, holds: impl Fn(&Simulator) -> bool) {
     }
 }
 
-/// One site has just taken the line of the other, and they find each other again.
+/// Brings the simulation to the state in which one site has just taken the other's line, and the partition has healed.
 fn healed_after_a_takeover(mut simulator: Simulator) -> Simulator {
     cut(&mut simulator);
     simulator.kill(BJ);
@@ -121,7 +121,7 @@ fn healed_after_a_takeover(mut simulator: Simulator) -> Simulator {
 fn a_line_is_not_free_before_the_group_knows_that_it_was_moved() {
     for seed in 0..200 {
         let mut simulator = two(seed);
-        // Then the answer to the move may be lost, and only a later read tells.
+        // With a bad link, the answer to the move may be lost, so that only a later read shows its result.
         if seed % 2 == 0 {
             simulator.sites[SH].link = Link::Bad;
         }
@@ -132,7 +132,7 @@ fn a_line_is_not_free_before_the_group_knows_that_it_was_moved() {
 }
 
 #[test]
-fn a_history_that_cannot_be_written_does_not_keep_a_line() {
+fn line_is_freed_even_if_its_move_cannot_be_merged_into_history() {
     let mut simulator = two(6);
     simulator.merge_time = 1_000 * INTERVAL;
     let mut simulator = healed_after_a_takeover(simulator);

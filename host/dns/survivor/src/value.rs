@@ -1,4 +1,4 @@
-//! A site's value in the zone: one signed TXT string. It says that the site is alive, and which lines it
+//! A site's heartbeat value in the zone: one signed TXT string. It says that the site is alive, and which lines it
 //! claims.
 //!
 //! ```text
@@ -31,7 +31,7 @@ use crate::plan::{ProtocolPlan, SiteName};
 const MAX_BYTES: usize = 255;
 const MAC_BYTES: usize = 32;
 
-/// The content of a value.
+/// The content of a site's heartbeat value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Value {
     pub(crate) revision: u64,
@@ -39,12 +39,12 @@ pub(crate) struct Value {
     pub(crate) tag: u32,
     pub(crate) at: Option<u64>,
     pub(crate) plan: u32,
-    /// By site, in the order of their names, the last sequence that the writer had read.
+    /// The last sequence number that the writer had read from each site, in the order of the sites' names.
     pub(crate) saw: Vec<u64>,
     pub(crate) summary: ClaimSummary,
 }
 
-/// The part of a value that depends on quorum and claims.
+/// The part of a heartbeat value that shows the site's quorum and claims.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ClaimSummary {
     pub(crate) group: bool,
@@ -59,7 +59,7 @@ impl ClaimSummary {
 }
 
 impl Value {
-    /// Encodes and signs the value.
+    /// Encodes and signs the heartbeat value.
     pub(crate) fn write(&self, key: &ClusterKey, plan: &ProtocolPlan, site: &SiteName) -> String {
         let mut text = self.unsigned(site);
         let mac = key.sign(&context(plan, site), text.as_bytes());
@@ -156,18 +156,19 @@ impl<'a> Words<'a> {
     }
 }
 
-/// What a signature covers besides the text.
+/// The signing context of a heartbeat value, which ties the signature to its zone, site and record name.
 fn context(plan: &ProtocolPlan, site: &SiteName) -> String {
     format!("steering/survivor/zone/{}/site/{site}/name/{}", plan.zone, plan.value_name(site))
 }
 
-/// Whether the longest value of a site fits when there are this many lines.
+/// Whether a site's longest possible heartbeat value fits into one TXT string, with this many sites and lines.
 pub(crate) fn fits(site: &SiteName, sites: usize, lines: usize) -> bool {
-    // Each line is either wanted or held, but the last line of a set decides how long the set is.
+    // Assume that both sets have all lines. A line is never in both, but a set's encoded length depends only on its
+    // last line.
     let all = Lines::all(lines);
     let longest = Value {
         revision: u64::MAX,
-        // Ten values per second for 300 years.
+        // This sequence number is enough for ten values per second over 300 years.
         seq: 99_999_999_999,
         tag: u32::MAX,
         at: Some(99_999_999_999),
@@ -223,7 +224,7 @@ mod tests {
         let text = value().write(&setup.key, &plan, site);
         let other_key = ClusterKey::from_bytes(&[8; 32]).unwrap();
         assert_eq!(Value::read(&other_key, &plan, site, &text), None);
-        // While the key is rotated, members know the other one, too.
+        // During a key rotation, members know both keys.
         let both = other_key.and(&setup.key);
         assert_eq!(Value::read(&both, &plan, site, &text), Some(value()));
         assert_eq!(Value::read(&setup.key, &plan, &setup.sites[1], &text), None);

@@ -5,7 +5,8 @@ use std::net::IpAddr;
 
 use portolan_dns::{DomainName, Family, LineCode, RecordKey, RecordValue, ServiceName};
 
-/// Vendors answer with a part of a larger set: Route 53 with eight values.
+/// The largest record set that must be answered in full. Vendors answer with a part of a larger set: Route 53 with
+/// eight values.
 const ANSWERED_WHOLE: usize = 8;
 
 /// The addresses of one family on one line.
@@ -13,7 +14,7 @@ const ANSWERED_WHOLE: usize = 8;
 pub(crate) struct AddressSet {
     pub(crate) family: Family,
     pub(crate) line: LineCode,
-    /// In order.
+    /// The addresses, sorted.
     pub(crate) addresses: Vec<IpAddr>,
     /// Whether the server picks among the addresses, by their weights or among several record sets.
     is_picked: bool,
@@ -24,7 +25,7 @@ pub(crate) struct AddressSet {
 }
 
 impl AddressSet {
-    /// Whether a server that has this set may answer with these addresses, which are in order.
+    /// Whether a name server that has this set may answer with these addresses, which must be sorted.
     pub(crate) fn explains(&self, answered: &[IpAddr]) -> bool {
         let may_be_a_part = self.is_picked || self.addresses.len() > ANSWERED_WHOLE;
         let is_a_part = || answered.iter().all(|it| self.addresses.contains(it));
@@ -32,7 +33,7 @@ impl AddressSet {
             || !answered.is_empty() && (self.is_proxied || may_be_a_part && is_a_part())
     }
 
-    /// The same addresses, served the way that the provider serves another set.
+    /// Returns this set's addresses with the serving behaviour (picked, proxied) of the provider's set `stored`.
     pub(crate) fn served_like(&self, stored: Option<&Self>) -> Self {
         Self {
             is_picked: self.is_picked || stored.is_some_and(|it| it.is_picked),
@@ -47,7 +48,7 @@ impl AddressSet {
 pub(crate) struct Alias {
     pub(crate) line: LineCode,
     pub(crate) target: String,
-    /// As in [`AddressSet`].
+    /// Whether the provider answers with the addresses of its own proxy instead of the CNAME.
     pub(crate) is_proxied: bool,
 }
 
@@ -55,14 +56,15 @@ pub(crate) struct Alias {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AddressSets {
     sets: Vec<AddressSet>,
-    /// The lines that have a CNAME instead.
+    /// The lines that have a CNAME instead of addresses.
     pub(crate) aliases: Vec<Alias>,
-    /// The lines that had a record set earlier. A server that is behind may still answer with it.
+    /// The lines that had a record set earlier. A name server that lags behind may still answer with that set.
     pub(crate) deleted: BTreeSet<(Family, LineCode)>,
 }
 
 impl AddressSets {
-    /// Adds a record set, unless it is of another type. If it `is_proxied`, the provider answers with its own addresses.
+    /// Adds an A, AAAA or CNAME record set, and ignores other types. If the set `is_proxied`, the provider answers with
+    /// its own addresses.
     pub fn add(&mut self, key: &RecordKey, values: &[RecordValue], is_proxied: bool) {
         if key.rtype.is("CNAME") {
             let served = values.iter().filter(|value| value.enabled);
@@ -108,7 +110,7 @@ impl AddressSets {
         }
     }
 
-    /// The lines with a record set. One question finds a CNAME, so that counts for one family.
+    /// The families and lines that have a record set. A CNAME is listed under IPv4 only, because one query finds it.
     fn lines(&self) -> BTreeSet<(Family, LineCode)> {
         let sets = self.sets.iter().map(|set| (set.family, set.line.clone()));
         let aliases = self.aliases.iter();
@@ -133,29 +135,31 @@ impl AddressSets {
     }
 }
 
-/// What a name should answer.
+/// The answers that a name should get, and the records that its provider has.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Expected {
     pub name: DomainName,
-    /// The services that have it. None for the apex of a zone without services.
+    /// The services at this name. Empty for the apex of a zone without services.
     pub services: Vec<ServiceName>,
     /// The desired record sets.
     pub desired: AddressSets,
-    /// Those that the provider showed last, unmanaged ones included. None if it was never read.
+    /// The record sets that the provider had when it was last read, including unmanaged ones. `None` if it was never
+    /// read.
     pub at_provider: Option<AddressSets>,
-    /// Whether calls of the provider fail, so that it may have other record sets by now.
+    /// Whether calls to the provider are failing, so that `at_provider` may be outdated.
     pub provider_fails: bool,
 }
 
 impl Expected {
-    /// Notes which record sets the provider had `before` and no longer has, so that their lines are still asked.
+    /// Remembers which record sets the provider had `before` and has lost since, so that their lines are still queried.
     pub fn remember_deleted(&mut self, before: &Self) {
         if let (Some(now), Some(before)) = (&mut self.at_provider, &before.at_provider) {
             now.deleted = &(&before.lines() | &before.deleted) - &now.lines();
         }
     }
 
-    /// Replaces a provider's codes by the nested lines that they stand for, whose clients are known.
+    /// Replaces the provider's own line codes with the nested lines that they stand for, because client subnets are
+    /// known only for those.
     pub fn rename_lines(&mut self, nested: &BTreeMap<LineCode, LineCode>) {
         for it in self.at_provider.iter_mut().chain([&mut self.desired]) {
             let lines = it.sets.iter_mut().map(|set| &mut set.line);
@@ -166,7 +170,7 @@ impl Expected {
         }
     }
 
-    /// A name without services and records.
+    /// The expectation for a name without services and records.
     pub fn nothing_at(name: DomainName) -> Self {
         Self {
             name,

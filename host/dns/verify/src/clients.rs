@@ -1,4 +1,4 @@
-//! The subnets that stand for the clients of each line.
+//! The client subnets (EDNS Client Subnet) that stand for the clients of each line in queries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -10,7 +10,8 @@ use serde_json::{Map, Value};
 
 use crate::servers::{Servers, ZoneSetup};
 
-/// Networks of well-known resolvers on the common lines. They are only named in queries, never dialled.
+/// The networks of well-known resolvers on the common lines. They are only sent as client subnets in queries, never
+/// contacted.
 const TYPICAL: [(&str, &str); 5] = [
     ("CT", "202.96.128.0/24"),
     ("CU", "202.106.0.0/24"),
@@ -19,25 +20,25 @@ const TYPICAL: [(&str, &str); 5] = [
     ("OverSea", "8.8.8.0/24"),
 ];
 
-/// How to ask as a client of a line.
+/// How to query a name server as a client of a line.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Client {
-    /// The subnet in the query.
+    /// The EDNS client subnet to send in the query.
     pub subnet: Option<IpNet>,
-    /// Whether the server must take it to be on the line. Otherwise the answer of any line is no fault: a vendor
-    /// locates networks by a list of its own.
+    /// Whether the name server must place this subnet on the line. If not, the answer for any line is accepted, because
+    /// a vendor locates networks with its own database.
     pub is_certain: bool,
 }
 
 impl Client {
-    /// A client that the server must take to be on its line.
+    /// A client whose subnet the name server must place on its line.
     pub fn certain(subnet: IpNet) -> Self {
         Self { subnet: Some(subnet), is_certain: true }
     }
 }
 
-/// The clients for the servers of a plugin: from `verify.subnets`, from the networks in the plugin's setting `lines`, or
-/// typical ones.
+/// The client subnet to use for each line at a plugin's name servers: from `verify.subnets`, from the networks in the
+/// plugin's setting `lines`, or a typical one.
 pub(crate) fn of(setup: &ZoneSetup<'_>) -> BTreeMap<LineCode, Client> {
     let networks = networks(setup.plugin_settings.get("lines"));
     let mut clients: BTreeMap<LineCode, Client> = match networks.is_empty() {
@@ -56,8 +57,8 @@ pub fn imported_lines(settings: &Map<String, Value>) -> BTreeSet<LineCode> {
     codes.filter_map(|code| LineCode::parse(code.as_str()?).ok()).collect()
 }
 
-/// Adds clients from the imported line data. A server that has this data must put them on their lines. For a vendor
-/// they stand for the lines without a typical client.
+/// Adds client subnets from the imported line data. A name server that has this data must place them on their lines.
+/// For other vendors they are used only for lines without a typical client.
 pub(crate) fn add_imported(found: &mut Servers, setup: &ZoneSetup<'_>, table: &LineTable) {
     if setup.is_local || !found.views.is_empty() {
         return;
@@ -85,7 +86,7 @@ pub(crate) fn add_imported(found: &mut Servers, setup: &ZoneSetup<'_>, table: &L
                 .retain(|line, it| it.is_certain && (!line.is_default() || is_given(line)));
         }
         for (line, address) in &examples {
-            // Resolvers send no longer prefixes, and vendors may ignore those that are.
+            // Use a /24 or /48: resolvers send no longer prefixes, and vendors may ignore longer ones.
             let usual = IpNet::new(*address, if address.is_ipv4() { 24 } else { 48 });
             let client = match is_certain {
                 true => Client::certain((*address).into()),
@@ -96,8 +97,8 @@ pub(crate) fn add_imported(found: &mut Servers, setup: &ZoneSetup<'_>, table: &L
     }
 }
 
-/// A client for a line that has no networks of its own: one on a line within it that falls back to it, because no
-/// nearer one is among the lines `with_sets`.
+/// Finds a client for a line that has no networks of its own: a client on a nested line that falls back to it, because
+/// no nearer line is among those `with_sets`.
 pub(crate) fn within(
     clients: &BTreeMap<LineCode, Client>,
     line: &LineCode,
@@ -113,7 +114,7 @@ fn typical((line, subnet): &(&str, &str)) -> Option<(LineCode, Client)> {
     Some((LineCode::parse(line).ok()?, client))
 }
 
-/// The networks in `{"CT": ["198.51.100.0/24"]}`. Anything else is the plugin's own business.
+/// Parses a plugin setting such as `{"CT": ["198.51.100.0/24"]}`. Entries of any other form are ignored.
 fn networks(lines: Option<&Value>) -> Vec<(LineCode, IpNet)> {
     let mut networks = Vec::new();
     for (line, listed) in lines.and_then(Value::as_object).into_iter().flatten() {
@@ -125,7 +126,8 @@ fn networks(lines: Option<&Value>) -> Vec<(LineCode, IpNet)> {
     networks
 }
 
-/// For each line an address that the longest prefix puts on that line and no other, and for `default` one on none.
+/// Picks for each line an address that longest-prefix matching puts on that line alone, and for `default` an address on
+/// no line.
 fn samples(networks: &[(LineCode, IpNet)]) -> BTreeMap<LineCode, Client> {
     let default = LineCode::default_line();
     let is_only_on = |line: &LineCode, prefix: u8, address: &IpAddr| {
@@ -152,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_province_stands_for_its_isp_unless_it_has_a_set() {
+    fn province_client_stands_for_its_isp_unless_it_has_its_own_set() {
         let clients = samples(&networks(Some(
             &json!({"CT-fj": ["192.0.2.0/24"], "CT-gd": ["203.0.113.0/24"]}),
         )));

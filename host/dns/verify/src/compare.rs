@@ -1,4 +1,4 @@
-//! Compares the answers of servers with the desired addresses, and says what a difference means. Pure.
+//! Compares the answers of name servers with the desired addresses, and explains each difference. Pure.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -12,10 +12,10 @@ use crate::query::Reply;
 use crate::report::{Answer, LineReport, NameReport, Verdict};
 use crate::servers::{Problem, Server, Servers};
 
-/// How many lines a reason names, and how many addresses of a set.
+/// The most lines that a reason names, and the most addresses of a set.
 const NAMED: usize = 4;
 
-/// A question to one server, for one line, with its reply.
+/// A query to one name server for one line, with its reply.
 pub(crate) struct Exchange<'a> {
     pub(crate) server: &'a Server,
     pub(crate) family: Family,
@@ -24,14 +24,14 @@ pub(crate) struct Exchange<'a> {
     pub(crate) reply: Result<Reply, Message>,
 }
 
-/// The lines of a name that may have answers of their own, in the families that are desired or at the provider,
-/// and those whose record sets were deleted.
+/// The families and lines to query for a name: those that may have their own answers, in the families that are desired
+/// or at the provider, and those whose record sets were deleted.
 pub(crate) fn lines(expected: &Expected, servers: &Servers) -> BTreeSet<(Family, LineCode)> {
     let mut lines = BTreeSet::new();
     for family in Family::ALL {
         let stored = expected.at_provider.iter().flat_map(|sets| sets.of(family));
         let mut own = expected.desired.of(family).chain(stored).peekable();
-        // A CNAME is the same in both families, so one question finds it.
+        // A CNAME is the same in both families, so one IPv4 query finds it.
         let aliases = &expected.desired.aliases;
         if own.peek().is_none() && (aliases.is_empty() || family != Family::Ipv4) {
             continue;
@@ -41,13 +41,13 @@ pub(crate) fn lines(expected: &Expected, servers: &Servers) -> BTreeSet<(Family,
         let all = own.chain([LineCode::default_line()]);
         lines.extend(all.map(|line| (family, line)));
     }
-    // Views are not asked, but read.
+    // Skip deleted sets of views, because views are checked by reading the provider, not by queries.
     let deleted = expected.at_provider.iter().flat_map(|sets| &sets.deleted);
     lines.extend(deleted.filter(|it| !servers.views.contains(&it.1)).cloned());
     lines
 }
 
-/// The report on a name.
+/// Compares the replies for a name with its expected answers, and builds the report.
 pub(crate) fn compare(
     expected: &Expected,
     servers: &Servers,
@@ -80,12 +80,12 @@ pub(crate) fn compare(
     }
 }
 
-/// Something that is not right.
+/// A wrong or unverified answer for a name.
 struct Discrepancy {
     verdict: Verdict,
-    /// Which clients get what. Empty if that is not known.
+    /// Which clients get which answer. Empty if that is not known.
     what: Message,
-    /// Why, and what to do.
+    /// The cause of the discrepancy, and what to do.
     why: Message,
 }
 
@@ -185,7 +185,8 @@ impl<'a> Comparison<'a> {
                 (vec![], Some(why.clone()), verdict)
             }
             Ok(Reply::Other(other)) => (vec![], Some(other.clone()), self.wrong(asked, other)),
-            // Whether a line is to have a CNAME depends on what else its name has at the provider.
+            // A CNAME cannot be judged while the provider is unreadable: whether a line should have one depends on the
+            // name's other records there.
             Ok(Reply::Alias(target)) if self.expected.provider_fails => {
                 let got = message!("verify-cname-to", "a CNAME to {target}");
                 let what = message!(
@@ -215,7 +216,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// `got` is the answer in words.
+    /// Judges one reply against the expected answers. `got` describes the reply for messages.
     fn judge(
         &mut self,
         asked: &Exchange<'_>,
@@ -228,7 +229,7 @@ impl<'a> Comparison<'a> {
             (Some(alias), Ok(Reply::Alias(target))) => alias.target == *target,
             (Some(alias), _) if answered.is_empty() => self.hides(line, alias),
             (Some(alias), _) => self.stored_alias(&alias.line).is_some_and(|it| it.is_proxied),
-            // Without desired addresses a CNAME fits: the line may well belong to a CDN.
+            // If no addresses are desired, a CNAME is acceptable too: the line may belong to a CDN.
             (None, _) => match self.target(family, line) {
                 Some(set) => set.explains(answered),
                 None => answered.is_empty(),
@@ -246,7 +247,7 @@ impl<'a> Comparison<'a> {
             || sets.any(|set| fits(&set.line))
             || aliases.any(|alias| fits(&alias.line));
         match (fits_another, asked.client.is_certain) {
-            // The query came from some line, and it has got that line's answer.
+            // Without a client subnet, the query came from an unknown line and got that line's answer.
             (true, false) if asked.client.subnet.is_none() => Verdict::Right,
             (true, false) => Verdict::NotVerified,
             (true, true) if !echoes_subnet => {
@@ -297,8 +298,8 @@ impl<'a> Comparison<'a> {
         self.note(Verdict::Wrong, what, &why)
     }
 
-    /// The set that the clients of a line should get: the desired one, an unmanaged one, or that of the nearest line
-    /// around it.
+    /// The record set that the clients of a line should get: the line's desired set, an unmanaged set, or the set of
+    /// the nearest enclosing line.
     fn target(&self, family: Family, line: &LineCode) -> Option<AddressSet> {
         let own = |line: &LineCode| {
             let stored = self.stored(family, line);
@@ -318,7 +319,7 @@ impl<'a> Comparison<'a> {
         desired.alias(&nearest?)
     }
 
-    /// Whether a line's addresses of the other family may keep its clients from the CNAME of a line above it.
+    /// Whether addresses of the other family on a nearer line may hide the CNAME of an enclosing line from its clients.
     fn hides(&self, line: &LineCode, alias: &Alias) -> bool {
         let has = |line: &LineCode, family| self.expected.desired.get(family, line).is_some();
         let mut nearer = line.lineage().take_while(|line| *line != alias.line);
@@ -339,7 +340,8 @@ impl<'a> Comparison<'a> {
         verdict
     }
 
-    /// Which clients get what, for the first few lines, and the cause of the first.
+    /// Builds the reason for a verdict: which clients get which answer, for the first few lines, and the cause of the
+    /// first discrepancy.
     fn reason(&self, verdict: Verdict) -> Message {
         let mut notes = self.notes.iter().filter(|note| note.verdict == verdict);
         let Some(first) = notes.next() else {
@@ -378,7 +380,7 @@ fn not_stored() -> Message {
     )
 }
 
-/// `A queries on the line CT`.
+/// Names the affected clients in a message, such as `A queries on the line CT`.
 fn clients(line: &LineCode, family: Family) -> Message {
     message!(
         "verify-queries-on-line",

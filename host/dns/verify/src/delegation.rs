@@ -1,4 +1,4 @@
-//! Finds the servers to which the public DNS sends the clients of a zone.
+//! Finds the name servers to which the public DNS delegates a zone.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -14,9 +14,9 @@ use crate::reserved::is_reserved;
 use crate::servers::Problem;
 use crate::settings::DNS_PORT;
 
-/// How many of a zone's servers are asked. The root has as many.
+/// The most name servers of a zone that are queried. The root zone has that many.
 const MOST_SERVERS: usize = 13;
-/// How many of the parent's servers are tried.
+/// How many of the parent zone's name servers are tried.
 const PARENTS_TRIED: usize = 2;
 
 /// The resolvers of this machine, or of the configuration.
@@ -29,7 +29,8 @@ pub(crate) struct Resolvers<'a> {
 type Admit<'a> = dyn Fn(Vec<IpAddr>) -> Result<Vec<SocketAddr>, Message> + Sync + 'a;
 
 impl<'a> Resolvers<'a> {
-    /// The system's file is read each time, because DHCP rewrites it.
+    /// Uses the configured resolvers, or else reads `/etc/resolv.conf`. The file is read each time, because DHCP
+    /// rewrites it.
     pub(crate) async fn new(configured: Option<&[SocketAddr]>, admit: &'a Admit<'a>) -> Self {
         if let Some(configured) = configured {
             let addresses = configured.to_vec();
@@ -46,7 +47,7 @@ impl<'a> Resolvers<'a> {
         Self { addresses, admit }
     }
 
-    /// The host names of a zone's servers.
+    /// Looks up the host names of a zone's name servers.
     pub(crate) async fn servers_of(&self, zone: &ZoneName) -> Result<Vec<String>, Problem> {
         let zone = zone.as_str();
         let unknown = |why| {
@@ -60,7 +61,8 @@ impl<'a> Resolvers<'a> {
         if !servers.is_empty() {
             return Ok(servers);
         }
-        // A resolver that is cut off from the internet knows no parent either.
+        // Look up the parent zone first: if the resolver knows no parent either, it is cut off from the internet, and
+        // the zone is not at fault.
         let (parent, its_servers) = self.parent_of(zone).await.map_err(unknown)?;
         let is_a_zone = response
             .authorities
@@ -68,7 +70,8 @@ impl<'a> Resolvers<'a> {
             .any(|it| it.record_type() == RecordType::SOA && text(&it.name) == zone);
         let servers = match response.metadata.response_code {
             ResponseCode::NoError | ResponseCode::NXDomain if !is_a_zone => Vec::new(),
-            // The zone's servers fail the resolver, or have no NS records. Only the parent still knows which they are.
+            // The resolver gets no answer from the zone's name servers, or they have no NS records. Only the parent
+            // zone still knows which they are.
             _ => self.referral(&its_servers, zone).await.map_err(unknown)?,
         };
         match servers.is_empty() {
@@ -97,7 +100,7 @@ impl<'a> Resolvers<'a> {
         }
     }
 
-    /// The first good answer for the host name of a site.
+    /// Resolves the host name of a site, and returns the first good answer from a resolver.
     pub(crate) async fn host(
         &self,
         host: &DomainName,
@@ -117,7 +120,7 @@ impl<'a> Resolvers<'a> {
         })
     }
 
-    /// The closest zone above a name, and its servers.
+    /// Finds the closest zone above a name, and that zone's name servers.
     pub(crate) async fn parent_of<'n>(
         &self,
         mut name: &'n str,
@@ -132,7 +135,7 @@ impl<'a> Resolvers<'a> {
         Err(message!("verify-resolver-not-know", "the resolver does not know `{name}`"))
     }
 
-    /// The servers to which the parent refers the clients of a zone.
+    /// Asks the parent zone's name servers directly for the NS records of a zone.
     async fn referral(&self, parents: &[String], zone: &str) -> Result<Vec<String>, Message> {
         let query = query::message(zone, RecordType::NS)?;
         for parent in parents.iter().take(PARENTS_TRIED) {
@@ -169,7 +172,7 @@ impl<'a> Resolvers<'a> {
         self.send(query::message(name, rtype)?, read).await
     }
 
-    /// The same with any query.
+    /// Sends a query to one resolver after another, until `read` accepts a response.
     pub(crate) async fn send<T>(
         &self,
         mut query: DnsMessage,
@@ -213,8 +216,8 @@ mod tests {
 
     use super::*;
 
-    /// A resolver, and for queries without recursion the server of `cn`. Its responses follow RFC 1034 §4.3.2, and are
-    /// not recorded from a real one.
+    /// A fake resolver, which also acts as the name server of `cn` for queries without recursion. Its responses follow
+    /// RFC 1034 §4.3.2, and are not recorded from a real server.
     fn respond(query: DnsMessage) -> DnsMessage {
         let name = |text: &str| Name::from_ascii(format!("{text}.")).unwrap();
         let ns = |zone, host| Record::from_rdata(name(zone), 60, RData::NS(NS(name(host))));
@@ -264,7 +267,7 @@ mod tests {
         }
         let expired = servers_of("a.expired.cn").await;
         assert!(matches!(expired, Err(Problem::Unserved(why)) if why.starts_with("cn does not")));
-        // This resolver does not know `org` either, so it says nothing about the zone.
+        // This resolver does not know `org` either, so its answer proves nothing about the zone.
         assert!(matches!(servers_of("shop.org").await, Err(Problem::Unknown(_))));
     }
 }

@@ -1,4 +1,4 @@
-//! Finds the addresses of name servers, as far as this member may dial them.
+//! Finds the addresses of name servers, limited to those that this member may connect to.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -9,19 +9,21 @@ use crate::options::VerifyOptions;
 use crate::reserved::is_reserved;
 use crate::settings::host_and_port;
 
-/// Finds the addresses of name servers. It is also the way to the [parents](portolan_dnssec::Parents) of zones.
+/// Finds the addresses of name servers. It also queries the [parents](portolan_dnssec::Parents) of zones for DS
+/// records.
 pub struct ServerFinder {
     pub(crate) resolvers: Option<Vec<SocketAddr>>,
     pub(crate) private_networks: PrivateNetworks,
 }
 
 impl ServerFinder {
-    /// `private_networks` are those that the member's checks may reach; all if there is no list.
+    /// Creates a finder. `private_networks` are the private networks that this member's checks may reach; all of them
+    /// if there is no list.
     pub fn new(options: &VerifyOptions, private_networks: PrivateNetworks) -> Self {
         Self { resolvers: options.resolvers.clone(), private_networks }
     }
 
-    /// A server that an operator names.
+    /// Resolves a name server that an operator has given as `HOST` or `HOST:PORT`.
     pub(crate) async fn named(&self, server: &str) -> Result<Vec<SocketAddr>, Message> {
         let (host, port) = host_and_port(server)?;
         let addresses = match host.parse() {

@@ -1,4 +1,4 @@
-//! The differences in a zone that have lasted, as they are stored for all members.
+//! The lasting differences between a zone's answers and its desired records, as they are stored for all members.
 
 use portolan_dns::{DomainName, ServiceName};
 use portolan_types::{Document, Message};
@@ -6,29 +6,29 @@ use serde::{Deserialize, Serialize};
 
 use crate::report::Verdict;
 
-/// What is not right in a zone.
+/// The names of a zone that get wrong answers or cannot be verified.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Findings {
     /// The first names that get wrong answers, and the first one that is not verified.
     pub listed: Vec<Finding>,
     /// How many names get wrong answers.
     pub wrong: usize,
-    /// How many are not verified.
+    /// How many names could not be verified.
     pub not_verified: usize,
 }
 
 impl Document for Findings {}
 
-/// A name that is not right.
+/// A name that gets wrong answers or cannot be verified.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
     pub name: DomainName,
-    /// The services that have it.
+    /// The services at this name.
     pub services: Vec<ServiceName>,
-    /// What was found.
+    /// Whether the name gets wrong answers or is not verified.
     pub verdict: Verdict,
     /// Which clients get what, why, and what to do.
     pub reason: Message,
-    /// When it was first seen. Milliseconds since 1970.
+    /// When the problem was first seen. Milliseconds since 1970.
     pub since_ms: u64,
 }

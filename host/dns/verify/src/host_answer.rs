@@ -15,16 +15,16 @@ const MAX_CHAIN: usize = 16;
 /// The addresses of a host name in one family.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HostAnswer {
-    /// Empty if it has none of this family.
+    /// The addresses. Empty if the host has none of this family.
     pub addresses: Vec<IpAddr>,
-    /// The names on the way to them, the host name first.
+    /// The CNAME chain that leads to the addresses, starting with the host name.
     pub chain: Vec<String>,
-    /// The shortest TTL on that way. None without records. Seconds.
+    /// The shortest TTL of the CNAME and address records, in seconds. `None` if there are no records.
     pub ttl: Option<u32>,
 }
 
 impl HostAnswer {
-    /// Reads a response. Only records on the way from the host name count.
+    /// Parses a resolver's response. Only records on the CNAME chain from the host name count.
     pub(crate) fn read(
         response: &DnsMessage,
         host: &DomainName,
@@ -51,7 +51,7 @@ impl HostAnswer {
             for record in response.answers.iter().filter(|it| text(&it.name) == name) {
                 match (&record.data, address(record)) {
                     (RData::CNAME(target), _) => next = Some(text(&target.0)),
-                    // Resolvers that block a name answer with these.
+                    // Resolvers that block a name answer with an unspecified or multicast address.
                     (_, Some(it)) if it.is_unspecified() || it.is_multicast() => {
                         return Err(message!(
                             "verify-not-address-server",
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn only_records_on_the_way_from_the_host_count() {
+    fn only_records_on_the_cname_chain_of_the_host_count() {
         let answer = read(&[
             ("b.test", 60, "192.0.2.1"),
             ("b.test", 1, "2001:db8::1"),

@@ -2,16 +2,16 @@
 //!
 //! A provider's API shows what it has stored. Only its name servers show what is served.
 //!
-//! * `options`, `settings`: what a member's configuration and a binding say about it.
-//! * `servers`: the port, [`NameServers`]. `network` implements it: it finds servers by `delegation` or among the
+//! * `options`, `settings`: the verification settings in a member's configuration and in a provider binding.
+//! * `servers`: the interface [`NameServers`]. `network` implements it: it finds servers by `delegation` or among the
 //!   `members`, and sends each `query`. `reserved` names never reach a resolver.
-//! * `host_answer`: what the same resolvers say about the host name of a site.
+//! * `host_answer`: a resolver's answer for the host name of a site.
 //! * `finder`: the addresses of servers. `parent`: the DS records that the parent of a signed zone has.
 //! * `zone`: whether the parent's DS fits the zone, and its name servers have addresses.
 //! * `clients`: the subnets that stand for the clients of each line.
 //! * `addresses` → `compare` → `report`: what a name should answer, whether it does (pure), and how that is shown.
-//! * `verifier`: asks and compares, at a limited rate.
-//! * `schedule` → `findings`: when a name is asked next, and the differences that have lasted (pure).
+//! * `verifier`: queries and compares, at a limited rate.
+//! * `schedule` → `findings`: when a name is queried next, and the differences that have lasted (pure).
 
 #![forbid(unsafe_code)]
 

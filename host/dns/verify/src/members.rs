@@ -1,4 +1,4 @@
-//! The embedded DNS servers of the group. Each member sends the queries to its own.
+//! Queries the embedded DNS servers of the group. Each member forwards the queries to its own server.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -18,31 +18,33 @@ use crate::zone::{misdated, signs_misdated};
 
 const CLIENTS: &str = "verify/clients";
 const ASK: &str = "verify/ask";
-/// Asks with a zone and the asking member's time whether the signatures are misdated.
+/// The topic of the request that asks a member whether its DNSSEC signatures for a zone are invalid at the asking
+/// member's time.
 const MISDATED: &str = "verify/misdated";
-/// Enough for the round trip to another city.
+/// The time allowed for a request to another member, on top of the DNS timeout. Enough for the round trip to another
+/// city.
 const ROUND_TRIP: Duration = Duration::from_secs(2);
 
-/// An address on each line.
+/// A sample client address for each line.
 type LineClients = BTreeMap<LineCode, IpAddr>;
 
 /// The embedded DNS server of this member.
 #[derive(Clone)]
 pub struct OwnServer {
-    /// The address that it listens on.
+    /// The address that the DNS server listens on.
     pub address: SocketAddr,
-    /// An address on each line, by its current lists.
+    /// Returns a sample client address for each line, from the server's current line data.
     pub clients: Arc<dyn Fn() -> LineClients + Send + Sync>,
 }
 
-/// The servers of all members.
+/// Access to the embedded DNS servers of all members.
 pub(crate) struct Members {
     member: Member,
     own: Option<OwnServer>,
 }
 
 impl Members {
-    /// Also answers the questions of other members.
+    /// Creates the access to the members' DNS servers, and registers the handlers for other members' requests.
     pub(crate) fn new(member: Member, own: Option<OwnServer>) -> Self {
         let shared = own.clone();
         member.on_ask(CLIENTS, move |_| {
@@ -70,7 +72,7 @@ impl Members {
         Self { member, own }
     }
 
-    /// A problem for each other member whose signatures are not valid by this member's time.
+    /// Returns a problem for each other member whose DNSSEC signatures are not valid by this member's clock.
     pub(crate) async fn misdated(&self, zone: &ZoneName, servers: &[Server]) -> Vec<Problem> {
         let question = &serde_json::to_vec(&(zone, (now_ms() / 1_000) as u32)).unwrap_or_default();
         let asked = servers.iter().map(|server| async move {
@@ -81,8 +83,8 @@ impl Members {
         join_all(Vec::from_iter(asked)).await.into_iter().flatten().collect()
     }
 
-    /// The members that answer DNS queries. A silent member is a trouble of the group, so it counts only if no other
-    /// one serves.
+    /// Finds the members that answer DNS queries. A member that does not respond already has its own trouble, so it is
+    /// a problem here only if no other member serves.
     pub(crate) async fn find(&self, zone: &ZoneName) -> Servers {
         let ids = self.member.addresses().into_keys();
         let asked = ids.map(|id| async move { (id, self.clients(id).await) });
@@ -151,7 +153,7 @@ async fn ask_own(address: Option<SocketAddr>, question: &AddressQuery) -> Result
     query::ask(reachable(address), question).await
 }
 
-/// Where a member reaches its own server, which listens at `address`.
+/// The address at which a member reaches its own DNS server: the listen address, with loopback in place of a wildcard.
 fn reachable(mut address: SocketAddr) -> SocketAddr {
     match address.ip() {
         IpAddr::V4(Ipv4Addr::UNSPECIFIED) => address.set_ip(Ipv4Addr::LOCALHOST.into()),

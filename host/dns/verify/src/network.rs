@@ -51,7 +51,8 @@ impl Network {
             return found;
         }
         found.views = setup.views.iter().cloned().collect();
-        // Outside of the group, a server of a `local` zone may be a secondary, which has only the line `default`.
+        // Use no per-line clients for a `local` zone: a name server outside the group may be a secondary, which has
+        // only the line `default`.
         let clients = match setup.is_local || !found.views.is_empty() {
             true => BTreeMap::new(),
             false => clients::of(setup),
@@ -140,7 +141,7 @@ impl NameServers for Network {
         };
         match reach.admit(host.as_str(), answer.addresses.clone()) {
             Ok(_) => Ok(answer),
-            // Without the address, which the caller is not meant to learn.
+            // The error omits the address, because the caller must not learn private addresses that it may not reach.
             Err(OutOfReach::NotAllowed(_)) => Err(NoReply(message!(
                 "verify-no-private-network-leader-allows",
                 "it is in a private network that the leader may not reach; allow that with `portolan group set --allow-network`, \
@@ -165,7 +166,8 @@ impl NameServers for Network {
         if setup.is_signed {
             found.problems.extend(self.members.misdated(setup.zone, &found.servers).await);
         }
-        // A zone with servers of the operator's choice may be a private view of one that is signed in public.
+        // A zone with operator-chosen name servers may be a private view of a zone that is signed in public, so the
+        // public DS does not apply.
         let is_public = !is_reserved(setup.zone.as_str()) && setup.verify.servers.is_empty();
         if !setup.is_signed && (is_public || configured.is_some()) {
             match broken_chain(&resolvers, setup, &found.servers).await {

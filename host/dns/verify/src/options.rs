@@ -1,4 +1,4 @@
-//! What an operator can tune.
+//! The configuration options of verification.
 
 use std::net::SocketAddr;
 
@@ -8,14 +8,16 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct VerifyOptions {
-    /// How often the name of each service is asked for while nothing changes. Milliseconds.
+    /// How often the name of each service is queried while nothing changes. Milliseconds.
     pub interval_ms: u64,
-    /// The most queries per second for that, in all zones together; with many services the interval grows instead.
-    /// After a change, ten times as many may be sent.
+    /// The most routine verification queries per second, for all zones together; with many services the interval grows
+    /// instead. After a change, ten times as many may be sent.
     pub queries_per_second: u32,
-    /// How long an answer may differ, beyond the provider's settle time, before that is reported. Milliseconds.
+    /// How long an answer may differ from the desired records, beyond the provider's settle time, before it is
+    /// reported. Milliseconds.
     pub grace_ms: u64,
-    /// The same for servers that NS records name: a vendor copies a change to all of its locations. Milliseconds.
+    /// How long an answer may differ before it is reported, for name servers found through NS records. It is longer
+    /// than `grace_ms` because a vendor copies a change to all of its locations. Milliseconds.
     pub propagation_ms: u64,
     /// The resolvers that are asked for NS records, and for the host names of sites. By default those in `/etc/resolv.conf`.
     pub resolvers: Option<Vec<SocketAddr>>,

@@ -1,5 +1,5 @@
-//! Asks the servers of a zone's parent for its DS records. A resolver would tell what it has cached, and would hide
-//! that a change has reached only some of them.
+//! Asks the name servers of a zone's parent for the zone's DS records. A resolver would answer from its cache, and
+//! would hide that a change has reached only some of those servers.
 
 use std::net::SocketAddr;
 
@@ -18,7 +18,7 @@ use crate::query::{self, PATIENCE};
 use crate::reserved::is_reserved;
 use crate::settings::{DNS_PORT, host_and_port};
 
-/// A server's name, and its addresses or why it has none that may be dialled.
+/// A name server's host name, with its addresses or the reason why none may be contacted.
 type Located = (String, Result<Vec<SocketAddr>, Message>);
 
 #[async_trait]
@@ -59,7 +59,8 @@ async fn in_public_dns(
     Ok(join_all(hosts.into_iter().map(locate)).await)
 }
 
-/// More than half of the servers must tell. One that is down must not hold up a rollover for ever.
+/// Queries all name servers of the parent for the DS records. More than half must answer, so that one dead server does
+/// not block a key rollover forever.
 async fn ask_all(zone: &ZoneName, servers: Vec<Located>) -> Result<ParentDs, Message> {
     let query = &query::message(zone.as_str(), RecordType::DS)?;
     let ask = |(name, addresses): Located| async move { (name, ask(addresses, query).await) };
@@ -97,8 +98,8 @@ mod tests {
 
     use super::*;
 
-    /// A resolver, and the servers of `cn` and `hk`, of which `dead` has no address. Its responses follow RFC 1034
-    /// §4.3.2, and are not recorded from real ones.
+    /// A fake resolver and the name servers of `cn` and `hk`, of which `dead` has no address. Its responses follow RFC
+    /// 1034 §4.3.2, and are not recorded from real servers.
     fn respond(query: DnsMessage) -> DnsMessage {
         let (name, rtype) = (query.queries[0].name.clone(), query.queries[0].query_type);
         let ns = |host| RData::NS(NS(Name::from_ascii(host).unwrap()));
@@ -116,7 +117,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_closest_zone_above_tells_if_most_of_its_servers_do() {
+    async fn ds_comes_from_the_closest_parent_if_most_of_its_servers_answer() {
         let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let address = socket.local_addr().unwrap();
         tokio::spawn(async move {

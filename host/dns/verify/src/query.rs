@@ -1,4 +1,4 @@
-//! One question to a name server, and the meaning of its response.
+//! Sends one address query to a name server, and interprets the response.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -15,11 +15,11 @@ use serde::{Deserialize, Serialize};
 /// How long a server may take to respond.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Which addresses does this client get for this name?
+/// A query for the addresses that a client gets for a name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddressQuery {
     pub name: DomainName,
-    /// A or AAAA.
+    /// Whether to ask for A or AAAA records.
     pub family: Family,
     /// The client's network (RFC 7871). Without it, the server goes by the sender's address.
     pub subnet: Option<IpNet>,
@@ -28,16 +28,17 @@ pub struct AddressQuery {
 /// What a name server responds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
-    /// It is authoritative for the name.
+    /// The server is authoritative for the name, and answers with addresses.
     Addresses {
-        /// In order. Empty if the name has none of this family, or does not exist.
+        /// The addresses, sorted. Empty if the name has none of this family, or does not exist.
         addresses: Vec<IpAddr>,
-        /// Whether it has understood the client's subnet.
+        /// Whether the server echoed the client subnet option, and so has understood it.
         echoes_subnet: bool,
     },
-    /// The name has a CNAME to this one.
+    /// The name has a CNAME to this target.
     Alias(String),
-    /// It does not answer for the name. The text is what it sends instead: `REFUSED`, `a referral to …`.
+    /// The server does not answer for the name. The text says what it sends instead, such as `REFUSED` or
+    /// `a referral to …`.
     Other(Message),
 }
 
@@ -69,13 +70,13 @@ pub(crate) fn address(record: &Record) -> Option<IpAddr> {
     }
 }
 
-/// A name as Portolan writes it.
+/// Formats a name as Portolan writes it: in lower case, without the final dot.
 pub(crate) fn text(name: &Name) -> String {
     let name = name.to_lowercase().to_ascii();
     name.trim_end_matches('.').to_owned()
 }
 
-/// Asks a server. The error says why it cannot be asked.
+/// Sends an address query to a name server. The error says why there is no usable response.
 pub async fn ask(server: SocketAddr, question: &AddressQuery) -> Result<Reply, Message> {
     let mut query = message(question.name.as_str(), record_type(question.family))?;
     if let (Some(edns), Some(subnet)) = (&mut query.edns, question.subnet) {
@@ -91,7 +92,7 @@ fn reply(response: &DnsMessage) -> Result<Reply, Message> {
         ResponseCode::NoError | ResponseCode::NXDomain => {}
         ResponseCode::Refused => return Ok(Reply::Other(Message::verbatim("REFUSED"))),
         ResponseCode::ServFail => return Ok(Reply::Other(Message::verbatim("SERVFAIL"))),
-        // These are about our query, not about the zone.
+        // These errors concern the form of the query, and say nothing about the zone.
         code @ (ResponseCode::FormErr | ResponseCode::NotImp) => {
             return Err(message!(
                 "verify-not-understand-query",

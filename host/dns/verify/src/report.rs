@@ -1,4 +1,4 @@
-//! What was found for a name, as operators see it.
+//! The verification result for a name, as operators see it.
 
 use std::net::IpAddr;
 
@@ -7,18 +7,18 @@ use portolan_types::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Whether clients get the desired addresses. A worse verdict is greater.
+/// Whether clients get the desired addresses. A worse verdict compares as greater.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "AnswerVerdict")]
 pub enum Verdict {
-    /// They do.
+    /// Clients get the desired addresses.
     Right,
-    /// It could not be found out.
+    /// It could not be determined what clients get.
     NotVerified,
-    /// They get something else.
+    /// Clients get other answers than the desired ones.
     Wrong,
 }
 
@@ -28,14 +28,14 @@ pub enum Verdict {
 pub struct NameReport {
     /// The name.
     pub name: DomainName,
-    /// The services that have it.
+    /// The services at this name.
     pub services: Vec<ServiceName>,
-    /// The worst verdict on its lines and its servers.
+    /// The worst verdict on any of the name's lines and name servers.
     pub verdict: Verdict,
-    /// Unless it is right: which clients get what, why, and what to do.
+    /// Unless the verdict is `right`: which clients get which answer, why, and what to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<Message>,
-    /// Its lines, for each family.
+    /// The results for each line and address family.
     pub lines: Vec<LineReport>,
 }
 
@@ -49,7 +49,7 @@ pub struct LineReport {
     pub family: Family,
     /// The desired addresses. Empty if the line has no desired record set.
     pub desired: Vec<IpAddr>,
-    /// Those that the provider has for the line. Left out if the provider cannot be read.
+    /// The addresses that the provider has for the line. Left out if the provider cannot be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_provider: Option<Vec<IpAddr>>,
     /// The target of the CNAME that is desired in place of addresses.
@@ -58,9 +58,9 @@ pub struct LineReport {
     /// The target of the CNAME that the provider has for the line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cname_at_provider: Option<String>,
-    /// The answers of the servers. Empty if none can be asked as a client of this line.
+    /// The answers of the name servers. Empty if none can be queried as a client of this line.
     pub answered: Vec<Answer>,
-    /// The worst verdict on them.
+    /// The worst verdict on any answer for this line.
     pub verdict: Verdict,
 }
 
@@ -73,11 +73,11 @@ pub struct Answer {
     /// The client subnet in the query.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subnet: Option<String>,
-    /// The addresses.
+    /// The addresses in the server's answer.
     pub addresses: Vec<IpAddr>,
-    /// What it sends instead of addresses, or why it cannot be asked.
+    /// What the server sent instead of addresses, or why it could not be queried.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<Message>,
-    /// Whether that is right.
+    /// Whether this answer is the desired one.
     pub verdict: Verdict,
 }

@@ -1,6 +1,7 @@
-//! Names that the public DNS never delegates. Asking a resolver for them only leaks them.
+//! Names that the public DNS never delegates. Sending them to a resolver would only leak them.
 
-/// RFC 6761, 6762 with its appendix G, 7686, 8375 and 9476, ICANN's `internal`, and the Chinese forms of `test`.
+/// The reserved names of RFC 6761, 6762 (with its appendix G), 7686, 8375 and 9476, ICANN's `internal`, and the Chinese
+/// forms of `test`.
 const RESERVED: [&str; 20] = [
     "alt",
     "corp",
@@ -36,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_whole_labels_count() {
+    fn reserved_names_match_only_whole_labels() {
         for name in ["test", "a.test", "example.com", "a.b.example.org", "nas.lan"] {
             assert!(is_reserved(name), "{name}");
         }

@@ -11,11 +11,12 @@ use crate::report::{NameReport, Verdict};
 
 /// How many names are verified together.
 const BATCH: usize = 20;
-/// How many wrong names are listed. As many are asked often, so that their trouble ends soon after its cause.
+/// How many names with wrong answers are listed in the findings. The listed names are queried often, so that their
+/// trouble ends soon after its cause.
 const LISTED: usize = 20;
-/// The shortest time between two looks at a difference, whatever the grace is.
+/// The shortest time between two checks of a name with wrong answers, whatever the grace period is.
 const LEAST_PAUSE: Duration = Duration::from_millis(100);
-/// The longest time between two looks at a wrong name that is listed.
+/// The longest time between two checks of a listed name with wrong answers.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
 /// Names by the time at which they are due.
@@ -23,7 +24,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 struct Queue {
     times: HashMap<DomainName, Instant>,
     order: BTreeSet<(Instant, DomainName)>,
-    /// The rate allows nothing before this.
+    /// The earliest time at which the query rate limit allows the next batch.
     turn: Option<Instant>,
 }
 
@@ -47,12 +48,12 @@ impl Queue {
     }
 }
 
-/// A name whose last report was not right.
+/// A name whose last verification was wrong or inconclusive.
 struct Difference {
-    /// Since when its reports have had their present verdict, and the same in milliseconds since 1970.
+    /// Since when the name has had its current verdict, as an `Instant` and in milliseconds since 1970.
     since: (Instant, u64),
     verdict: Verdict,
-    /// What is reported: the last verdict that outlasted the grace.
+    /// The finding that is reported: the last verdict that outlasted the grace period.
     reported: Option<Finding>,
 }
 
@@ -60,20 +61,21 @@ struct Difference {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Batch {
     pub names: BTreeSet<DomainName>,
-    /// Whether they have changed, or were not right.
+    /// Whether the names have changed recently, or were not right at their last verification.
     pub is_urgent: bool,
 }
 
-/// The schedule of one zone.
+/// The verification schedule of one zone.
 pub struct Schedule {
     interval: Duration,
-    /// The routine queue and the urgent one.
+    /// The routine queue at index 0, and the urgent queue at index 1.
     queues: [Queue; 2],
     differences: BTreeMap<DomainName, Difference>,
 }
 
 impl Schedule {
-    /// Continues from what an earlier leader has found. That stays reported until it is verified again.
+    /// Creates a schedule that continues from an earlier leader's findings. Those stay reported until they are verified
+    /// again.
     pub fn new(interval: Duration, earlier: Findings, now: Instant) -> Self {
         let mut schedule =
             Self { interval, queues: Default::default(), differences: BTreeMap::new() };
@@ -90,7 +92,7 @@ impl Schedule {
         schedule
     }
 
-    /// Makes a name due. An urgent one goes before all others.
+    /// Schedules a name for verification at `due`. Urgent names go before all routine ones.
     pub fn add(&mut self, name: DomainName, due: Instant, is_urgent: bool) {
         self.queues[usize::from(is_urgent)].add(name, due);
     }
@@ -103,7 +105,7 @@ impl Schedule {
         self.differences.remove(name);
     }
 
-    /// Makes all names that are not right due, because the cause may be gone.
+    /// Makes all names with wrong or unverified answers due, because the cause may be gone.
     pub fn retry_differences(&mut self, now: Instant) {
         for name in self.differences.keys() {
             self.queues[1].add(name.clone(), now);
@@ -126,12 +128,13 @@ impl Schedule {
         })
     }
 
-    /// Holds back the batches of one urgency until the rate allows them.
+    /// Holds back the urgent or the routine batches until `turn`, when the query rate limit allows them.
     pub fn wait_until(&mut self, turn: Instant, is_urgent: bool) {
         self.queues[usize::from(is_urgent)].turn = Some(turn);
     }
 
-    /// Takes in the reports of a batch. A difference is reported once it has outlasted `grace`.
+    /// Records the reports of a batch and reschedules its names. A difference is reported once it has outlasted
+    /// `grace`.
     pub fn record(&mut self, reports: Vec<NameReport>, grace: Duration, now: Instant, now_ms: u64) {
         let mut has_recovered = false;
         for report in reports {
@@ -174,7 +177,7 @@ impl Schedule {
         }
     }
 
-    /// The differences that have lasted.
+    /// The findings: the differences that have outlasted the grace period.
     pub fn findings(&self) -> Findings {
         let mut findings = Findings::default();
         let reported = self.differences.values();
@@ -203,7 +206,7 @@ mod tests {
         DomainName::parse(&format!("n{number:03}.example.com")).unwrap()
     }
 
-    /// Verifies all that is due from one second to another, and returns how many names that were.
+    /// Verifies all names that fall due in a range of seconds with the given verdict, and returns how many there were.
     fn run(schedule: &mut Schedule, start: Instant, seconds: [u64; 2], verdict: Verdict) -> usize {
         let mut verified = 0;
         for second in seconds[0]..=seconds[1] {
@@ -256,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trouble_outlives_a_leader_and_a_lost_packet() {
+    fn finding_survives_a_leader_change_and_a_lost_packet() {
         let (mut schedule, start) = schedule_of(1);
         run(&mut schedule, start, [0, 10], Verdict::Wrong);
         let findings = schedule.findings();

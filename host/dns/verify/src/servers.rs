@@ -1,4 +1,4 @@
-//! The port: the name servers of a zone, over the network or in a simulation.
+//! The interface to the name servers of a zone, over the network or in a simulation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -16,10 +16,10 @@ use crate::settings::VerifySettings;
 /// Finds and asks name servers.
 #[async_trait]
 pub trait NameServers: Send + Sync {
-    /// The servers of a zone.
+    /// Finds the name servers of a zone.
     async fn find(&self, setup: &ZoneSetup<'_>) -> Servers;
 
-    /// Asks a server.
+    /// Sends an address query to a name server.
     async fn ask(&self, server: &Server, question: &AddressQuery) -> Result<Reply, NoReply>;
 
     /// Asks a resolver for the addresses of a host name.
@@ -35,44 +35,45 @@ pub trait NameServers: Send + Sync {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NoReply(pub Message);
 
-/// A zone, and what its binding says about its servers.
+/// A zone, with the settings of its provider that determine how its name servers are found.
 #[derive(Debug, Clone)]
 pub struct ZoneSetup<'a> {
     pub zone: &'a ZoneName,
     /// The binding's own settings for verification.
     pub verify: &'a VerifySettings,
-    /// The lines that are views.
+    /// The lines that the provider serves as separate views of the zone.
     pub views: Vec<LineCode>,
     /// The plugin's settings. Two of them are read, if they exist: `lines` (networks by line) and `server`.
     pub plugin_settings: &'a Map<String, Value>,
-    /// Whether the plugin is granted a DNS server. Only then does its setting `server` name one.
+    /// Whether the plugin is granted access to a DNS server. Only then does its setting `server` name a DNS server.
     pub speaks_dns: bool,
     /// Whether members of this group serve the zone.
     pub is_local: bool,
-    /// Whether they sign it. Its keys have a watch of their own then.
+    /// Whether the members sign the zone with DNSSEC. Its keys are then monitored separately.
     pub is_signed: bool,
-    /// The name servers that they are to publish for it.
+    /// The name servers that the members publish in the zone's NS records.
     pub name_servers: Vec<DomainName>,
-    /// Whether it has services. For other zones only the resolver is asked outside of the group.
+    /// Whether the zone has services. For a zone without services, no name server outside the group is queried, only
+    /// the resolver.
     pub has_services: bool,
 }
 
-/// The servers of a zone.
+/// The name servers of a zone, and the problems in finding them.
 #[derive(Debug, Clone, Default)]
 pub struct Servers {
-    /// Those that can be asked.
+    /// The name servers that can be queried.
     pub servers: Vec<Server>,
-    /// Why others cannot, or why there are none.
+    /// Why other name servers cannot be queried, or why there are none.
     pub problems: Vec<Problem>,
     /// The lines that are views. A view is a zone of its own, whose clients do not fall back to `default`. No client
     /// subnet selects it, so it is judged by what the plugin reads from it.
     pub views: BTreeSet<LineCode>,
 }
 
-/// What keeps a zone's servers from being asked.
+/// A problem that keeps a zone's name servers from being queried.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Problem {
-    /// Clients find no server either.
+    /// The zone is broken for clients too: they get no usable answer.
     Unserved(Message),
     /// Clients may be served; this member cannot tell.
     Unknown(Message),
@@ -81,22 +82,23 @@ pub enum Problem {
 /// A name server.
 #[derive(Debug, Clone)]
 pub struct Server {
-    /// Its name for people.
+    /// The server's name, for messages.
     pub name: Message,
-    /// How it is reached.
+    /// How the server is reached.
     pub endpoint: Endpoint,
-    /// Whether the zone's NS records name it.
+    /// Whether the server is listed in the zone's NS records.
     pub is_delegated: bool,
-    /// The lines as whose client it can be asked.
+    /// The client subnet with which the server can be queried for each line.
     pub clients: BTreeMap<LineCode, Client>,
 }
 
 /// How a server is reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Endpoint {
-    /// At the first of these addresses that responds.
+    /// The server is queried at the first of these addresses that responds.
     Addresses(Vec<SocketAddr>),
-    /// The same, but it is the server that takes the plugin's updates. It may refuse clients by design.
+    /// The addresses of the primary server that receives the plugin's updates. It may refuse queries from clients by
+    /// design.
     Primary(Vec<SocketAddr>),
     /// A member asks its own embedded server, which may listen on loopback.
     Member(MemberId),

@@ -17,12 +17,12 @@ pub(crate) const DNS_PORT: u16 = 53;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct VerifySettings {
-    /// Whether their name servers are asked at all.
+    /// Whether the name servers of the provider's zones are queried at all.
     pub enabled: bool,
     /// The servers to ask instead of those in the NS records, each as `HOST` or `HOST:PORT`. At most 16.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub servers: Vec<String>,
-    /// By line, a network that the servers take to be on that line. At most 256.
+    /// For each line, a client network that the name servers place on that line. At most 256.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(with = "BTreeMap<String, String>")]
     pub subnets: BTreeMap<LineCode, IpNet>,
@@ -38,7 +38,7 @@ impl Default for VerifySettings {
 }
 
 impl VerifySettings {
-    /// Whether nothing is set.
+    /// Whether all settings have their default values.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
     }
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_with_its_path() {
+    fn invalid_verify_setting_is_reported_with_its_path() {
         for (settings, path) in [
             (json!({"servers": ["a", "b c"]}), "verify.servers[1]"),
             (json!({"servers": vec!["a"; 17]}), "verify.servers"),

@@ -24,14 +24,15 @@ use crate::query::AddressQuery;
 use crate::report::NameReport;
 use crate::servers::{NameServers, Server, Servers, ZoneSetup};
 
-/// How many servers are asked, or zones looked up, at the same time. Each takes a socket or a few.
+/// How many name servers are queried, or zones looked up, at the same time. Each takes a socket or a few.
 const AT_ONCE: usize = 32;
 /// How much faster than routine queries the urgent ones may be sent.
 const URGENT_FACTOR: u32 = 10;
-/// How many names that somebody waits for are asked between two looks at the rate.
+/// How many names are queried in one batch while a caller waits for the result. The rate limit is applied between
+/// batches.
 const PACED_NAMES: usize = 100;
 
-/// Verifies names. One serves all zones, which share its rate.
+/// Verifies names at their name servers. One verifier serves all zones, which share its query rate limit.
 pub struct Verifier {
     servers: Arc<dyn NameServers>,
     options: VerifyOptions,
@@ -53,8 +54,8 @@ impl Verifier {
         }
     }
 
-    /// A verifier that asks real servers, and the member's own for other members. `private_networks` are those that
-    /// the member's checks may reach; all if there is no list.
+    /// Creates a verifier that queries real name servers, and forwards other members' queries to this member's own
+    /// server. `private_networks` are those that the member's checks may reach; all if there is no list.
     pub fn on_network(
         member: Member,
         own: Option<OwnServer>,
@@ -65,19 +66,18 @@ impl Verifier {
         Self::new(Arc::new(network), options)
     }
 
-    /// The same verifier, which also takes its clients from imported line data.
+    /// Makes the verifier also take client subnets from the imported line data.
     #[must_use]
     pub fn with_imported_lines(self, imported: watch::Receiver<Arc<LineTable>>) -> Self {
         let imported = Some(imported);
         Self { imported, ..self }
     }
 
-    /// Its options.
     pub fn options(&self) -> &VerifyOptions {
         &self.options
     }
 
-    /// The servers of a zone.
+    /// Finds the name servers of a zone, with the client subnets to query them with.
     pub async fn find(&self, setup: &ZoneSetup<'_>) -> Servers {
         let _socket = self.sockets.acquire().await;
         let mut found = self.servers.find(setup).await;
@@ -99,7 +99,8 @@ impl Verifier {
         answer.map_err(|it| it.0)
     }
 
-    /// How long an answer of these servers may differ, for a provider with this settle time.
+    /// How long the answers of these name servers may differ from the desired records before that is reported, for a
+    /// provider with this settle time.
     pub fn grace(&self, servers: &Servers, settle: Duration) -> Duration {
         let grace_ms = match servers.servers.iter().any(|server| server.is_delegated) {
             true => self.options.propagation_ms.max(self.options.grace_ms),
@@ -120,8 +121,8 @@ impl Verifier {
         (reports, self.next_turn(queries, is_urgent))
     }
 
-    /// Asks all servers for names that somebody waits for, several at a time. The rate holds only if NS records name
-    /// the servers: those may be a vendor's.
+    /// Queries all name servers for names that a caller is waiting for, several at a time. The rate limit applies only
+    /// to servers from NS records, which may be a vendor's.
     pub async fn verify_now(&self, servers: &Servers, names: &[Expected]) -> Vec<NameReport> {
         let is_paced = servers.servers.iter().any(|server| server.is_delegated);
         let size = if is_paced { PACED_NAMES } else { usize::MAX };
@@ -139,7 +140,7 @@ impl Verifier {
         all
     }
 
-    /// A report for each name, and the number of queries.
+    /// Queries all name servers for these names. Returns a report for each name, and the number of queries.
     async fn reports(&self, servers: &Servers, names: &[Expected]) -> (Vec<NameReport>, usize) {
         let each = servers.servers.iter();
         let each = join_all(each.map(|server| self.ask(server, servers, names))).await;
@@ -147,14 +148,15 @@ impl Verifier {
         for (index, asked) in each.into_iter().flatten() {
             by_name[index].push(asked);
         }
-        // A name for which nobody can be asked is work, too.
+        // Count at least one query per name, so that names without a server to query are rate-limited too.
         let queries: usize = by_name.iter().map(|asked| asked.len().max(1)).sum();
         let reports = names.iter().zip(&by_name);
         let reports = reports.map(|(expected, asked)| compare(expected, servers, asked));
         (reports.collect(), queries)
     }
 
-    /// Asks one server, with the index of each name. Once it has failed, the other questions fail at once.
+    /// Sends all queries for these names to one name server, and returns each exchange with the index of its name.
+    /// After the server's first failure, the remaining queries fail at once.
     async fn ask<'a>(
         &self,
         server: &'a Server,

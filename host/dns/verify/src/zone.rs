@@ -1,5 +1,5 @@
-//! What takes a whole zone from its clients although its servers answer: a DS that leads to no key, and name servers
-//! without addresses.
+//! Detects faults that make a whole zone unusable although its name servers answer: a DS record that matches no key,
+//! and name servers without addresses.
 
 use std::net::SocketAddr;
 
@@ -16,7 +16,8 @@ use crate::query::{self, AddressQuery, PATIENCE, Reply};
 use crate::reserved::is_reserved;
 use crate::servers::{Endpoint, NameServers, Problem, Server, ZoneSetup};
 
-/// A query whose answer a validating resolver passes on even if it rejects it.
+/// Builds a query with the CD (checking disabled) flag, so that a validating resolver returns the answer even if it is
+/// bogus.
 fn unchecked(zone: &ZoneName, rtype: RecordType) -> Result<DnsMessage, Message> {
     let mut query = query::message(zone.as_str(), rtype)?;
     query.metadata.checking_disabled = true;
@@ -33,7 +34,8 @@ fn answered(response: DnsMessage) -> Result<DnsMessage, Message> {
     }
 }
 
-/// Why validating resolvers reject a zone that the members do not sign. The error says why its DS is not known.
+/// For a zone that the members do not sign, returns a problem if validating resolvers would reject its answers. The
+/// error says why the zone's DS records could not be looked up.
 pub(crate) async fn broken_chain(
     resolvers: &Resolvers<'_>,
     setup: &ZoneSetup<'_>,
@@ -70,7 +72,7 @@ pub(crate) async fn broken_chain(
     }))
 }
 
-/// Whether a server signs a zone with dates that exclude `now`, in seconds since 1970.
+/// Whether a name server's signatures for a zone are expired or not yet valid at `now`, in seconds since 1970.
 pub(crate) async fn signs_misdated(server: SocketAddr, zone: &ZoneName, now: u32) -> bool {
     let Ok(query) = unchecked(zone, RecordType::SOA) else { return false };
     exchange(server, &query, PATIENCE).await.is_ok_and(|it| is_misdated(zone, &it, now))
@@ -84,7 +86,8 @@ pub(crate) fn misdated(zone: &ZoneName, server: &Server) -> Problem {
     ))
 }
 
-/// The first of the zone's name servers that has no address. `own` answers for the zone.
+/// Returns a problem for the first of the zone's name servers that has no address. Names inside the zone are looked up
+/// at `own`.
 pub(crate) async fn lost_server(
     network: &impl NameServers,
     resolvers: &Resolvers<'_>,

@@ -19,7 +19,7 @@ use crate::write::Backup;
 
 /// The pause after a backup that failed.
 const RETRY: Duration = Duration::from_secs(60);
-/// How often a member that is not ready yet is asked again.
+/// How often to check again whether the member has become ready for a backup.
 const NOT_READY: Duration = Duration::from_secs(1);
 
 type Attachments = Box<dyn Fn(&State) -> Vec<PathBuf> + Send + Sync>;
@@ -28,7 +28,8 @@ type Attachments = Box<dyn Fn(&State) -> Vec<PathBuf> + Send + Sync>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct BackupOptions {
-    /// The directory; created if it does not exist. Without it, this member writes none.
+    /// The directory for the backups; created if it does not exist. Without it, this member writes no automatic
+    /// backups.
     pub directory: Option<PathBuf>,
     /// The time from one backup to the next, in milliseconds.
     pub every_ms: NonZeroU64,
@@ -63,17 +64,17 @@ struct Outcome {
     failure: Option<BackupFailure>,
 }
 
-/// Backups that fail since some time.
+/// An ongoing failure of the automatic backups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupFailure {
-    /// Since when. Milliseconds since 1970.
+    /// Since when backups have been failing. Milliseconds since 1970.
     pub since_ms: u64,
     /// Why the last attempt failed.
     pub reason: Message,
 }
 
 impl Backups {
-    /// The backups of this member; [`Backups::run`] writes them.
+    /// Sets up the automatic backups of this member. [`Backups::run`] writes them.
     ///
     /// # Errors
     /// When `registry` has their metric already.
@@ -103,7 +104,7 @@ impl Backups {
         }))
     }
 
-    /// Has each backup carry the files that `list` returns. Only the first call counts.
+    /// Makes each backup include the files that `list` returns. Only the first call has an effect.
     pub fn attach(&self, list: impl Fn(&State) -> Vec<PathBuf> + Send + Sync + 'static) {
         let _ = self.attachments.set(Box::new(list));
     }
@@ -126,7 +127,7 @@ impl Backups {
         self.state.lock().failure.clone()
     }
 
-    /// Goes on with other options.
+    /// Switches the automatic backups to new options.
     pub fn reconfigure(&self, options: BackupOptions) {
         self.options.send_if_modified(|present| std::mem::replace(present, options) != *present);
     }
@@ -149,7 +150,7 @@ impl Backups {
             return std::future::pending().await;
         };
         let backups = &BackupDirectory { directory, member: self.member.id() };
-        // If the directory cannot be read, the first backup will say so.
+        // An unreadable directory is ignored here, because the first backup will report it.
         if let Some(at_ms) = backups.last_ms() {
             self.succeeded(at_ms);
         }
@@ -168,7 +169,7 @@ impl Backups {
         }
     }
 
-    /// The time until the next backup. A clock that was turned back does not put it off for long.
+    /// The time until the next backup. It is at most one interval, even if the clock was set back.
     fn pause(&self, every_ms: u64) -> Duration {
         let due_ms = self.last_ms().map_or(0, |made| made.saturating_add(every_ms));
         Duration::from_millis(due_ms.saturating_sub(now_ms()).min(every_ms))

@@ -12,17 +12,17 @@ use portolan_types::{Message, age_ms, message, now_ms, unix_ms};
 use crate::file::BackupFile;
 use crate::write::Backup;
 
-/// The name of a backup's file ends like this.
+/// The extension of backup files.
 const ENDING: &str = ".backup";
 
-/// The backups of one member in a directory. Others may use the same one.
+/// The backups of one member in a directory, which other members may share.
 #[derive(Debug, Clone)]
 pub(crate) struct BackupDirectory {
     pub(crate) directory: PathBuf,
     pub(crate) member: MemberId,
 }
 
-/// A backup in a directory, as its name describes it.
+/// A backup file, with the time and the revision from its name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct DatedBackup {
     at_ms: u64,
@@ -36,14 +36,14 @@ impl BackupDirectory {
         Some(self.list().ok()?.pop()?.at_ms)
     }
 
-    /// All backups but the last, oldest first.
+    /// The backups that may be deleted to free disk space: all but the newest, oldest first.
     pub(crate) fn expendable(&self) -> Vec<PathBuf> {
         let mut backups = self.list().unwrap_or_default();
         backups.pop();
         backups.into_iter().map(|it| self.directory.join(it.name)).collect()
     }
 
-    /// Writes a backup, if the budget has room. The last one stays until the new one is whole.
+    /// Writes a backup, if the disk budget has room. The previous backup stays until the new one is complete.
     pub(crate) fn add(
         &self,
         backup: Backup,
@@ -77,14 +77,14 @@ impl BackupDirectory {
             "wrote a backup"
         );
         if let Err(error) = self.thin_out(keep, &name) {
-            // The new one is good.
+            // Only warn, because the new backup was written successfully.
             tracing::warn!(%error, directory = %self.directory.display(), "cannot remove old backups");
         }
         Ok(())
     }
 
-    /// Removes all but the newest, and what was left unfinished when a daemon was ended. Returns those that stay. The
-    /// backup `latest` is the newest, whatever the names of the others say.
+    /// Removes all but the newest `keep` backups, and unfinished files from a daemon that was stopped. Returns the
+    /// remaining backups. `latest` counts as the newest, whatever the dates of the others.
     fn thin_out(&self, keep: NonZeroUsize, latest: &str) -> io::Result<Vec<DatedBackup>> {
         let is_unfinished = |name: &String| {
             let finished = name.strip_suffix(UNFINISHED);
@@ -101,8 +101,8 @@ impl BackupDirectory {
         Ok(backups)
     }
 
-    /// The backups, oldest first. One with a date in the future was made before the clock was set back. It counts as old once
-    /// another has all its data.
+    /// Lists this member's backups, oldest first. A backup dated in the future was made before the clock was set back;
+    /// it counts as old once another backup has all its data.
     fn list(&self) -> io::Result<Vec<DatedBackup>> {
         let mut found =
             Vec::from_iter(names(&self.directory)?.iter().filter_map(|it| self.parse(it)));
@@ -114,9 +114,10 @@ impl BackupDirectory {
         Ok(found)
     }
 
-    /// `member-1-2026-11-21T20-15-34Z-r1042.backup`: a time without colons, which some file systems refuse.
+    /// The file name of a backup, such as `member-1-2026-11-21T20-15-34Z-r1042.backup`. The time has no colons, which
+    /// some file systems refuse.
     fn name(&self, at_ms: u64, revision: Revision) -> String {
-        // The last moment of the year 9999, after which this notation ends.
+        // The last moment of the year 9999, which is the latest time that RFC 3339 can express.
         const LAST_MS: u64 = 253_402_300_799_999;
         let at = UNIX_EPOCH + Duration::from_millis(at_ms.min(LAST_MS));
         let at = humantime::format_rfc3339_seconds(at).to_string();
@@ -124,7 +125,7 @@ impl BackupDirectory {
         format!("member-{}-{at}-r{revision}{ENDING}", self.member)
     }
 
-    /// The backup with this name; none if it is not this member's.
+    /// Parses the file name of a backup. `None` if it is not one of this member's backups.
     fn parse(&self, name: &str) -> Option<DatedBackup> {
         let rest = name.strip_prefix(&format!("member-{}-", self.member))?;
         let (at, revision) = rest.strip_suffix(ENDING)?.rsplit_once("-r")?;
@@ -148,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_tells_the_time_and_whose_it_is() {
+    fn backup_name_encodes_its_member_and_time() {
         let backups = |member| BackupDirectory { directory: PathBuf::new(), member };
         let name = backups(1).name(1_795_292_134_999, Revision(1042));
         assert_eq!(name, "member-1-2026-11-21T20-15-34Z-r1042.backup");
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_are_kept_and_other_files_stay() {
+    fn pruning_keeps_the_newest_backups_and_unrelated_files() {
         let temp = tempfile::tempdir().unwrap();
         let backups = BackupDirectory { directory: temp.path().to_owned(), member: 1 };
         let other = BackupDirectory { member: 2, ..backups.clone() };

@@ -8,22 +8,22 @@ use portolan_consensus::files::{create_unfinished, sync_parent};
 
 use crate::read::{BackupError, Summary, read_file};
 
-/// Written data is fsynced after this many bytes: a single large fsync would delay that of the Raft log.
+/// Written data is fsynced after this many bytes, because a single large fsync would delay the fsync of the Raft log.
 const SYNC_BYTES: u64 = 8 << 20;
 
-/// A backup file that is being written. It gets its name once it is whole and on the disk; a file of that name
-/// stays as it is until then. An unfinished one is removed.
+/// A backup file that is being written under a temporary name. It replaces the file at its final path only once it is
+/// complete and on disk. An unfinished file is removed on drop.
 #[derive(Debug)]
 pub struct BackupFile {
     file: File,
-    /// Its name while it is written.
+    /// The file's temporary path while it is being written.
     temporary: PathBuf,
     path: PathBuf,
     unsynced: u64,
 }
 
 impl BackupFile {
-    /// Begins a file that only its owner can read.
+    /// Creates the temporary file, which only its owner can read.
     pub fn create(path: &Path) -> io::Result<Self> {
         let (file, temporary) = create_unfinished(path, 0o600)?;
         Ok(Self { file, temporary, path: path.to_owned(), unsynced: 0 })
@@ -40,7 +40,7 @@ impl BackupFile {
         Ok(())
     }
 
-    /// Reads the whole file back, and gives it its name if it is a whole backup.
+    /// Reads the whole file back, and renames it to its final path if it is a complete backup.
     ///
     /// # Errors
     /// The system's, or what is wrong with the backup.
@@ -55,7 +55,7 @@ impl BackupFile {
 
 impl Drop for BackupFile {
     fn drop(&mut self) {
-        // A finished file does not have this name any more.
+        // This fails harmlessly for a finished file, which has been renamed.
         let _ = fs::remove_file(&self.temporary);
     }
 }

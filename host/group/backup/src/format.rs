@@ -1,7 +1,7 @@
 //! The format of a backup.
 //!
-//! It begins with the eight bytes `PTLBACK\x01`, of which the last is the format's version. *Parts* follow,
-//! each with a head of nine bytes (numbers are big endian):
+//! A backup begins with the eight bytes `PTLBACK\x01`, of which the last is the format's version. *Parts* follow, each
+//! with a head of nine bytes (numbers are big endian):
 //!
 //! | bytes | |
 //! |---|---|
@@ -15,25 +15,26 @@
 //! | `r` | rows: space, key and record, one after another, in postcard |
 //! | `e` | the [`Trailer`] in JSON; the last part |
 //!
-//! Rows are in the order of their spaces and keys. The values are as the store has them, so secrets are still
-//! sealed with the cluster key.
+//! The rows of a backup are sorted by space and key. Their values are copied from the store unchanged, so secrets are
+//! still sealed with the cluster key.
 //!
-//! From feature level 4 on, attached files follow as further rows of the space `plugins`. Each has a piece of a file, in order,
-//! under the key `attachment/NAME`.
+//! From feature level 4 on, attached files follow as further rows of the space `plugins`. Each such row holds the next
+//! piece of a file, under the key `attachment/NAME`.
 
 use std::collections::BTreeMap;
 
 use portolan_consensus::{KeyId, Revision, Space};
 use serde::{Deserialize, Serialize};
 
-/// What every backup begins with, up to the version.
+/// The magic bytes at the start of every backup. The format version follows them.
 pub(crate) const NAME: &[u8; 7] = b"PTLBACK";
 /// The version of the format.
 pub(crate) const FORMAT: u8 = 1;
 
 /// The length of a part's head.
 pub(crate) const HEAD: usize = 9;
-/// The most bytes in a body: the largest transaction (8 MiB), and the rows before it.
+/// The size limit of a part's body, in bytes. It leaves room for the largest transaction (8 MiB) and the rows before
+/// it.
 pub(crate) const LONGEST: usize = 16 << 20;
 
 pub(crate) const HEADER: u8 = b'h';
@@ -42,29 +43,29 @@ pub(crate) const END: u8 = b'e';
 
 pub(crate) const ATTACHMENTS: &str = "attachment/";
 
-/// The name of the file of which a row is a piece, unless the row is one of the store.
+/// If a row is a piece of an attached file, returns the file's name. `None` for a row of the store.
 pub fn attachment(space: Space, key: &str) -> Option<&str> {
     key.strip_prefix(ATTACHMENTS).filter(|_| space == Space::Plugins)
 }
 
-/// What a backup says about itself.
+/// The metadata at the start of a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     /// The id of the group.
     pub group: String,
-    /// The revision that it shows.
+    /// The store revision at which the backup was taken.
     pub revision: Revision,
-    /// When it was made. Milliseconds since 1970.
+    /// When the backup was made. Milliseconds since 1970.
     pub at_ms: u64,
-    /// The version of the daemon that made it.
+    /// The version of the daemon that made the backup.
     pub written_by: String,
     /// The number of rows in each space.
     pub rows: BTreeMap<Space, usize>,
-    /// The keys that had sealed its secrets; usually one.
+    /// The ids of the cluster keys that sealed the backup's secrets; usually one.
     pub keys: Vec<KeyId>,
 }
 
-/// What must be true of a whole backup.
+/// The last part of a backup, with the totals that prove it complete.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Trailer {
     /// The number of rows.
@@ -73,12 +74,12 @@ pub(crate) struct Trailer {
     pub(crate) sha256: String,
 }
 
-/// Begins a part: the room for its head.
+/// Starts a part of a backup, with space reserved for its head.
 pub(crate) fn begin() -> Vec<u8> {
     vec![0; HEAD]
 }
 
-/// Fills in the head of a part. None if its body is too long.
+/// Fills in the head of a part: kind, length and checksum. `None` if the body is too long.
 pub(crate) fn complete(kind: u8, mut part: Vec<u8>) -> Option<Vec<u8>> {
     let length = part.len().checked_sub(HEAD)?;
     if length > LONGEST {

@@ -1,9 +1,9 @@
-//! Backups: everything in the store as of one revision, in a file that notices its own damage.
+//! Backups: everything in the store as of one revision, in a file with checksums that reveal any damage.
 //!
 //! * `format`: what a backup consists of.
-//! * `write`: [`Backup`] makes one, part by part, while writes go on. `file` puts it on a disk.
-//! * `read`: [`Reader`] checks one and returns its rows.
-//! * `automatic`: [`Backups`] writes one again and again, and `directory` keeps the newest.
+//! * `write`: [`Backup`] makes a backup, part by part, while writes go on. `file` writes it to disk.
+//! * `read`: [`Reader`] checks a backup and returns its rows.
+//! * `automatic`: [`Backups`] writes backups at regular intervals, and `directory` keeps the newest.
 //!
 //! A new group is founded on the rows of a backup by [`portolan_consensus::Restoration`].
 

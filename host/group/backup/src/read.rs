@@ -17,27 +17,27 @@ const CHUNK_BYTES: usize = 256 << 10;
 /// Why a backup cannot be used.
 #[derive(Debug, thiserror::Error, ToMessage)]
 pub enum BackupError {
-    /// The system refused access. This says nothing about the backup.
+    /// An I/O error, which says nothing about the backup itself.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// Another kind of file.
+    /// The file is not a Portolan backup.
     #[error("it is not a backup of Portolan")]
     Stranger,
-    /// A later format.
+    /// The backup has a newer format than this version can read.
     #[error(
         "it has format {found}, and this version reads formats up to {}: use a newer portolan",
         FORMAT
     )]
     Newer {
-        /// Its format.
+        /// The backup's format version.
         found: u8,
     },
-    /// Bytes that were not written like this.
+    /// The backup's bytes are corrupt.
     #[error("it is damaged in the part at byte {offset}{}: {reason}", behind(after.as_ref()))]
     Damaged {
-        /// Where the damaged part begins.
+        /// The byte offset at which the damaged part begins.
         offset: u64,
-        /// The last row before it, with its space.
+        /// The space and key of the last row before the damage.
         after: Option<String>,
         reason: String,
     },
@@ -47,9 +47,9 @@ pub enum BackupError {
         behind(after.as_ref())
     )]
     CutShort {
-        /// Its length.
+        /// The length of the truncated backup, in bytes.
         bytes: u64,
-        /// The last whole row, with its space.
+        /// The space and key of the last complete row.
         after: Option<String>,
     },
 }
@@ -58,23 +58,23 @@ fn behind(row: Option<&String>) -> String {
     row.map(|row| format!(", after the row {row}")).unwrap_or_default()
 }
 
-/// A whole backup, in short.
+/// A summary of a complete backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Summary {
-    /// What it says about itself.
+    /// The backup's metadata.
     pub header: Header,
-    /// The number of its rows.
+    /// The number of rows in the backup.
     pub rows: u64,
-    /// Its length.
+    /// The backup's length in bytes.
     pub bytes: u64,
 }
 
 /// Checks a backup while its bytes arrive, in pieces of any length.
 #[derive(Default)]
 pub struct Reader {
-    /// What has arrived of the next part.
+    /// The bytes of the next part that have arrived so far.
     pending: Vec<u8>,
-    /// Where that part begins.
+    /// The byte offset at which the next part begins.
     offset: u64,
     hash: Sha256,
     header: Option<Header>,
@@ -84,8 +84,8 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Takes the next bytes, and passes the rows in them to `row`. Rows may come before damage is found: use
-    /// them only once [`Reader::finish`] has succeeded.
+    /// Takes the next bytes of a backup, and passes the rows in them to `row`. Damage may be found after rows were
+    /// passed, so use them only once [`Reader::finish`] has succeeded.
     ///
     /// # Errors
     /// [`BackupError`], with the place.
@@ -107,7 +107,7 @@ impl Reader {
         Ok(())
     }
 
-    /// What the backup was, after its last byte.
+    /// Checks that the backup is complete after its last byte, and returns its summary.
     ///
     /// # Errors
     /// [`BackupError::CutShort`] when a part of it is missing.
@@ -120,7 +120,8 @@ impl Reader {
         }
     }
 
-    /// Reads the part at the beginning of `bytes`, and returns its length; none if it has not arrived yet.
+    /// Reads the part at the beginning of `bytes`, and returns its length. `None` if the part has not fully arrived
+    /// yet.
     fn take_part(
         &mut self,
         bytes: &[u8],

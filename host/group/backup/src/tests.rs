@@ -1,4 +1,4 @@
-//! Backups of a group of one.
+//! Tests of backups, in a group with one member.
 
 use std::fs;
 
@@ -35,12 +35,12 @@ fn read(backup: &[u8], piece: usize) -> Result<(Summary, Vec<Row>), BackupError>
 async fn a_backup_shows_one_revision_while_writes_go_on() {
     let data = tempfile::tempdir().unwrap();
     let member = start_ready(data.path()).await;
-    // More than fits into one part.
+    // Store more data than fits into one part of a backup.
     for key in 0..5 {
         put(&member, &format!("kept/{key}"), vec![7; 100_000]).await;
     }
     let (contents, backup) = loop {
-        // The member itself writes, too.
+        // Repeat until both have the same revision, because the member also writes by itself.
         let contents = member.contents().await.unwrap();
         let backup = Backup::of(&member).await.unwrap();
         if backup.header().revision == contents.revision() {
@@ -68,7 +68,7 @@ async fn a_backup_shows_one_revision_while_writes_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn any_damage_is_noticed_and_its_place_named() {
+async fn any_damage_is_detected_and_its_offset_is_reported() {
     let data = tempfile::tempdir().unwrap();
     let member = start_ready(data.path()).await;
     put(&member, "a", "b").await;
@@ -80,7 +80,7 @@ async fn any_damage_is_noticed_and_its_place_named() {
         match read(&flipped, whole.len()).unwrap_err() {
             BackupError::Damaged { offset, .. } => assert!(offset <= at as u64, "{offset} {at}"),
             BackupError::Stranger | BackupError::Newer { .. } => assert!(at < 8, "{at}"),
-            // A length that has grown reaches beyond the end.
+            // A flipped bit can enlarge a part's length so that it reaches beyond the end.
             BackupError::CutShort { .. } => {}
             error => panic!("byte {at}: {error}"),
         }
@@ -95,7 +95,7 @@ async fn any_damage_is_noticed_and_its_place_named() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_gets_its_name_when_it_is_whole() {
+async fn backup_file_gets_its_final_name_only_when_complete() {
     let data = tempfile::tempdir().unwrap();
     let member = start_ready(&data.path().join("data")).await;
     put(&member, "a", "b").await;
@@ -118,7 +118,7 @@ async fn a_file_gets_its_name_when_it_is_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_reader_that_goes_away_ends_its_backup() {
+async fn dropping_the_stream_ends_the_backup() {
     let data = tempfile::tempdir().unwrap();
     let member = start_ready(data.path()).await;
     let mut stream = Box::pin(Backup::of(&member).await.unwrap().stream());

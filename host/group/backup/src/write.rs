@@ -20,9 +20,10 @@ use crate::format::{
 
 /// About how many bytes of rows go into one part.
 const PART_BYTES: usize = 256 << 10;
-/// A reader that takes no part for this long is given up: the data of the backup stays in memory for it.
+/// A backup is abandoned if its reader takes no part for this long, because the backup's data stays in memory until it
+/// ends.
 const STALLED: Duration = Duration::from_secs(60);
-/// Parts that wait for the reader.
+/// How many finished parts of a backup may wait for the reader.
 const WAITING: usize = 2;
 
 /// A backup of all data as of one revision. It is made part by part, as the parts are taken, so it needs little
@@ -31,11 +32,11 @@ pub struct Backup {
     header: Header,
     pub(crate) contents: Contents,
     next: Next,
-    /// The last row so far.
+    /// The space and key of the last row that was written so far.
     after: Option<(Space, Key)>,
     rows: u64,
     hash: Sha256,
-    /// The attachments that are still to come, with their keys.
+    /// The attached files that still have to be written, each with the key of its rows.
     files: Vec<(Key, File)>,
 }
 
@@ -72,7 +73,8 @@ impl Backup {
         })
     }
 
-    /// Attaches those of these files that can be read. A backup without one is better than none, and `restore` names what it lacks.
+    /// Attaches the files at `paths`, and skips any that cannot be read. An incomplete backup is better than none, and
+    /// `restore` names the missing files.
     pub(crate) fn with_files(self, paths: Vec<PathBuf>) -> Self {
         let open = |path: PathBuf| {
             let file = File::open(&path);
@@ -92,13 +94,13 @@ impl Backup {
             + self.files.iter().flat_map(|it| it.1.metadata()).map(|it| it.len()).sum::<u64>()
     }
 
-    /// What it says about itself.
+    /// The backup's metadata.
     pub fn header(&self) -> &Header {
         &self.header
     }
 
-    /// The parts for a reader that may be slow or go away. The stream ends with an error if the backup could not
-    /// be completed.
+    /// Streams the backup's parts to a reader that may be slow or disconnect. The stream ends with an error if the
+    /// backup could not be completed.
     pub fn stream(self) -> impl Stream<Item = io::Result<Bytes>> + Send + use<> {
         let (sender, receiver) = mpsc::channel(WAITING);
         tokio::spawn(async move {
@@ -109,7 +111,8 @@ impl Backup {
                     return;
                 }
             }
-            // Tells the end of the backup from the end of this task. Without a reader nobody needs to know.
+            // `None` marks a complete backup, as opposed to this task giving up. The send fails only if the reader is
+            // gone.
             let _ = sender.send(None).await;
         });
         unfold(Some(receiver), |receiver| async move {
@@ -139,7 +142,7 @@ impl Backup {
         }
     }
 
-    /// The next rows; none behind the last one.
+    /// Encodes the next part of rows, or of an attached file. `None` after the last row.
     fn some_rows(&mut self) -> io::Result<Option<Vec<u8>>> {
         let mut part = begin();
         let mut last = None;

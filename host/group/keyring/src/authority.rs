@@ -1,12 +1,12 @@
-//! The private keys of the group's certificate authorities. They are secrets in the store like any other, but their
-//! crate is below this one.
+//! Includes the private keys of the group's certificate authorities in key rotations. The `Sealed` implementation is
+//! here because their own crate is below this one.
 
 use portolan_consensus::{Authorities, Space};
 use portolan_types::message;
 
 use crate::sealed::{Sealed, SealedDocuments, Secrets};
 
-/// The documents of `portolan-consensus` with secrets.
+/// The kinds of documents in `portolan-consensus` that contain sealed secrets.
 pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<Authorities>()];
 
 impl Sealed for Authorities {

@@ -7,7 +7,7 @@ use portolan_types::{ErrorKind, ToMessage};
 /// Why the cluster key cannot be managed.
 #[derive(Debug, thiserror::Error, ToMessage)]
 pub enum KeyringError {
-    /// A member that no group has added.
+    /// This member has no cluster key, because no group has added it.
     #[error("this member has no cluster key yet: it belongs to no group")]
     #[message("cluster-member-no-key-yet")]
     NoKey,
@@ -15,7 +15,7 @@ pub enum KeyringError {
     #[error("the key is being rotated already; `portolan key status` shows what that waits for")]
     #[message("key-rotation-in-progress")]
     InProgress,
-    /// A member to go on without that is not in the group.
+    /// A member that the rotation should not wait for is not in the group.
     #[error("member {0} is not in the group; `portolan member list` shows its members")]
     #[message("key-not-a-member", id)]
     NotAMember(MemberId),

@@ -8,9 +8,9 @@
 //! -----END PORTOLAN CLUSTER KEY-----
 //! ```
 //!
-//! There is a line `key` for each key, with its id. The passphrase is stretched with Argon2id (RFC 9106), whose line
-//! has the memory in KiB, the passes, the lanes and the salt. XChaCha20-Poly1305 encrypts the keys, and
-//! authenticates all lines before.
+//! An exported key has a line `key` with the id of each key. The passphrase is stretched with Argon2id (RFC 9106),
+//! whose line has the memory in KiB, the passes, the lanes and the salt. XChaCha20-Poly1305 encrypts the keys, and
+//! authenticates all preceding lines.
 
 use argon2::{Algorithm, Argon2, Params, Version};
 use base64::Engine as _;
@@ -29,7 +29,7 @@ const NONCE_BYTES: usize = 24;
 /// The characters on a line of base64, as in PEM files.
 const WIDTH: usize = 64;
 
-/// How much work a guess of the passphrase is.
+/// The Argon2id parameters, which determine how much work one guess of the passphrase takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Cost {
     memory_kib: u32,
@@ -37,21 +37,22 @@ struct Cost {
     lanes: u32,
 }
 
-/// The second recommendation of RFC 9106 §4: 64 MiB.
+/// The Argon2id parameters for exports: the second recommendation of RFC 9106 §4, with 64 MiB.
 const COST: Cost = Cost { memory_kib: 64 << 10, passes: 3, lanes: 4 };
-/// The most that a file may ask for. More is damage, or an attempt to exhaust this machine.
+/// The highest Argon2id parameters that an imported file may ask for. Higher ones mean damage, or an attempt to exhaust
+/// this machine.
 const MOST: Cost = Cost { memory_kib: 1 << 20, passes: 64, lanes: 64 };
 
 /// Why an exported key cannot be written or read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum ExportError {
-    /// Another kind of text, or a part of it is missing.
+    /// The text is not an exported key, or a part of it is missing.
     #[error("it is not a key from `portolan key export`, or was changed: {0} cannot be read")]
     Malformed(&'static str),
-    /// The ciphertext does not open.
+    /// The ciphertext cannot be decrypted with this passphrase.
     #[error("the passphrase is wrong, or the file was changed")]
     Passphrase,
-    /// The passphrase cannot be stretched.
+    /// Argon2id could not derive a key from the passphrase.
     #[error("the passphrase cannot be used: {0}")]
     Stretching(String),
 }
@@ -82,7 +83,7 @@ fn export_at(cost: Cost, key: &ClusterKey, passphrase: &str) -> Result<String, E
     let mut text = format!("{BEGIN}\n{head}");
     let mut rest = body.as_str();
     while !rest.is_empty() {
-        // Base64 is ASCII.
+        // Splitting at any byte is safe, because base64 is ASCII.
         let (line, behind) = rest.split_at(WIDTH.min(rest.len()));
         text.push_str(line);
         text.push('\n');
@@ -98,7 +99,7 @@ pub fn is_export(text: &str) -> bool {
     text.trim_start().starts_with(BEGIN)
 }
 
-/// Decrypts what [`export`] returned. Text around it, and blanks at the ends of its lines, do no harm.
+/// Decrypts what [`export`] returned. Text around the block, and whitespace at the ends of its lines, are ignored.
 pub fn import(text: &str, passphrase: &str) -> Result<ClusterKey, ExportError> {
     let (_, rest) = text.split_once(BEGIN).ok_or(Malformed("its beginning"))?;
     let (inside, _) = rest.split_once(END).ok_or(Malformed("its end"))?;
@@ -124,7 +125,7 @@ pub fn import(text: &str, passphrase: &str) -> Result<ClusterKey, ExportError> {
     ClusterKey::from_bytes(&keys).ok_or(Malformed("the keys"))
 }
 
-/// The cost and the salt.
+/// Parses the line `argon2id` into its cost parameters and its salt.
 fn parse_stretching(parameters: &str) -> Result<(Cost, Vec<u8>), ExportError> {
     let wrong = Malformed("the line argon2id");
     let words: Vec<&str> = parameters.split_whitespace().collect();
@@ -158,7 +159,7 @@ fn cipher(cost: Cost, passphrase: &str, salt: &[u8]) -> Result<XChaCha20Poly1305
 mod tests {
     use super::*;
 
-    /// Fast enough for many attempts.
+    /// Argon2id parameters that are cheap enough for tests with many attempts.
     const CHEAP: Cost = Cost { memory_kib: 8, passes: 1, lanes: 1 };
 
     #[test]
@@ -193,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cost_is_what_the_machine_of_an_operator_has() {
+    fn export_uses_the_recommended_argon2id_cost() {
         let key = ClusterKey::random();
         let text = export(&key, "p").unwrap();
         assert!(text.contains("\nargon2id 65536 3 4 "), "{text}");

@@ -16,15 +16,15 @@ use crate::error::KeyringError;
 use crate::rotation::{KEY, KeyPlan, Next, Rotation, RotationStep};
 use crate::sealed::{SealedDocuments, Secrets};
 
-/// How often a member compares its keys with the plan, which costs nothing while they are the same.
+/// How often a member compares its keys with the stored key plan. The comparison costs nothing while they are the same.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// What can be tuned about rotations.
+/// The options of cluster key rotations.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct KeyOptions {
-    /// How long the old key is kept after all members seal with the new one, in milliseconds: longer than any
-    /// request that may have sealed a secret before.
+    /// How long the old key is kept after all members seal with the new one, in milliseconds. It must be longer than
+    /// any request that may have sealed a secret with the old key.
     pub keep_old_ms: u64,
 }
 
@@ -46,7 +46,8 @@ pub struct Keyring {
 }
 
 impl Keyring {
-    /// `sealed` are all documents with secrets; a secret anywhere else is lost in a rotation.
+    /// Creates the keyring. `sealed` must list all kinds of documents with secrets; a secret anywhere else is lost in a
+    /// rotation.
     pub fn new(member: Member, sealed: Vec<SealedDocuments>, options: KeyOptions) -> Arc<Self> {
         Arc::new(Self {
             store: Documents::new(member.clone(), Space::System),
@@ -57,7 +58,7 @@ impl Keyring {
         })
     }
 
-    /// The same, read and written through another handle.
+    /// Returns a copy that reads and writes the store through another member handle.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         Self { member: member.clone(), store: self.store.through(member), ..self.clone() }
@@ -67,14 +68,14 @@ impl Keyring {
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         self.answer_members();
         let follow = async {
-            // Most groups have never rotated their key.
+            // Sleep until a key plan exists, because most groups have never rotated their key.
             let mut plan = self.member.watch(Space::System, KEY, Revision::LATEST);
             while self.member.peek(Space::System, KEY).is_none() {
                 plan.changed().await;
             }
             loop {
                 if let Err(error) = self.step().await {
-                    // Usually an election. The next step tries again.
+                    // The cause is usually a leader election. The next step tries again.
                     tracing::debug!(%error, "cannot rotate the cluster key yet");
                 }
                 sleep(INTERVAL).await;
@@ -83,8 +84,8 @@ impl Keyring {
         stop.run_until_cancelled(follow).await;
     }
 
-    /// Begins to rotate the key, and does not wait for the members in `without`. During a rotation, adds them to
-    /// those that it does not wait for.
+    /// Starts a rotation of the cluster key that does not wait for the members in `without`. During a rotation, adds
+    /// them to the members that it does not wait for.
     ///
     /// # Errors
     /// [`KeyringError::InProgress`] if that changes nothing, and [`KeyringError::NotAMember`].
@@ -152,9 +153,9 @@ impl Keyring {
         Ok(())
     }
 
-    /// Takes over the keys that the plan names, and drops the others.
+    /// Fetches the keys that the key plan names from other members, and drops all other keys.
     async fn follow_plan(&self, key: &ClusterKey) -> Result<(), KeyringError> {
-        // Not the plan that this member has applied: with an old one it would drop a new key.
+        // Read the plan linearizably: with a stale plan, this member could drop a new key.
         let Some(plan) = self.load(Consistency::Linearizable).await? else {
             return Ok(());
         };
@@ -166,7 +167,7 @@ impl Keyring {
                 keys = keys.and(&found);
             }
         }
-        // Nothing is dropped before all others are there.
+        // Drop no key until all keys of the plan have been fetched.
         let keys = keys.only(&wanted).unwrap_or(keys);
         if keys.ids() != held {
             self.member.replace_keys(&keys)?;
@@ -175,7 +176,7 @@ impl Keyring {
         Ok(())
     }
 
-    /// Does the next thing of a rotation, as the leader.
+    /// Carries out the next step of a key rotation, as the leader.
     async fn lead(&self, key: &ClusterKey) -> Result<(), KeyringError> {
         let Some(stored) = self.load(Consistency::Linearizable).await? else {
             return Ok(());
@@ -192,11 +193,12 @@ impl Keyring {
                 tracing::error!(lost = ?plan.keys, left = ?key.ids(), "no member has a key of the cluster any more");
                 plan.forget(key.ids());
             }
-            // This member has just become the leader, and has not taken over all keys yet.
+            // Wait: this member has just become the leader, and has not fetched all keys yet.
             Next::Draw if key.ids() != plan.keys => return Ok(()),
             Next::Draw => {
                 let new = ClusterKey::random();
-                // Kept before the plan names it. If the plan is not stored, the key is dropped again.
+                // Save the new key locally before the plan names it. If the plan is not stored, the key is dropped
+                // again.
                 self.member.replace_keys(&key.and(&new))?;
                 new.ids().into_iter().for_each(|id| plan.spread(id));
             }
@@ -215,9 +217,10 @@ impl Keyring {
         Ok(())
     }
 
-    /// Seals again what older keys have sealed. Returns whether those keys are not needed any more.
+    /// Re-encrypts the secrets that older keys have sealed. Returns whether the older keys can be dropped.
     async fn renew(&self, key: &ClusterKey, by_all: bool) -> Result<bool, KeyringError> {
-        // A request may still store a secret that it has sealed before its member switched.
+        // Wait for `keep_old_ms`, because a request may still store a secret that it sealed before its member switched
+        // keys.
         let is_settled = by_all && {
             let since = *self.switched.lock().get_or_insert_with(Instant::now);
             since.elapsed() >= Duration::from_millis(self.options.keep_old_ms)
@@ -225,7 +228,7 @@ impl Keyring {
         Ok(self.seal_again(key).await? == 0 && is_settled)
     }
 
-    /// Returns how many documents had secrets that older keys have sealed.
+    /// Re-encrypts the secrets that older keys have sealed. Returns how many documents had such secrets.
     async fn seal_again(&self, key: &ClusterKey) -> Result<usize, KeyringError> {
         let mut outdated = 0;
         for documents in &self.sealed {
@@ -238,7 +241,7 @@ impl Keyring {
                 let Some(renewed) = renewed else { continue };
                 outdated += 1;
                 let txn = Txn::new().guard(space, name.clone(), record.modified);
-                // If somebody else has changed the document, its secrets are looked at again.
+                // Ignore a lost race: the next pass checks the changed document's secrets again.
                 match self.store.commit(txn.put(space, name, renewed)).await {
                     Err(error) if !error.is_lost_race() => return Err(error.into()),
                     _ => {}

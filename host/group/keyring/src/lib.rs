@@ -1,4 +1,5 @@
-//! The life of the cluster key, which seals secrets in the store: what it seals, its rotation, and its export.
+//! The lifecycle of the cluster key, which seals (encrypts) secrets in the store: what it seals, its rotation, and its
+//! export.
 //!
 //! The key itself is [`portolan_consensus::ClusterKey`]. This crate decides which keys the members hold.
 //!

@@ -1,6 +1,6 @@
 //! How members ask one another for keys, over their own connections.
 //!
-//! An empty question asks for the ids of the keys that a member holds. A question with an id asks for that key.
+//! An empty request asks for the ids of the keys that a member holds. A request with a key id asks for that key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ const TOPIC: &str = "cluster-key";
 const PATIENCE: Duration = Duration::from_secs(2);
 
 impl Keyring {
-    /// Answers the questions of other members from now on.
+    /// Registers the handler for other members' key requests.
     pub(crate) fn answer_members(self: &Arc<Self>) {
         let weak = Arc::downgrade(self);
         self.member.on_ask(TOPIC, move |question| {
@@ -28,7 +28,7 @@ impl Keyring {
         });
     }
 
-    /// The keys that each member holds.
+    /// Asks all members which keys they hold.
     pub(crate) async fn held(&self, own: &ClusterKey) -> MemberKeys {
         let asked = others(&self.member).into_iter().map(|id| async move {
             let answer = self.member.ask(id, TOPIC, Vec::new(), PATIENCE).await;
@@ -70,7 +70,7 @@ fn reply(key: &ClusterKey, question: &[u8]) -> Vec<u8> {
     }
 }
 
-/// The ids in a question or an answer; none if it has none, or is something else.
+/// Parses the key ids in a request or an answer. `None` if there are none, or if the bytes are malformed.
 fn parse_ids(bytes: &[u8]) -> Option<Vec<KeyId>> {
     let ids = bytes.chunks(KeyId::BYTES);
     let ids = ids.map(|id| Some(KeyId::from_bytes(id.try_into().ok()?)));
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_tells_the_ids_of_its_keys_and_gives_one_that_is_asked_for() {
+    fn member_lists_its_key_ids_and_returns_a_requested_key() {
         let (old, new) = (ClusterKey::random(), ClusterKey::random());
         let both = old.and(&new);
         assert_eq!(parse_ids(&reply(&both, &[])), Some(both.ids()));

@@ -1,4 +1,4 @@
-//! The steps of a rotation.
+//! The steps of a cluster key rotation.
 //!
 //! | step | all members hold | which ends when |
 //! |---|---|---|
@@ -7,8 +7,8 @@
 //! | `renewing` | the new key, then the old one | all members seal with the new key, and nothing needs the old one |
 //! | `dropping` | the new key | no member has the old one |
 //!
-//! So no member ever meets a secret or a signature whose key it does not have. A member that was left out gets the
-//! keys when it returns. The store has the ids of the keys, never the keys.
+//! With these steps, no member ever meets a secret or a signature whose key it does not have. A member that was left
+//! out gets the keys when it returns. The store has the ids of the keys, never the keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,14 +17,14 @@ use portolan_consensus::{KeyId, MemberId};
 use portolan_types::Message;
 use serde::{Deserialize, Serialize};
 
-/// The only document of this kind, in the space `system`. Without it, the group has the key that it was founded
-/// with.
+/// The store key of the key plan, in the space `system`. Without this document, the group still has the key that it was
+/// founded with.
 pub(crate) const KEY: &str = "cluster-key";
 
-/// The keys that the group's members hold.
+/// The stored plan of which cluster keys all members must hold, with the state of a rotation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KeyPlan {
-    /// In the order of [`portolan_consensus::ClusterKey::ids`].
+    /// The ids of the keys, in the order of [`portolan_consensus::ClusterKey::ids`]. The first one seals new secrets.
     pub(crate) keys: Vec<KeyId>,
     /// The rotation in progress.
     pub(crate) rotation: Option<Rotation>,
@@ -37,14 +37,14 @@ impl Document for KeyPlan {}
 /// A rotation in progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Rotation {
-    /// When it was requested. Milliseconds since 1970.
+    /// When the rotation was requested. Milliseconds since 1970.
     pub(crate) began_ms: u64,
     pub(crate) step: RotationStep,
-    /// The members that it does not wait for.
+    /// The members that the rotation does not wait for.
     pub(crate) without: BTreeSet<MemberId>,
 }
 
-/// See the module's documentation.
+/// The step that a key rotation has reached. The module's documentation describes the steps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum RotationStep {
@@ -55,7 +55,7 @@ pub(crate) enum RotationStep {
 }
 
 impl RotationStep {
-    /// The word for it.
+    /// The step's name in the API and the log.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Requested => "requested",
@@ -72,15 +72,16 @@ pub(crate) type MemberKeys = BTreeMap<MemberId, Result<Vec<KeyId>, Message>>;
 /// What the leader does next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Next {
-    /// Nothing: the members are still taking over the keys, or no rotation is in progress.
+    /// Do nothing: the members are still fetching the keys, or no rotation is in progress.
     Wait,
-    /// A key of the plan is lost with all members that had it: plan with those that are left.
+    /// A key in the plan was lost with all members that had it, so continue with the remaining keys.
     Forget,
-    /// Draw a new key.
+    /// Generate a new key.
     Draw,
     /// Have the members seal with the new key.
     Switch,
-    /// Seal again what the old key has sealed. `by_all` says whether all members seal with the new key.
+    /// Re-encrypt the secrets that the old key has sealed. `by_all` says whether all members already seal with the new
+    /// key.
     Renew { by_all: bool },
     /// The rotation is complete.
     Finish,
@@ -118,25 +119,25 @@ impl KeyPlan {
         }
     }
 
-    /// Members get this new key, and do not seal with it yet.
+    /// Adds a new key to the plan. Members fetch it, but do not seal with it yet.
     pub(crate) fn spread(&mut self, new: KeyId) {
         self.keys.push(new);
         self.go_to(RotationStep::Spreading);
     }
 
-    /// Members seal with the new key.
+    /// Moves the new key to the front, so that members seal with it.
     pub(crate) fn switch(&mut self) {
         self.keys.rotate_right(1);
         self.go_to(RotationStep::Renewing);
     }
 
-    /// Members drop the old keys.
+    /// Removes the old keys from the plan, so that members drop them.
     pub(crate) fn drop_old(&mut self) {
         self.keys.truncate(1);
         self.go_to(RotationStep::Dropping);
     }
 
-    /// Goes on with these keys, which are left. A rotation begins again.
+    /// Replaces the plan's keys with those that are left after a key was lost. A rotation in progress starts again.
     pub(crate) fn forget(&mut self, left: Vec<KeyId>) {
         self.keys = left;
         self.go_to(RotationStep::Requested);

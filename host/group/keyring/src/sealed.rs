@@ -9,16 +9,16 @@ use portolan_types::{Message, ToMessage as _};
 
 /// A document with sealed secrets.
 pub trait Sealed: Document {
-    /// The space that has documents of this type.
+    /// The store space that has the documents of this type.
     const SPACE: Space;
-    /// What their keys begin with; the whole key if there is only one document.
+    /// The key prefix of the documents of this type, or the whole key if there is only one document.
     const PREFIX: &'static str;
 
     /// Passes each secret of the document to [`Secrets::visit`]. `name` is what follows the prefix in its key.
     fn visit(&mut self, name: &str, secrets: &mut Secrets<'_>);
 }
 
-/// All documents of one type.
+/// Describes where the documents of one type with sealed secrets are stored, and how to visit their secrets.
 #[derive(Debug, Clone, Copy)]
 pub struct SealedDocuments {
     pub(crate) space: Space,
@@ -30,7 +30,7 @@ pub struct SealedDocuments {
 type Visit = fn(&str, &[u8], &mut Secrets<'_>) -> Result<Option<Bytes>, DocumentError>;
 
 impl SealedDocuments {
-    /// Those of the type `D`.
+    /// The description for documents of the type `D`.
     pub const fn of<D: Sealed>() -> Self {
         Self { space: D::SPACE, prefix: D::PREFIX, visit: visit::<D> }
     }
@@ -47,26 +47,26 @@ fn visit<D: Sealed>(
     Ok((secrets.outdated > before).then(|| encode(&document)))
 }
 
-/// Visits sealed secrets: counts them, and seals those again that are sealed with an older key.
+/// A visitor that counts sealed secrets, and re-encrypts those that an older key has sealed.
 #[derive(Debug)]
 pub struct Secrets<'a> {
     key: &'a ClusterKey,
-    /// How many there are.
+    /// How many secrets were visited.
     pub total: usize,
-    /// How many an older key had sealed.
+    /// How many of the visited secrets an older key had sealed.
     pub outdated: usize,
-    /// Those that none of the keys opens, in words.
+    /// Descriptions of the secrets that none of the keys can decrypt.
     pub locked: Vec<Message>,
 }
 
 impl<'a> Secrets<'a> {
-    /// Visits secrets with these keys.
+    /// Creates a visitor that uses these keys.
     pub fn new(key: &'a ClusterKey) -> Self {
         Self { key, total: 0, outdated: 0, locked: Vec::new() }
     }
 
-    /// Visits one secret. `sealed` is what [`ClusterKey::seal`] returned for `context`, in base64, and changes if
-    /// an older key has sealed it. `name` says which secret it is, such as `the password of node a:1`.
+    /// Visits one secret. `sealed` is the base64 of what [`ClusterKey::seal`] returned for `context`, and is
+    /// re-encrypted if an older key has sealed it. `name` describes the secret, such as `the password of node a:1`.
     pub fn visit(&mut self, name: impl FnOnce() -> Message, context: &str, sealed: &mut String) {
         self.total += 1;
         let bytes = BASE64.decode(sealed.as_bytes()).unwrap_or_default();
@@ -92,7 +92,7 @@ impl<'a> Secrets<'a> {
         let documents = documents.iter().find(is_in)?;
         match (documents.visit)(key, text, self) {
             Ok(changed) => changed,
-            // Whatever secrets it has, nobody can use them.
+            // Count an unreadable document as locked, because any secrets in it are unusable.
             Err(error) => {
                 self.locked.push(error.to_message());
                 None

@@ -19,9 +19,9 @@ pub struct KeyStatus {
     pub keys: Vec<KeyId>,
     /// The number of secrets in the store.
     pub secrets: usize,
-    /// Those of them that an older key has sealed.
+    /// How many of the secrets an older key has sealed.
     pub outdated: usize,
-    /// Those that no key opens, in words: they have to be set again.
+    /// Descriptions of the secrets that no key can decrypt. They have to be set again.
     pub locked: Vec<Message>,
     /// The rotation in progress.
     pub rotation: Option<RotationStatus>,
@@ -32,22 +32,22 @@ pub struct KeyStatus {
 /// A rotation in progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RotationStatus {
-    /// `requested`, `spreading`, `renewing` or `dropping`.
+    /// The current step of the rotation: `requested`, `spreading`, `renewing` or `dropping`.
     pub step: Cow<'static, str>,
-    /// When it was requested, in milliseconds since 1970.
+    /// When the rotation was requested, in milliseconds since 1970.
     pub began_ms: u64,
-    /// The members that it waits for.
+    /// The members that the rotation is waiting for.
     pub awaited: Vec<Awaited>,
-    /// The members that it does not wait for.
+    /// The members that the rotation does not wait for.
     pub without: Vec<MemberId>,
 }
 
-/// A member that has not taken the step of a rotation yet.
+/// A member that has not completed the current step of a key rotation yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Awaited {
     /// The member.
     pub member: MemberId,
-    /// Why it has not.
+    /// Why the member has not completed the step.
     pub reason: Message,
 }
 
@@ -67,7 +67,7 @@ impl Keyring {
         let mut secrets = Secrets::new(&key);
         for documents in &self.sealed {
             let (space, scan) = (documents.space, Scan::prefix(documents.prefix));
-            // As fresh as the plan, which has just been read.
+            // A local read is current enough, because the plan was just read linearizably.
             let page = self.member.scan(space, scan, Consistency::Stale).await?;
             for (name, record) in page.items {
                 secrets.visit_row(&self.sealed, (space, &*name), &record.value);

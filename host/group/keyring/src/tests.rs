@@ -1,4 +1,4 @@
-//! The rotation in a group of one.
+//! Tests of key rotation in a group with one member.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Divides the record sets at the providers into those that are adopted and those that are left.
+//! Divides the record sets at the providers into those that are adopted and those that stay unmanaged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,19 +13,19 @@ use portolan_types::{Message, message};
 
 use crate::candidates;
 
-/// What becomes of the record sets of a zone. Each is counted once, however many providers have it.
+/// Which record sets of a zone are adopted and which are not. Each set is counted once, however many providers have it.
 #[derive(Default)]
 pub(super) struct Selection {
     pub(super) chosen: BTreeMap<RecordKey, Desired>,
-    /// Those that stay unmanaged, and why.
+    /// The record sets that stay unmanaged, each with the reason.
     pub(super) left: BTreeMap<RecordKey, Message>,
-    /// How many are managed already.
+    /// How many record sets are already managed.
     pub(super) managed: usize,
 }
 
 impl Selection {
-    /// Chooses the unmanaged record sets that could be desired as they are. `can_pause` says whether the group can
-    /// store a set that serves nothing.
+    /// Chooses the unmanaged record sets that can be adopted unchanged. `can_pause` says whether all members support a
+    /// set whose values are all paused.
     pub(super) fn of(drafts: &[ZoneDraft], is_named: bool, can_pause: bool) -> Self {
         let mut selection = Self::default();
         let mut managed = BTreeSet::new();
@@ -37,7 +37,8 @@ impl Selection {
                     managed.insert(key);
                     continue;
                 }
-                // A provider without weights or paused values has a poorer copy of what another one has.
+                // If several providers have the set, prefer the copy with weights or paused values: some providers
+                // cannot store those.
                 let is_richer = set.data.values.iter().any(|it| it.weight.is_some() || !it.enabled);
                 if selection.chosen.contains_key(&key) && !is_richer {
                     continue;
@@ -80,7 +81,7 @@ impl Selection {
         }
     }
 
-    /// One name that the catalogue refuses must not keep the others from being adopted.
+    /// Leaves out the names that the catalogue would refuse, so that the other names can still be adopted.
     fn leave_what_cannot_be_stored(&mut self, draft: &ZoneDraft) {
         for name in BTreeSet::from_iter(self.chosen.keys().map(|key| key.name.clone())) {
             let all = at_name(&draft.records, &name).chain(at_name(&self.chosen, &name));
@@ -91,8 +92,8 @@ impl Selection {
         }
     }
 
-    /// Asks the planner of each provider what it would do if the chosen sets were adopted, and leaves out those at
-    /// fault, until it would do nothing at their names. That ends, because each pass but the last leaves one out.
+    /// Plans the adoption at each provider and drops the chosen sets that would cause a write, until no plan changes a
+    /// chosen name. The loop ends because each pass but the last drops at least one set.
     pub(super) async fn prove(&mut self, drafts: &mut [ZoneDraft]) -> Result<(), SteeringError> {
         while !self.chosen.is_empty() {
             let before = self.chosen.len();
@@ -124,7 +125,7 @@ impl Selection {
                 self.leave(key, reason);
             }
         }
-        // Another set changes at the same name, for which the adoption may be the cause.
+        // The plan changes another set at a chosen name. The adoption may be the cause, so leave out the whole name.
         for Action { key, .. } in plan.changes().filter(|it| !blamed.contains(&it.key.name)) {
             let reason = message!(
                 "adopt-about-change-try-again-when",
@@ -151,7 +152,7 @@ fn why_changed(provider: &str, action: &Action) -> Message {
     }
 }
 
-/// The keys on which services have their records, whatever their set ids, each with the service.
+/// Maps the key of each record set that a service publishes, ignoring set ids, to the service's name.
 fn steered(draft: &ZoneDraft) -> BTreeMap<RecordKey, String> {
     let (sites, mut keys) = (draft.snapshot.all_sites(), BTreeMap::new());
     for service in draft.services.iter().map(|it| &it.service) {
@@ -172,7 +173,7 @@ fn candidate(
     key: &RecordKey,
     is_named: bool,
 ) -> Result<Desired, Message> {
-    // It is desired already, and only its ownership is missing.
+    // The set is already desired, and only its ownership is missing.
     if let Some(desired) = draft.records.get(key) {
         return Ok(desired.clone());
     }

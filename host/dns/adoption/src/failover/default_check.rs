@@ -1,4 +1,4 @@
-//! Finds the web checks that suit a server, from what it answers.
+//! Chooses default HTTP and HTTPS checks for a server from its responses.
 
 use std::net::IpAddr;
 
@@ -9,7 +9,7 @@ use portolan_lines::host_for;
 use portolan_types::{Message, message};
 use serde_json::{Value, json};
 
-/// The checks that suit the first of these addresses with a healthy web server, the strongest first.
+/// Finds the first address with a healthy web server, and returns the checks that it passes, HTTPS before HTTP.
 pub(super) async fn web_checks(
     visitor: Option<&Prober>,
     name: &DomainName,
@@ -37,7 +37,7 @@ fn check_for(scheme: Scheme, visit: &Visit) -> Option<Value> {
         _ => return None,
     }
     match &visit.certificate {
-        // The port belongs to another site on the same machine.
+        // The certificate is for another name, so the port belongs to another website on the same machine.
         Some(it) if !it.has_name => return None,
         Some(it) if !it.is_trusted => {
             (check["danger_accept_any_certificate"], check["min_days"]) = (json!(true), json!(0))
@@ -47,7 +47,7 @@ fn check_for(scheme: Scheme, visit: &Visit) -> Option<Value> {
     Some(check)
 }
 
-/// What an operator should know about a check that was chosen for them.
+/// Returns a warning if the automatically chosen check does not verify the certificate's issuer.
 pub(super) fn weakness(check: &Check) -> Option<Message> {
     let CheckKind::Http(http) = &check.kind else { return None };
     http.tls.as_ref().filter(|it| it.min_days == Some(0))?.danger_accept_any_certificate.then(|| message!("adopt-private-certificate",

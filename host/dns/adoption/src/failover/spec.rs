@@ -14,47 +14,50 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NameFailoverSpec {
-    /// The whole domain name.
+    /// The fully qualified domain name.
     pub name: DomainName,
     /// From 2 to 16 servers. The name points to the first that is healthy.
     pub servers: Vec<FailoverServer>,
-    /// Its zone. Defaults to one that a provider serves or an account lists, or else to the name's parent.
+    /// The name's zone. Defaults to a zone that a provider serves or an account lists, or else to the name's parent
+    /// domain.
     #[serde(default)]
     pub zone: Option<ZoneName>,
-    /// The provider of that zone. Without any, the provider `local` is created for the embedded DNS server.
+    /// The provider of the name's zone. If no provider exists, the provider `local` is created for the embedded DNS
+    /// server.
     #[serde(default)]
     pub provider: Option<BindingName>,
-    /// The TTL of its records. Defaults to that of any service.
+    /// The TTL of the name's records. Defaults to the default TTL of services.
     #[serde(default)]
     pub ttl: Option<Ttl>,
-    /// Attributes of its records at the provider, such as `proxied`. One that is left out stays as it is.
+    /// Provider attributes of the name's records, such as `proxied`. An attribute that is left out stays unchanged.
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
     /// The health check. Defaults to the strongest of HTTPS, HTTP and TCP that the preferred server passes.
     #[serde(default)]
     pub check: Option<Check>,
-    /// Whether there is no check if `check` is left out.
+    /// Whether to use no health check, instead of the default one, when `check` is left out.
     #[serde(default)]
     pub no_default_check: bool,
     /// Whether to store nothing unless every server passes the check.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_if_healthy: bool,
-    /// Whether to replace all else that leads clients to a server: other or paused addresses, those of another family or line,
-    /// a CNAME, an ALIAS, or an HTTPS record with addresses.
+    /// Whether to replace all other records at the name that lead clients to a server: other or paused addresses,
+    /// addresses of another family or line, a CNAME, an ALIAS, or an HTTPS record with addresses.
     #[serde(default)]
     pub replace: bool,
-    /// Whether Portolan manages the zone, or only watches it. If left out, that stays as it is.
+    /// Whether Portolan manages the zone or only watches it. If left out, the mode stays unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<Mode>,
 }
 
-/// One of those servers.
+/// A server that a name can fail over to.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FailoverServer {
-    /// Its address.
+    /// The server's IP address.
     pub address: IpAddr,
-    /// The code of its site. Defaults to the site that has the address, or else to one such as `ip-192-0-2-1`.
+    /// The code of the server's site. Defaults to the site that has the address, or else to a new site such as
+    /// `ip-192-0-2-1`.
     #[serde(default)]
     pub site: Option<SiteCode>,
 }
@@ -64,16 +67,16 @@ pub struct FailoverServer {
 pub struct NameFailover {
     /// The domain name.
     pub name: DomainName,
-    /// Its zone.
+    /// The zone that contains the name.
     pub zone: ZoneName,
     /// The provider that serves the zone.
     pub provider: BindingName,
-    /// The service that keeps its records.
+    /// The service that maintains the name's records.
     pub service: ServiceName,
     /// The health check in words, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<String>,
-    /// The seconds for which resolvers keep the answers of the provider, which may differ from the TTL that was asked for.
+    /// How long resolvers cache the provider's answers, in seconds. It may differ from the requested TTL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<u32>,
     /// Whether clients connect to a proxy of the provider, and so follow a failover without waiting for the TTL.
@@ -84,20 +87,20 @@ pub struct NameFailover {
     pub watched: bool,
     /// The servers, the preferred one first.
     pub servers: Vec<CheckedServer>,
-    /// What still needs attention.
+    /// Warnings that still need the operator's attention.
     pub notes: Vec<Message>,
     /// What the name servers answer now.
     pub answers: Vec<Verification>,
 }
 
-/// A server, as the answering member has just found it.
+/// A server, with the result of the health check that the answering member has just run.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct CheckedServer {
-    /// Its site.
+    /// The server's site.
     pub site: SiteCode,
-    /// Its address.
+    /// The server's IP address.
     pub address: IpAddr,
-    /// Why it has failed the check.
+    /// Why the server failed the health check. Absent if it passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Message>,
 }

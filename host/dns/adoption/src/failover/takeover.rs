@@ -1,4 +1,4 @@
-//! Whether a failover gets control of everything that the clients of its name get. Pure.
+//! Checks that a failover service would control every record that leads clients of its name to a server. Pure.
 
 use std::net::IpAddr;
 
@@ -16,7 +16,7 @@ use crate::conversion::present_sets;
 /// How the providers will serve the name.
 #[derive(Default)]
 pub(super) struct Takeover {
-    /// The longest time for which resolvers keep an answer. Seconds.
+    /// The longest time for which resolvers cache an answer, in seconds.
     pub(super) ttl: Option<u32>,
     pub(super) is_proxied: bool,
     pub(super) notes: Vec<Message>,
@@ -29,7 +29,8 @@ fn cannot(reason: Message) -> SteeringError {
     ))
 }
 
-/// Refuses a family with one address, because its record would stay at a dead server.
+/// Refuses a request with only one address of a family (IPv4 or IPv6), because that record could not leave a dead
+/// server.
 pub(super) fn check_families(spec: &NameFailoverSpec) -> Result<(), SteeringError> {
     for family in Family::ALL {
         let own = spec.servers.iter().map(|it| it.address).filter(|it| Family::of(*it) == family);
@@ -44,7 +45,8 @@ pub(super) fn check_families(spec: &NameFailoverSpec) -> Result<(), SteeringErro
     Ok(())
 }
 
-/// Whether clients reach a server through this set. An HTTPS record may only describe the name's own servers.
+/// Whether clients reach a server through this record set. An HTTPS record counts only if it has address hints or
+/// points to another name.
 fn leads_to_servers(key: &RecordKey, data: &RecordData) -> bool {
     let names_one = |it: &RecordValue| {
         it.content.contains("hint=")
@@ -53,8 +55,8 @@ fn leads_to_servers(key: &RecordKey, data: &RecordData) -> bool {
     key.leads_to_servers() || key.rtype.is("HTTPS") && data.values.iter().any(names_one)
 }
 
-/// The record sets that the service takes over. It fails if one cannot be changed, or if clients or the operator would lose
-/// something that the request does not name.
+/// Returns the record sets that the service takes over. Fails if a set cannot be changed, or if the takeover would
+/// remove records that the request does not mention and `replace` is not set.
 pub(super) fn replaced(
     spec: &NameFailoverSpec,
     drafts: &[ZoneDraft],
@@ -118,7 +120,8 @@ fn check_control(spec: &NameFailoverSpec, draft: &ZoneDraft) -> Result<(), Steer
 }
 
 impl Takeover {
-    /// What follows from the plan of each draft. It fails if a provider refuses one of the changes.
+    /// Derives the effective TTL, the proxy state and the warnings from the providers' plans. Fails if a provider
+    /// refuses one of the changes.
     pub(super) fn of(
         service: &Service,
         drafts: &[ZoneDraft],

@@ -11,17 +11,18 @@ use crate::Adoption;
 /// The plugin of the embedded DNS server, and the name of the provider that is created for it.
 pub(super) const LOCAL: &str = "local";
 
-/// Where the records of a name go.
+/// The zone and provider that get the records of a name.
 pub(super) struct Home {
     pub(super) zone: ZoneName,
-    /// None for whichever serves the zone already.
+    /// The provider to use. `None` means the provider that already serves the zone.
     pub(super) provider: Option<BindingName>,
-    /// Whether that is the provider `local`, and has to be created.
+    /// Whether the provider `local` has to be created first.
     pub(super) is_new: bool,
 }
 
 impl Adoption {
-    /// A zone that is served comes first, then one that an account lists, and last the embedded DNS server.
+    /// Finds the zone and provider for a name. Prefers a zone that is already served, then a zone that an account
+    /// lists, and last the embedded DNS server.
     pub(super) async fn home_of(&self, spec: &NameFailoverSpec) -> Result<Home, SteeringError> {
         let name = &spec.name;
         if !name.as_str().contains('.') {
@@ -69,7 +70,7 @@ impl Adoption {
         let guessed = || spec.zone.clone().map_or_else(|| parent(name), Ok);
         let (zone, provider) = match (&listed[..], failure, &unlisted[..]) {
             ([(zone, only)], ..) => (zone.clone(), BindingName::clone(only)),
-            // The account that cannot be asked may have the zone.
+            // An account could not be queried and may have the zone, so do not guess.
             ([], Some(error), _) => return Err(error),
             ([], None, [only]) => (guessed()?, BindingName::clone(only)),
             ([], None, []) if bindings.is_empty() => (guessed()?, binding_name(LOCAL)?),
@@ -92,7 +93,7 @@ impl Adoption {
     }
 }
 
-/// `example.com` for `www.example.com`, and for itself.
+/// Guesses the zone of a name: `example.com` for both `www.example.com` and `example.com`.
 fn parent(name: &DomainName) -> Result<ZoneName, SteeringError> {
     let above = name.as_str().split_once('.').map(|it| it.1).filter(|it| it.contains('.'));
     zone_name(above.unwrap_or(name.as_str()))

@@ -1,30 +1,30 @@
-//! What the clients of each line get for one name.
+//! The addresses that clients on each line get for one name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use portolan_dns::{Family, LineCode, RecordData, RecordKey};
 
-/// A record set, wherever it comes from.
+/// A record set, either fixed or read from a provider.
 pub(crate) type Set<'a> = (&'a RecordKey, &'a RecordData);
 
 /// The addresses that a line gets, each with its weight.
 pub(crate) type Weighted = BTreeMap<IpAddr, Option<u32>>;
 
-/// The record sets of a name, divided into those that a service can stand for and those that stay.
+/// The record sets of a name, divided into those that a service can replace and those that stay.
 pub(crate) struct Answers<'a> {
-    /// Each line has addresses in each of them.
+    /// The address families of the service. Every line has addresses in each of these families.
     pub(crate) families: Vec<Family>,
     pub(crate) lines: BTreeMap<&'a LineCode, Weighted>,
-    /// The record sets that those addresses are from.
+    /// The record sets that the service replaces, which are the source of the addresses in `lines`.
     pub(crate) replaced: Vec<Set<'a>>,
-    /// The other sets with addresses or a CNAME.
+    /// The address and CNAME record sets that the service does not replace.
     pub(crate) staying: Vec<&'a RecordKey>,
 }
 
 impl<'a> Answers<'a> {
-    /// A service has records on all of its lines in all of its families. So it gets both families only if they are on
-    /// the same lines, and otherwise the one that is on more.
+    /// Divides the record sets of a name. A service needs records on every line in each of its families, so it gets
+    /// both IPv4 and IPv6 only if they cover the same lines, and otherwise the family with more lines.
     pub(crate) fn of(sets: &[Set<'a>]) -> Self {
         let [ipv4, ipv6] = Family::ALL.map(|family| usable_lines(sets, family));
         let families = match (ipv4 == ipv6, ipv4.len() >= ipv6.len()) {
@@ -61,7 +61,8 @@ fn family_of(key: &RecordKey) -> Option<Family> {
     families.find(|family| key.rtype.is(family.record_type()))
 }
 
-/// The lines on which a family has one plain record set that answers, and no CNAME.
+/// Returns the lines that have exactly one record set of `family`, without a set id and with served addresses, and no
+/// CNAME.
 fn usable_lines<'a>(sets: &[Set<'a>], family: Family) -> BTreeSet<&'a LineCode> {
     let (mut usable, mut blocked) = (BTreeSet::new(), BTreeSet::new());
     for &(key, data) in sets {
@@ -75,7 +76,8 @@ fn usable_lines<'a>(sets: &[Set<'a>], family: Family) -> BTreeSet<&'a LineCode> 
     &usable - &blocked
 }
 
-/// The addresses that clients get. None if there are none, or if one of them cannot be a server's.
+/// Returns the enabled addresses with a non-zero weight. `None` if there are none, or if one is invalid, unspecified or
+/// multicast.
 fn served(data: &RecordData) -> Option<Weighted> {
     let values = data.values.iter();
     let values = values.filter(|value| value.enabled && value.weight != Some(0));

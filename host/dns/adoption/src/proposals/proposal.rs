@@ -1,4 +1,4 @@
-//! A proposal, and what an operator may choose in it.
+//! A service proposal, and the choices with which an operator can adjust it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,42 +11,42 @@ use portolan_types::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What an operator wants otherwise than it is proposed.
+/// The operator's overrides for a proposed service.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ServiceChoices {
     /// The service's name. Defaults to the name of its records.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<ServiceName>,
-    /// The TTL of its records. Defaults to the shortest that they have.
+    /// The TTL of the service's records. Defaults to the shortest TTL of the existing records.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Ttl>,
-    /// Its health check. Defaults to a TCP connection to port 443.
+    /// The service's health check. Defaults to a TCP connection to port 443.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub check: Option<Check>,
-    /// Whether it has no check of its own if `check` is left out.
+    /// Whether the service gets no health check of its own when `check` is left out.
     pub no_default_check: bool,
-    /// Other codes for new sites, by the proposed ones.
+    /// Renames new sites: maps each proposed site code to the code to use instead.
     pub sites: BTreeMap<SiteCode, SiteCode>,
     /// Whether to go ahead although record sets would change at a provider.
     pub allow_changes: bool,
 }
 
-/// The sites and the service that answer a name as its records do.
+/// Sites and a service that give the same DNS answers for a name as its current records.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct ServiceProposal {
-    /// The name.
+    /// The domain name.
     pub name: DomainName,
     /// The service.
     pub service: Service,
     /// The service's health check in words, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub check: Option<String>,
-    /// Its sites.
+    /// The sites of the service.
     pub sites: Vec<ProposedSite>,
-    /// The record sets that it stands for.
+    /// The record sets that the service replaces.
     pub replaces: Vec<RecordKey>,
-    /// What to know before accepting it.
+    /// Warnings to read before accepting the proposal.
     pub notes: Vec<Message>,
     /// The sites that serve each line as long as all are healthy.
     #[serde(skip)]
@@ -56,13 +56,13 @@ pub struct ServiceProposal {
 /// A site of a proposed service.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct ProposedSite {
-    /// Its code.
+    /// The site's code.
     pub code: SiteCode,
-    /// The addresses that the name has there.
+    /// The name's addresses at this site.
     pub addresses: Vec<IpAddr>,
-    /// The lines that get them.
+    /// The lines that are answered with this site's addresses.
     pub lines: Vec<LineCode>,
-    /// The site, if it does not exist yet.
+    /// The site to create, if it does not exist yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub new: Option<Site>,
 }
@@ -70,21 +70,21 @@ pub struct ProposedSite {
 /// The names of a zone that have different addresses per line, and no service.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Proposals {
-    /// How many there are.
+    /// How many names could become services, on all pages.
     pub total: usize,
-    /// The proposals for some of them, by name.
+    /// The proposals on this page, sorted by name.
     pub proposals: Vec<ServiceProposal>,
 }
 
 impl Proposals {
-    /// Whether there is no such name.
+    /// Whether no name could become a service.
     pub fn is_empty(&self) -> bool {
         self.total == 0
     }
 }
 
 impl fmt::Display for Proposals {
-    /// For a terminal. Nothing if there is no proposal.
+    /// Formats the proposals for a terminal. Writes nothing if there are none.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(first) = self.proposals.first() else {
             return Ok(());

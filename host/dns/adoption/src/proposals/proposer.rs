@@ -1,4 +1,4 @@
-//! Makes the service for the records of a name.
+//! Builds a proposed service from the existing records of a name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -18,28 +18,29 @@ use crate::proposals::answers::{Answers, Set};
 use crate::proposals::proposal::{Proposals, ProposedSite, ServiceChoices, ServiceProposal};
 use crate::proposals::sites::{SitePool, unused};
 
-/// Most names with lines are those of web sites.
+/// The port of the default TCP check. Most names with per-line records are websites.
 const USUAL_PORT: u16 = 443;
-/// With a longer TTL, a failover is slow enough to say so. Seconds.
+/// A proposal with a longer TTL than this gets a warning that failover will be slow. Seconds.
 const LONG_TTL: u32 = 300;
-/// The most different addresses of a name. Each may become a site.
+/// The most distinct addresses that a name may have in a proposal. Each address may become a site.
 const MAX_ADDRESSES: usize = 256;
-/// Leaves room in a service's name for a number that makes it unique. Characters.
+/// The most characters of a domain name that go into a service's name. This leaves room for a number that makes the
+/// name unique.
 const NAME_STEM: usize = 56;
 
-/// Proposes services. The sites of one proposal are used again in the next ones.
+/// Proposes services for existing records. Later proposals reuse the sites of earlier ones.
 #[derive(Default)]
 pub(crate) struct Proposer {
     pool: SitePool,
     /// The names of the services, existing and proposed.
     services: BTreeSet<String>,
-    /// The names of the records of existing services.
+    /// The domain names that existing services already publish.
     steered: BTreeSet<DomainName>,
-    /// Whether a service would use any new site that offers to serve lines.
+    /// Whether an existing service runs at all sites, and so would use any new site that offers lines.
     has_open_service: bool,
 }
 
-/// A free name for the service of a domain name.
+/// Derives an unused service name from a domain name.
 pub(crate) fn service_name(
     name: &DomainName,
     is_taken: &dyn Fn(&str) -> bool,
@@ -48,16 +49,16 @@ pub(crate) fn service_name(
     ServiceName::parse(&unused(&stem[..stem.len().min(NAME_STEM)], is_taken))
 }
 
-/// What a site does for a name.
+/// The lines that a site serves for a name, and its weight.
 #[derive(Default)]
 struct Duty {
     lines: Vec<LineCode>,
-    /// Of each of its addresses.
+    /// The weight of each of the site's addresses.
     weight: Option<u32>,
 }
 
 impl Proposer {
-    /// A proposer that knows what exists.
+    /// Creates a proposer that knows the existing sites and services.
     pub(crate) fn new<'a>(
         sites: Vec<Site>,
         addresses: SiteAddresses,
@@ -73,8 +74,8 @@ impl Proposer {
         proposer
     }
 
-    /// Counts the names that have different addresses per line and no service, and makes the proposals for those with
-    /// the `wanted` numbers. The record sets of a name must follow one another.
+    /// Counts the names that have different addresses per line and no service, and builds proposals for the names whose
+    /// index is in `wanted`. The record sets of each name must be adjacent in `sets`.
     pub(crate) fn of_zone<'a>(
         &mut self,
         zone: &ZoneName,
@@ -99,7 +100,7 @@ impl Proposer {
         found
     }
 
-    /// The proposal for the record sets of one name, whether its lines differ or not.
+    /// Proposes a service for the record sets of one name, even if all its lines have the same addresses.
     ///
     /// # Errors
     /// If no service can stand for any of them, or a choice is wrong.
@@ -163,7 +164,8 @@ impl Proposer {
         service.target = Target::Sites(SitesTarget { sites: SiteChoice::Some(codes.collect()) });
         let mut sites = Vec::new();
         for (index, duty) in duties {
-            // A site that offered lines would also get those of the services that run at all sites.
+            // Give a new site lines only if no service runs at all sites, because such a service would start to use the
+            // site too.
             if index >= first_new && !self.has_open_service {
                 let site = &mut self.pool.sites[index];
                 (site.lines, site.fallback) = (site_lines(&duty), Some(STANDARD_PRIORITY));
@@ -183,7 +185,7 @@ impl Proposer {
         })
     }
 
-    /// The service without its sites.
+    /// Builds the proposed service, without its sites.
     fn plain_service(
         &self,
         zone: &ZoneName,
@@ -238,7 +240,8 @@ impl Proposer {
         })
     }
 
-    /// Gives a site its duty in a service, with an override where its own fields say something else.
+    /// Adds a site to the service with the lines and weight in `duty`. Adds an override where the site's own settings
+    /// differ.
     fn employ(
         &self,
         service: &mut Service,
@@ -255,7 +258,8 @@ impl Proposer {
         let counts = answers.families.iter().map(|it| self.pool.addresses(index, &[*it]).len());
         let count = u32::try_from(counts.max().unwrap_or(1)).unwrap_or(1);
         let weight = duty.weight.map(|weight| weight.saturating_mul(count));
-        // A site with lines and without a `fallback` was told to keep to its own lines.
+        // Make only an unconfigured site a fallback. A site with lines and no `fallback` is meant to serve only those
+        // lines.
         let is_idle = site.lines.is_empty() && site.fallback.is_none();
         let own = SiteOverride {
             lines: (!lists_them).then(|| site_lines(&duty)),

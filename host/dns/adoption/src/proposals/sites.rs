@@ -1,4 +1,4 @@
-//! Finds the sites that have the addresses of a line, and makes those that are missing.
+//! Finds the sites that have the addresses of a line, and proposes new sites for the remaining addresses.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use crate::proposals::answers::Weighted;
 #[derive(Default)]
 pub(crate) struct SitePool {
     pub(crate) sites: Vec<Site>,
-    /// How many of them exist. The proposed ones follow.
+    /// How many entries at the start of `sites` already exist. The rest are proposed.
     pub(crate) existing: usize,
     known: SiteAddresses,
 }
@@ -32,8 +32,8 @@ impl SitePool {
         known.flatten().copied().collect()
     }
 
-    /// The sites that together have exactly the addresses of a line, each with the weight of one of its addresses.
-    /// `codes` has the operator's codes for new sites, by the proposed ones.
+    /// Finds or proposes sites that together have exactly the addresses of a line. Returns each site's index and the
+    /// weight per address. `codes` maps proposed site codes to the operator's codes.
     pub(crate) fn cover(
         &mut self,
         mut line: Weighted,
@@ -62,9 +62,10 @@ impl SitePool {
         Ok(chosen)
     }
 
-    /// Of the sites whose addresses are all on the line, with one weight, the one with the most.
+    /// Finds the site with the most addresses among the sites whose addresses are all on the line with equal weights.
     fn best_fit(&self, line: &Weighted, families: &[Family]) -> Option<usize> {
-        // The addresses of a host name change at any time, so they only happen to be the line's.
+        // Skip sites that are given by a host name: their addresses can change at any time, so a match is a
+        // coincidence.
         let indices = (0..self.sites.len()).filter(|index| self.sites[*index].host.is_none());
         let fitting = indices.filter_map(|index| {
             let addresses = self.addresses(index, families);
@@ -75,8 +76,8 @@ impl SitePool {
         fitting.min().map(|(_, index)| index)
     }
 
-    /// The site that has this one address in its family, with this code if one is given. It is added if there is none, and
-    /// a new one gets its second family.
+    /// Returns the index of the site whose only address in this family is `address`, looking it up by `code` if one is
+    /// given. Adds the site if there is none. A proposed site can get its second family this way.
     pub(crate) fn with_address(
         &mut self,
         address: IpAddr,
@@ -123,7 +124,7 @@ impl SitePool {
         Ok(SiteCode::parse(&code)?)
     }
 
-    /// Adds a site that serves nothing yet.
+    /// Adds a proposed site with these addresses and no lines.
     fn add(
         &mut self,
         address: IpAddr,
@@ -174,7 +175,7 @@ impl SitePool {
     }
 }
 
-/// `stem`, or else the first of `stem_2`, `stem_3` and so on that is free.
+/// Returns the first unused name of `stem`, `stem_2`, `stem_3` and so on.
 pub(crate) fn unused(stem: &str, is_taken: &dyn Fn(&str) -> bool) -> String {
     let (mut name, mut number) = (stem.to_owned(), 1);
     while is_taken(&name) {

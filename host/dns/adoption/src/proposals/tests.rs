@@ -1,4 +1,5 @@
-//! The oracle is what the rules for services make of a proposal while all sites are healthy.
+//! Tests of service proposals. While all sites are healthy, a proposed service must produce the records that it
+//! replaces.
 
 use std::collections::BTreeMap;
 
@@ -39,7 +40,7 @@ fn propose(
     proposal.map_err(|error| format!("{}: {}", error.at, error.message))
 }
 
-/// All sites are healthy but the one with this code.
+/// A health view in which only the site with this code is down.
 struct Down<'a>(&'a str);
 
 impl HealthView for Down<'_> {
@@ -132,7 +133,7 @@ fn existing_sites_are_used_and_services_at_all_sites_stay_as_they_are() {
 }
 
 #[test]
-fn weights_are_kept_and_what_a_service_cannot_stand_for_stays() {
+fn proposal_keeps_weights_and_leaves_sets_it_cannot_replace() {
     let mut www = sets(&[("www A", &["192.0.2.1", "192.0.2.2"]), ("www A CT", &["192.0.2.3"])]);
     for (value, weight) in www.get_mut(&key("www A")).unwrap().values.iter_mut().zip([7, 3]) {
         value.weight = Some(weight);
@@ -146,7 +147,7 @@ fn weights_are_kept_and_what_a_service_cannot_stand_for_stays() {
 }
 
 #[test]
-fn what_is_wrong_is_refused_with_its_field() {
+fn invalid_choices_are_refused_with_the_field_path() {
     let www = sets(&[("www A", &["192.0.2.1"]), ("www A CT", &["192.0.2.2"])]);
     for (choices, start) in [
         (json!({"sites": {"nowhere": "sh"}}), "sites.nowhere: "),
@@ -163,7 +164,7 @@ fn what_is_wrong_is_refused_with_its_field() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
-    /// Each number is the mask of the addresses that one of four names has on a line in a family.
+    /// Each number is a bit mask of the addresses that one of four names has on one line in one family.
     #[test]
     fn a_service_answers_as_the_records_that_it_replaces(names in prop::array::uniform4(prop::array::uniform8(0_u8..8))) {
         let mut sites = Vec::new();

@@ -4,22 +4,22 @@ use portolan_dns::{
     DomainName, InvalidField, InvalidValue, LineCode, RecordKey, RecordType, SetId, ZoneName,
 };
 
-/// One record set, in the words of a request's path and query.
+/// Identifies one record set by the unparsed parts of a request's path and query.
 #[derive(Debug, Clone, Default)]
 pub struct SetAddress {
     pub zone: String,
-    /// Its name: `@`, relative to the zone, or in full.
+    /// The record name: `@`, relative to the zone, or in full.
     pub name: String,
-    /// Its type.
+    /// The record type, such as `A`.
     pub rtype: String,
-    /// Its line; `default` if it is empty.
+    /// The record set's line. Empty means `default`.
     pub line: String,
-    /// Its set id, which is usually empty.
+    /// The set identifier, which is usually empty.
     pub set_id: String,
 }
 
 impl SetAddress {
-    /// The zone and the key. An error names the part that is wrong.
+    /// Parses the zone and the record key. An error names the field that is wrong.
     pub fn parse(&self) -> Result<(ZoneName, RecordKey), InvalidField> {
         let at = |field: &'static str| move |why: InvalidValue| InvalidField::new(field, why);
         let zone = ZoneName::parse(&self.zone).map_err(at("zone"))?;

@@ -13,7 +13,7 @@ use crate::{SetChange, SetEdit};
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EditsSpec {
-    /// At most one for each set.
+    /// The edits, at most one for each record set.
     pub edits: Vec<EditSpec>,
 }
 
@@ -32,19 +32,19 @@ pub struct EditSpec {
     pub etag: Option<String>,
 }
 
-/// Which record set.
+/// Identifies a record set.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KeySpec {
-    /// Its name, relative to the zone or in full.
+    /// The record name, relative to the zone or in full.
     pub name: String,
-    /// The type of its records.
+    /// The record type.
     #[serde(rename = "type")]
     pub rtype: RecordType,
-    /// Its line.
+    /// The record set's line.
     #[serde(default = "LineCode::default_line")]
     pub line: LineCode,
-    /// Its set id.
+    /// The set identifier, for providers that allow several record sets with one name, type and line.
     #[serde(default = "SetId::none")]
     pub set_id: SetId,
 }
@@ -52,16 +52,16 @@ pub struct KeySpec {
 /// How many record sets a request has changed.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct EditCounts {
-    /// New ones.
+    /// How many record sets were created.
     pub created: usize,
-    /// Changed ones.
+    /// How many record sets were changed.
     pub updated: usize,
-    /// Deleted ones.
+    /// How many record sets were deleted.
     pub deleted: usize,
 }
 
 impl EditsSpec {
-    /// Checks each edit by itself.
+    /// Validates each edit on its own, without comparing it with the other edits.
     pub fn check(self, zone: &ZoneName) -> Result<Vec<SetEdit>, InvalidField> {
         let edits = self.edits.into_iter().enumerate();
         let check = |(index, edit): (usize, EditSpec)| {
@@ -110,7 +110,7 @@ impl EditSpec {
 }
 
 impl EditCounts {
-    /// Counts these changes.
+    /// Counts the created, updated and deleted record sets in `changes`.
     pub fn of(changes: &[SetChange]) -> Self {
         let created = changes.iter().filter(|it| it.before.is_none()).count();
         let deleted = changes.iter().filter(|it| it.after.is_none()).count();

@@ -1,4 +1,4 @@
-//! What a list of edits does to the documents of a zone's names.
+//! Applies a list of record set edits to a zone's per-name documents.
 
 use portolan_consensus::documents::encode;
 use portolan_dns::{Desired, RecordKey, Refusal, cannot_coexist};
@@ -6,23 +6,23 @@ use portolan_types::{Revision, message};
 
 use crate::{DesiredSets, NameDocuments, NameWrite, SetChange, SetEdit, SteeringError, set_tag};
 
-/// The largest document of desired record sets at one name. The document of owned record sets there is
-/// somewhat larger, and the store accepts values up to 1.5 MiB.
+/// The size limit of the document of desired record sets at one name. The name's ownership document is somewhat larger,
+/// and the store accepts values up to 1.5 MiB.
 pub const MAX_NAME_BYTES: usize = 384 << 10;
 
-/// Gives the path in a request of the edit with an index. It also gets the field of the record set that is at fault.
+/// Builds the field path for an error message from the index of an edit and the name of the invalid field.
 pub type EditPlace<'a> = &'a (dyn Fn(usize, &str) -> String + Sync);
 
-/// What happens at one name.
+/// The effect of a request's edits on one name.
 pub struct NameChange {
-    /// Its new document.
+    /// The write of the name's new document.
     pub write: NameWrite<DesiredSets>,
     /// The sets that change, by key, each with the index of its edit.
     pub changes: Vec<(usize, SetChange)>,
 }
 
-/// The names that change, in order. Those that are no longer desired come last. `before` has the documents of all names
-/// of the edits.
+/// Computes the changes for each affected name, sorted by name, with the names that lose all their sets last. `before`
+/// must hold the current documents of all edited names.
 pub fn apply_edits(
     before: &NameDocuments<DesiredSets>,
     edits: &[SetEdit],
@@ -56,7 +56,8 @@ pub fn apply_edits(
         let mut records: Vec<Desired> = staying.chain(coming).cloned().collect();
         records.sort_by(|one, other| one.key.cmp(&other.key));
         if let Some((field, Refusal { key, reason })) = fault(&records) {
-            // It may be a set that stays, and clashes with a new one.
+            // The faulty set may be an unchanged one that clashes with a new set. In that case, blame the first edit
+            // that writes a set.
             let written = changes.iter().position(|(_, it)| it.after.is_some());
             let (index, _) = &changes[change_of(&key).ok().or(written).unwrap_or_default()];
             return Err(SteeringError::invalid(place(*index, field), reason));
@@ -72,7 +73,8 @@ pub fn apply_edits(
     Ok(names)
 }
 
-/// The edits of one name that change something. Both lists are sorted by key.
+/// Returns the changes that the edits of one name make, without the edits that change nothing. `old` and `edits` must
+/// be sorted by key.
 fn changes_of(
     old: &[Desired],
     edits: &[(usize, &SetEdit)],

@@ -1,7 +1,7 @@
-//! Whether a stored record set fits the filter of a list.
+//! Matches stored record sets against the filter of a listing.
 //!
-//! It looks at the text of the set, because decoding a whole zone takes too long for a page. JSON escapes each quotation
-//! mark within a string, so a text such as `"type":"A",` can only be that member.
+//! The matcher searches the JSON text of each set, because decoding a whole zone for one page is too slow. JSON escapes
+//! quotation marks inside strings, so a text such as `"type":"A",` can only match that field.
 
 use memchr::memmem::Finder;
 use portolan_dns::ZoneName;
@@ -10,21 +10,21 @@ use serde_json::json;
 
 use crate::records::page::SetFilter;
 
-/// The conditions of a filter on type, line, pauses and text.
+/// A compiled filter on a record set's type, line, paused values and text.
 pub(crate) struct Matcher {
-    /// Members that a set must have, or must lack.
+    /// JSON fields, each with whether a set must have it (`true`) or lack it.
     members: Vec<(Finder<'static>, bool)>,
     search: Option<Search>,
 }
 
-/// A part of a name or of a value.
+/// A search for a text in the names and values of record sets.
 struct Search {
     zone: ZoneName,
-    /// The zone's name in its own script.
+    /// The zone's name in Unicode.
     unicode_zone: String,
-    /// In lower case.
+    /// The search text in lower case.
     text: String,
-    /// The ways in which a stored content may spell it, apart from the case of ASCII letters.
+    /// The forms that the search text can take in a stored value (with JSON and TXT escapes), in ASCII lower case.
     spellings: Vec<String>,
     content: Finder<'static>,
 }
@@ -43,12 +43,13 @@ impl Matcher {
         }
     }
 
-    /// Whether a name makes all of its sets fit the search.
+    /// Whether the search matches a record name, in which case it matches all sets at that name.
     pub(crate) fn finds_name(&self, name: &str) -> bool {
         self.search.as_ref().is_none_or(|it| it.is_in_name(name))
     }
 
-    /// Whether the text of a set fits. `is_named` is what [`finds_name`](Self::finds_name) says.
+    /// Whether the JSON text of a set matches the filter. `is_named` is the result of [`finds_name`](Self::finds_name)
+    /// for the set's name.
     pub(crate) fn finds_set(&self, set: &[u8], is_named: bool) -> bool {
         let mut members = self.members.iter();
         members.all(|(member, is_wanted)| member.find(set).is_some() == *is_wanted)
@@ -56,7 +57,7 @@ impl Matcher {
     }
 }
 
-/// Whether a search finds the stored set of a name.
+/// Whether a search for `typed` matches a stored record set at `name`. For fuzzing.
 #[cfg(feature = "fuzzing")]
 pub fn finds(zone: &ZoneName, typed: &str, name: &str, set: &[u8]) -> bool {
     let filter = SetFilter { find: Some(typed.to_owned()), ..SetFilter::default() };
@@ -70,7 +71,7 @@ fn member(name: &str, value: &impl Serialize) -> Finder<'static> {
 
 impl Search {
     fn new(zone: &ZoneName, typed: &str) -> Self {
-        // Names are stored without the dot at their end. Chinese keyboards have a dot of their own.
+        // Names are stored without a trailing dot. Chinese keyboards type `。` for a dot.
         let typed = typed
             .strip_suffix('.')
             .filter(|it| it.contains('.') && !is_numeric(it))
@@ -92,7 +93,8 @@ impl Search {
         }
     }
 
-    /// All names end in the zone's, so the text must begin before that. Only the zone's own name is found by it.
+    /// Whether the search text occurs in a name. A match must start before the zone suffix, which all names share. A
+    /// search for the zone's name matches only the apex.
     fn is_in_name(&self, name: &str) -> bool {
         let Some(relative) = name.strip_suffix(self.zone.as_str()) else {
             return false;
@@ -123,7 +125,7 @@ impl Search {
         })
     }
 
-    /// Whether a content ends in an internationalised name that has the text.
+    /// Whether a record value ends in an internationalised host name whose Unicode form contains the search text.
     fn is_in_host(&self, content: &[u8]) -> bool {
         let host = content.rsplit(|byte| *byte == b' ').next();
         let host = host.and_then(|it| str::from_utf8(it).ok());
@@ -131,7 +133,8 @@ impl Search {
     }
 }
 
-/// Decodes the labels of a stored name. It was validated when it was stored, and doing so again takes much longer.
+/// Converts the Punycode labels of a stored name to Unicode. It skips IDNA validation, which is slow and was done when
+/// the name was stored.
 fn in_own_script(name: &str) -> String {
     let decode = |label: &str| {
         let decoded = label.strip_prefix("xn--").and_then(idna::punycode::decode_to_string);
@@ -140,12 +143,12 @@ fn in_own_script(name: &str) -> String {
     Vec::from_iter(name.split('.').map(decode)).join(".")
 }
 
-/// Whether it is the beginning of an IPv4 address, in which a dot at the end counts.
+/// Whether the text looks like the start of an IPv4 address, in which a trailing dot is significant.
 fn is_numeric(text: &str) -> bool {
     text.bytes().all(|it| it.is_ascii_digit() || it == b'.')
 }
 
-/// The inside of the JSON string that `text` begins in, with its escapes.
+/// Returns the bytes up to the closing quote of the JSON string that `text` starts inside, still escaped.
 fn string_at(text: &[u8]) -> &[u8] {
     let mut is_escaped = false;
     let end = text.iter().position(|byte| {
@@ -156,13 +159,13 @@ fn string_at(text: &[u8]) -> &[u8] {
     &text[..end.unwrap_or(text.len())]
 }
 
-/// A text as it is within a JSON string.
+/// Escapes a text as in a JSON string, without the quotes.
 fn in_json(text: &str) -> String {
     let quoted = json!(text).to_string();
     quoted[1..quoted.len() - 1].to_owned()
 }
 
-/// A text as it is within a TXT record: each byte beyond ASCII is a backslash and three digits.
+/// Escapes a text as in a TXT record: each non-ASCII byte becomes a backslash and three digits.
 fn with_escapes(text: &str) -> String {
     let spell = |byte: u8| match byte.is_ascii() {
         true => char::from(byte).to_string(),

@@ -1,17 +1,17 @@
-//! What the clients of a record set get while it serves nothing.
+//! Explains what clients get instead of a record set whose values are all paused.
 
 use portolan_dns::{LineCode, RecordKey, unicode_name};
 use portolan_types::{Message, message};
 
 use crate::records::view::RecordSetView;
 
-/// Says what the clients of `key` get without it. `beside` are the sets at its name. `views` are the lines that are
-/// zones of their own, and so do not fall back.
+/// Describes what clients get while the set `key` serves nothing. `beside` are the sets at the same name. `views` are
+/// the lines that are separate zones, and so do not fall back to another line.
 pub fn instead_of(key: &RecordKey, beside: &[RecordSetView], views: &[LineCode]) -> Message {
     let RecordKey { name, rtype, line, .. } = key;
     let name = unicode_name(name.as_str()).unwrap_or_else(|| name.to_string());
     let stands_in = |set: &&RecordSetView| {
-        // The clients of a CNAME ask for addresses.
+        // Address records can stand in for a CNAME, because its clients ask for addresses.
         let is_address = set.rtype.is("A") || set.rtype.is("AAAA");
         let answers =
             set.rtype == *rtype || set.rtype.is("CNAME") || (rtype.is("CNAME") && is_address);

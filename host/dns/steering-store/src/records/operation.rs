@@ -15,19 +15,19 @@ use crate::records::value::ValueSpec;
 /// The TTL of a set that a patch creates, unless it names one. Seconds.
 const STANDARD_TTL: i64 = 300;
 
-/// One record set, as a request gives it. The path says which. The fields that only answers have are accepted, so that
-/// an answer can be sent back.
+/// One record set in a request; the URL says which set. Fields that appear only in responses are accepted, so that a
+/// response can be sent back.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SetSpec {
-    /// In seconds.
+    /// The TTL in seconds.
     ttl: Ttl,
-    /// Its records.
+    /// The values of the record set.
     values: Vec<ValueSpec>,
     /// Whether to take over a set that the provider has already, and replace its values.
     #[serde(default)]
     adopt: bool,
-    /// Attributes of its records at the provider, such as `proxied`. One that is left out stays as it is.
+    /// Provider attributes of the records, such as `proxied`. An attribute that is left out stays unchanged.
     #[serde(default)]
     attributes: Attributes,
     #[serde(rename = "provider_attributes")]
@@ -57,22 +57,22 @@ pub struct SetPatch {
     /// The TTL, in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Ttl>,
-    /// The TTL only for a set that is created; 300 by default.
+    /// The TTL to use only if the patch creates the set; 300 by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub initial_ttl: Option<Ttl>,
     /// Whether to take over a set that the provider has already, and replace its values.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub adopt: Option<bool>,
-    /// Attributes of its records at the provider, such as `proxied`. One that is left out stays as it is.
+    /// Provider attributes of the records, such as `proxied`. An attribute that is left out stays unchanged.
     #[serde(skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
-    /// The values in place of all that it has.
+    /// Replaces all values of the record set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub values: Option<Vec<ValueSpec>>,
-    /// The contents of values to remove. A set is deleted with its last value.
+    /// The contents of the values to remove. Removing the last value deletes the set.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub remove: Vec<String>,
-    /// Values to add. One that the set has already keeps its weight, unless another is given.
+    /// Values to add. A value that the set already has keeps its weight, unless a new weight is given.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub add: Vec<ValueSpec>,
 }
@@ -80,23 +80,23 @@ pub struct SetPatch {
 /// What a request does to one record set.
 #[derive(Debug)]
 pub enum SetOperation {
-    /// Creates or replaces it.
+    /// Creates or replaces the record set.
     Put(SetSpec),
-    /// Changes parts of it.
+    /// Changes parts of the record set.
     Patch(SetPatch),
-    /// Resumes or pauses it.
+    /// Resumes or pauses the record set, or one of its values.
     Switch {
-        /// True resumes.
+        /// `true` resumes, `false` pauses.
         enabled: bool,
-        /// The content of the only value that this is about.
+        /// The content of the single value to resume or pause. `None` means all values.
         value: Option<String>,
     },
-    /// Deletes it.
+    /// Deletes the record set.
     Delete,
 }
 
 impl SetOperation {
-    /// The set afterwards; none if it is deleted.
+    /// Applies the operation to the current record set. Returns the new set, or `None` if the set is deleted.
     pub fn apply(
         &self,
         zone: &ZoneName,
@@ -127,7 +127,7 @@ impl SetOperation {
         }
     }
 
-    /// The error for a set that is not desired.
+    /// The error for a record set that is not among the zone's desired records.
     pub fn not_found(zone: &ZoneName, key: &RecordKey) -> SteeringError {
         let name = for_shell(&key.name);
         SteeringError::NotFound(message!(
@@ -206,7 +206,7 @@ impl SetPatch {
         let ttl = self.ttl.or(current.map(|set| set.ttl)).or(self.initial_ttl);
         let set = Desired {
             key: key.clone(),
-            // In range, so the fallback is never taken.
+            // `STANDARD_TTL` is a valid TTL, so `Ttl::MAX` is never used.
             ttl: ttl.unwrap_or(Ttl::new(STANDARD_TTL).unwrap_or(Ttl::MAX)),
             values,
             adopt: self.adopt.unwrap_or(current.is_some_and(|set| set.adopt)),
@@ -218,7 +218,7 @@ impl SetPatch {
     }
 }
 
-/// A name as an argument of a command in a message. A shell would expand a wildcard.
+/// Quotes a wildcard name for a command that a message suggests, because a shell would expand `*`.
 pub fn for_shell(name: &DomainName) -> String {
     match name.as_str().starts_with('*') {
         true => format!("'{name}'"),
@@ -226,7 +226,7 @@ pub fn for_shell(name: &DomainName) -> String {
     }
 }
 
-/// Where the value is that a request means by `text`, in its `field`.
+/// Finds the index of the value whose content is `text`. `field` is the request field to name in an error.
 fn position(
     zone: &ZoneName,
     key: &RecordKey,

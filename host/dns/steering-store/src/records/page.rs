@@ -1,6 +1,6 @@
 //! The list of a zone's record sets, page by page.
 //!
-//! A page begins after a key, and not at a number. So a change of the zone moves no set from one page to another.
+//! A page begins after a key, not at an offset, so a change of the zone moves no set from one page to another.
 
 use std::collections::BTreeMap;
 
@@ -23,33 +23,34 @@ use crate::{
     ZoneStatus, keys, set_texts,
 };
 
-/// Takes the end of a document's key, and its text.
+/// A callback that gets a document's key without the prefix, and the document's JSON text.
 type Visit<'a> = dyn FnMut(&str, &[u8]) -> Result<(), SteeringError> + 'a;
 
 const STANDARD_LIMIT: usize = 100;
-/// The longest text that is searched for. Bytes.
+/// The longest allowed search text, in bytes.
 const MAX_FIND: usize = 1_024;
-/// A page ends early when the documents of its names take this much. Bytes.
+/// A page ends early once the documents that were decoded for it exceed this size. Bytes.
 const PAGE_BYTES: usize = 4 << 20;
 
 /// Which record sets of a zone to list; all by default.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct SetFilter {
-    /// Those whose name, or one of whose values, contains this: in any case, and in any script.
+    /// Lists only record sets whose name or one of whose values contains this text. Case is ignored, and
+    /// internationalised names match in Unicode too.
     pub find: Option<String>,
-    /// Those with exactly this name: `@`, relative to the zone, or in full.
+    /// Lists only record sets with exactly this name: `@`, relative to the zone, or in full.
     pub name: Option<String>,
-    /// Those of this type.
+    /// Lists only record sets of this type.
     #[serde(rename = "type")]
     pub rtype: Option<RecordType>,
-    /// Those on this line.
+    /// Lists only record sets on this line.
     pub line: Option<LineCode>,
-    /// With `true`, those with a paused value; with `false`, the others.
+    /// With `true`, lists only record sets that have a paused value; with `false`, only sets that have none.
     pub paused: Option<bool>,
-    /// Those that are fixed, or those that a service steers.
+    /// Lists only fixed record sets, or only the sets that a service steers.
     pub source: Option<SetSource>,
-    /// The `next` of the page before.
+    /// The pagination cursor: the `next` of the previous page.
     pub after: Option<String>,
     /// The most sets on the page; 100 by default.
     #[schemars(range(min = 1, max = 1_000))]
@@ -65,30 +66,30 @@ impl SetFilter {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum SetSource {
-    /// An operator has set its values.
+    /// An operator has set the record set's values.
     Fixed,
-    /// A service steers it.
+    /// A service steers the record set.
     Service,
 }
 
-/// Some of a zone's record sets, in the order of their names.
+/// A page of a zone's record sets, sorted by name.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RecordSetPage {
     /// The zone.
     pub zone: ZoneName,
-    /// The binding that serves it, if any.
+    /// The provider that serves the zone, if any.
     pub provider: Option<BindingName>,
     /// The sets on this page.
     pub sets: Vec<RecordSetView>,
     /// How many sets fit the filter, on all pages together.
     pub total: usize,
-    /// Give it as `after` for the next page. The last page has none.
+    /// The cursor to send as `after` for the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
-    /// The state of the zone at its providers, once it has records.
+    /// The state of the zone at its providers, once the zone has records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<ZoneStatus>,
-    /// The attributes that records can have at the providers of the zone. Only a list of one `name` has them.
+    /// The attributes that records can have at the zone's providers. Present only if the list is filtered by `name`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub attributes: AttributeSchemas,
 }
@@ -96,14 +97,15 @@ pub struct RecordSetPage {
 /// Tells whether a service may have written records of a type.
 type Writes<'a> = &'a dyn Fn(&ServiceName, &RecordType) -> bool;
 
-/// The sets at a name that has services: the text of a document with all of them, and the service of each.
+/// The record sets at a name that has services: the JSON of a document with all its sets, and the service of each set,
+/// if any.
 struct SteeredName {
     text: Vec<u8>,
     services: Vec<Option<ServiceName>>,
 }
 
-/// Reads one page. The sets of services are those that were last written to `copy`. It decodes only the documents that
-/// are on the page, and those of services.
+/// Reads one page of a zone's record sets. For services it lists the sets that were last written to `copy`. It decodes
+/// only the documents on the page and the documents of services.
 pub fn read_page(
     state: &State,
     copy: &ZoneCopy,
@@ -115,7 +117,7 @@ pub fn read_page(
     let name = filter.name.as_ref().map(|it| DomainName::in_zone(it, zone));
     let name = name.transpose();
     let name = name.map_err(|why| SteeringError::invalid("name", why))?;
-    // Calls `visit` with the end of the key and the text of each document of one kind.
+    // Calls `visit` for each of the zone's documents of one kind, with its key (without the prefix) and its JSON text.
     let each = |kind: &str, visit: &mut Visit<'_>| {
         let prefix = keys::names_in(kind, zone);
         let only = name.as_ref().map(|name| keys::at_name(kind, zone, name));
@@ -200,12 +202,12 @@ fn steered_at(
     Ok(SteeredName { text: encode(&DesiredSets { records }).into(), services })
 }
 
-/// Counts the sets that fit a filter, and keeps those of one page. It gets the names in the order of their keys.
+/// Counts the record sets that match a filter, and collects one page of them. Names must be added in key order.
 struct Pager {
     matcher: Matcher,
     only_services: bool,
     limit: usize,
-    /// The last set of the page before, and the end of its document's key.
+    /// The last record set of the previous page, with its name as encoded in store keys.
     after: Option<(String, RecordKey)>,
     /// The sets of this page so far.
     listed: Vec<Desired>,
@@ -261,7 +263,8 @@ impl Pager {
         })
     }
 
-    /// Takes the document whose key ends in `part`. `services` has the service of each of its sets, or is empty.
+    /// Adds the record sets of one name, whose document key ends in `part`. `services` has the service of each set, or
+    /// is empty.
     fn add(
         &mut self,
         part: &str,

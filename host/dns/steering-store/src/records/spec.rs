@@ -1,4 +1,4 @@
-//! Desired record sets as requests give them, and their checks.
+//! Desired record sets as requests give them, and their validation.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
@@ -18,10 +18,10 @@ use crate::records::value::ValueSpec;
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecordsSpec {
-    /// Optional. It is accepted so that the JSON of an answer can be sent back.
+    /// The zone's name. Optional; it is accepted so that a response can be sent back unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<ZoneName>,
-    /// Optional, for the same reason.
+    /// The zone's provider. Ignored; it is accepted so that a response can be sent back unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none", rename = "provider")]
     _provider: Option<BindingName>,
     /// The record sets.
@@ -38,25 +38,25 @@ impl From<Vec<RecordSpec>> for RecordsSpec {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecordSpec {
-    /// Its name, relative to the zone or in full.
+    /// The record name, relative to the zone or in full.
     pub name: String,
-    /// The type of its records.
+    /// The record type.
     #[serde(rename = "type")]
     pub rtype: RecordType,
-    /// The line whose clients get it.
+    /// The line whose clients get this record set.
     #[serde(default = "LineCode::default_line")]
     pub line: LineCode,
-    /// What tells it from other sets with the same name, type and line.
+    /// The set identifier, for providers that allow several record sets with one name, type and line.
     #[serde(default = "SetId::none")]
     pub set_id: SetId,
-    /// In seconds.
+    /// The TTL in seconds.
     pub ttl: Ttl,
-    /// Its records.
+    /// The values of the record set.
     pub values: Vec<ValueSpec>,
-    /// Whether to take over a set that the zone has already.
+    /// Whether to take over a record set that already exists at the provider.
     #[serde(default)]
     pub adopt: bool,
-    /// Attributes of its records at the provider, such as `proxied`. One that is left out stays as it is.
+    /// Provider attributes of the records, such as `proxied`. An attribute that is left out stays unchanged.
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
 }
@@ -85,8 +85,8 @@ pub fn check_zone(
     Ok(checked.into_values().map(|(_, desired)| desired).collect())
 }
 
-/// The keys of one name are neighbours in the map, so each record set is compared only with those at its
-/// name.
+/// Refuses a CNAME that shares its name with a set it cannot coexist with. Each set is compared only with the sets at
+/// its own name.
 fn check_cnames(checked: &BTreeMap<RecordKey, (usize, Desired)>) -> Result<(), SteeringError> {
     let mut by_name: BTreeMap<&DomainName, Vec<(&RecordKey, usize)>> = BTreeMap::new();
     for (key, (index, _)) in checked {
@@ -152,7 +152,7 @@ impl RecordSpec {
     }
 }
 
-/// The values in canonical form and in their order. `field` is their path in the request.
+/// Returns the values in canonical form, in request order and without duplicates. `field` is their path in the request.
 pub(crate) fn check_values(
     zone: &ZoneName,
     rtype: &RecordType,
@@ -160,7 +160,7 @@ pub(crate) fn check_values(
     given: Vec<ValueSpec>,
 ) -> Result<Vec<RecordValue>, InvalidField> {
     let mut values: Vec<RecordValue> = Vec::with_capacity(given.len());
-    // By content: its position in the request, and in `values`.
+    // Maps each content to its index in the request and its index in `values`.
     let mut places: HashMap<String, (usize, usize)> = HashMap::new();
     for (index, ValueSpec(mut value)) in given.into_iter().enumerate() {
         let fail = |why: Message| InvalidField::new(format!("{field}[{index}]"), why);
@@ -184,12 +184,13 @@ pub(crate) fn check_values(
     Ok(values)
 }
 
-/// The canonical form of a value's content, or why it has none.
+/// Converts a value's content to its canonical form, or returns why it is invalid.
 pub(crate) fn content(zone: &ZoneName, rtype: &RecordType, text: &str) -> Result<String, Message> {
     let written = in_zone(rtype, text, zone);
     let content = canonical(rtype, &written)?;
     if content.len() > written.len() {
-        // An answer can always be sent back, though escapes make it longer.
+        // Escapes can make the canonical form longer than the input. Validate it too, so that a response can always be
+        // sent back.
         canonical(rtype, &content)
             .map_err(|why| message!("dns-with-its-escapes", "{why}, with its escapes"))?;
     }
@@ -199,7 +200,7 @@ pub(crate) fn content(zone: &ZoneName, rtype: &RecordType, text: &str) -> Result
 /// The types whose values end with a host name.
 const OF_HOSTS: [&str; 9] = ["AFSDB", "ALIAS", "CNAME", "DNAME", "KX", "MX", "NS", "PTR", "SRV"];
 
-/// The host name at the end of a value, if it has no dot.
+/// Returns the host name at the end of a value if that name has no dot, and so is relative to the zone.
 fn relative_host<'a>(rtype: &RecordType, content: &'a str) -> Option<&'a str> {
     let host = content.rsplit([' ', '\t']).next()?;
     (!host.is_empty() && !host.contains('.') && OF_HOSTS.contains(&rtype.as_str())).then_some(host)

@@ -1,4 +1,4 @@
-//! Operations on one set, and lists, in the zone `example.com`.
+//! Tests of operations on single record sets and of listings, in the zone `example.com`.
 
 use portolan_consensus::documents::encode;
 use portolan_consensus::{Record, Space, State};
@@ -40,7 +40,7 @@ fn page(state: &State, filter: &SetFilter) -> Result<RecordSetPage, SteeringErro
     read_page(state, &ZoneCopy::first(&zone()), filter, &|_, rtype| rtype.is("A"))
 }
 
-/// What all pages of a filter have, with one set on each.
+/// Lists all record sets that match a filter, by reading pages of one set each.
 fn listed(state: &State, filter: Value) -> Vec<String> {
     let mut filter: SetFilter = from_value(filter).unwrap();
     filter.limit = Some(1);
@@ -92,7 +92,7 @@ fn a_search_finds_names_and_values_as_people_write_them() {
 }
 
 #[test]
-fn the_sets_of_a_service_are_listed_among_the_fixed_ones() {
+fn service_sets_are_listed_among_the_fixed_sets() {
     let mut state = stored(&[desired("a A", &["192.0.2.1"]), desired("m A CU", &["192.0.2.2"])]);
     let origin: BindingIdentity =
         from_value(json!({"binding": "own", "since": 1, "plugin": "local"})).unwrap();
@@ -113,8 +113,8 @@ fn the_sets_of_a_service_are_listed_among_the_fixed_ones() {
 }
 
 #[test]
-fn a_filter_finds_in_the_stored_text_what_it_finds_in_the_sets() {
-    // Texts that look like the members of a stored set.
+fn filter_on_stored_json_agrees_with_filter_on_decoded_sets() {
+    // Fragments that look like the JSON fields of a stored record set.
     const PIECES: [&str; 9] = [
         "\"",
         "\\",
@@ -170,7 +170,7 @@ fn a_filter_finds_in_the_stored_text_what_it_finds_in_the_sets() {
 }
 
 #[test]
-fn a_patch_changes_only_what_it_names() {
+fn patch_changes_only_the_fields_it_names() {
     let values = json!([{"content": "2001:db8::1", "weight": 5, "enabled": false}, "2001:db8::2"]);
     let current =
         checked(json!([{"name": "www", "type": "AAAA", "ttl": 60, "values": values}])).remove(0);
@@ -205,7 +205,7 @@ fn a_patch_changes_only_what_it_names() {
 }
 
 #[test]
-fn an_answer_can_be_put_back_at_its_own_path_only() {
+fn response_body_can_be_put_back_only_at_its_own_path() {
     let set = desired("www A CT", &["192.0.2.1"]);
     let put = |at: &str, field: &str, value: Value| {
         let mut body = json!(RecordSetView::from(set.clone()));

@@ -17,7 +17,7 @@ pub struct ValueSpec(pub RecordValue);
 #[serde(deny_unknown_fields)]
 struct Full {
     content: String,
-    // Answers leave it out, which their schema must say.
+    // Responses omit an absent weight, so the schema must mark it as optional.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     weight: Option<u32>,
     #[serde(default = "enabled")]

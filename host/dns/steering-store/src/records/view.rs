@@ -1,4 +1,4 @@
-//! One record set, as answers show it.
+//! One record set, as API responses show it.
 
 use portolan_dns::{
     Attributes, Desired, LineCode, RecordKey, RecordType, ServiceName, SetId, Ttl, unicode_name,
@@ -14,58 +14,60 @@ use crate::set_tag;
 /// One record set. Its JSON can be sent back unchanged.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RecordSetView {
-    /// Its name in full.
+    /// The fully qualified record name.
     pub name: String,
-    /// The same in its own script, if it is internationalised.
+    /// The record name in Unicode, if it is internationalised.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unicode_name: Option<String>,
-    /// The type of its records.
+    /// The record type.
     #[serde(rename = "type")]
     pub rtype: RecordType,
-    /// The line whose clients get it.
+    /// The line whose clients get this record set.
     pub line: LineCode,
-    /// What tells it from other sets with the same name, type and line.
+    /// The set identifier, for providers that allow several record sets with one name, type and line.
     pub set_id: SetId,
-    /// In seconds.
+    /// The TTL in seconds.
     pub ttl: Ttl,
-    /// Its records. None if the request has removed the last one, and with it the set.
+    /// The values of the record set. Empty if the request removed the last value, which deletes the set.
     pub values: Vec<ValueSpec>,
-    /// Whether it takes over a set that the provider has already.
+    /// Whether Portolan takes over a record set that already exists at the provider.
     pub adopt: bool,
-    /// The attributes that were set through Portolan, which keeps them so.
+    /// The provider attributes that were set through Portolan, and that Portolan enforces.
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
-    /// The attributes that its records were last seen to share at the provider. The answer to a change leaves this out.
+    /// The attributes that all records of the set had at the provider when it was last read. The response to a change
+    /// omits this.
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub provider_attributes: Attributes,
-    /// Whether all of its values are paused.
+    /// Whether all values of the record set are paused.
     pub paused: bool,
-    /// Its `ETag`, without the quotes. It changes only with this set.
+    /// The record set's `ETag`, without the quotes. It changes only when this set changes.
     pub etag: String,
-    /// The service that steers it. The values are then those that were last written to the provider.
+    /// The service that steers the record set, if any. The values are then those that were last written to the
+    /// provider.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ServiceName>,
-    /// What clients get instead, if it serves nothing. Lists leave this out.
+    /// What clients get instead, if all values of the set are paused. Lists omit this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<Message>,
-    /// Why a provider does not have it as desired. The answer to a change leaves this out.
+    /// Why a provider does not have the record set as desired. The response to a change omits this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<Message>,
 }
 
 impl RecordSetView {
-    /// A set that a request has deleted.
+    /// The view of a record set that a request has deleted.
     pub fn deleted(set: Desired) -> Self {
         Self { values: Vec::new(), paused: false, etag: set_tag(None).to_string(), ..set.into() }
     }
 
-    /// Whether it is the set with this key.
+    /// Whether this record set has the given key.
     pub fn is(&self, key: &RecordKey) -> bool {
         self.name == key.name.as_str()
             && (&self.rtype, &self.line, &self.set_id) == (&key.rtype, &key.line, &key.set_id)
     }
 
-    /// Its `ETag`, in the form that preconditions compare.
+    /// The record set's `ETag` as a number, for comparison with a precondition.
     pub fn tag(&self) -> Revision {
         Revision(self.etag.parse().unwrap_or_default())
     }

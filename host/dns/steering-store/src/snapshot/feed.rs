@@ -1,4 +1,4 @@
-//! Follows the store: every member keeps its documents on sites and services in memory.
+//! Watches the store, so that every member keeps the documents of sites and services in memory.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,15 +33,16 @@ impl SnapshotFeed {
         shutdown.run_until_cancelled(follow).await;
     }
 
-    /// Reads everything, and then applies change after change, until a watch falls too far behind.
+    /// Loads the snapshot, and then applies each change from a watch. Returns when the watch closes or falls too far
+    /// behind.
     async fn load_and_watch(&self, member: &Member) -> Result<(), SteeringError> {
         let mut snapshot = SteeringSnapshot::load(member, &SteeringSnapshot::PREFIXES).await?;
         let mut watch = member.watch(Space::Steering, "", snapshot.revision);
         loop {
             self.0.send_replace(Arc::new(snapshot.clone()));
             let mut next = Some(watch.next().await);
-            // All waiting changes together make one new snapshot, because every change to a snapshot that is shared
-            // copies a part of it. The changes of one transaction arrive together.
+            // Publish one snapshot for all waiting changes, because each change to a shared snapshot copies a part of
+            // it. The changes of one transaction arrive together.
             while let Some(event) = next {
                 let event: Event = match event {
                     Ok(event) => event,
@@ -69,7 +70,7 @@ impl SnapshotFeed {
         let mut snapshots = self.subscribe();
         match snapshots.wait_for(|it| it.revision >= revision).await {
             Ok(snapshot) => Arc::clone(&snapshot),
-            // Impossible, because the sender is a part of `self`.
+            // Unreachable: `self` holds the sender, so the channel cannot close.
             Err(_) => self.latest(),
         }
     }

@@ -1,4 +1,4 @@
-//! The health of sites and services that follows from the verdicts in a snapshot.
+//! Derives the health of sites and services from the verdicts in a snapshot.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,24 +17,26 @@ use portolan_lines::{
 use super::SteeringSnapshot;
 use crate::keys;
 
-/// The health of sites at one point in time, by the verdicts in a snapshot. It decides who serves a line.
+/// The health of sites at one point in time, derived from the verdicts in a snapshot. Lines are assigned to sites on
+/// this basis.
 pub struct SnapshotHealth<'a> {
     /// The sites, services and verdicts.
     pub snapshot: &'a SteeringSnapshot,
     /// The known addresses of the sites.
     pub addresses: &'a SiteAddresses,
-    /// The point in time. Milliseconds since 1970.
+    /// The time at which health is evaluated. Milliseconds since 1970.
     pub now_ms: u64,
     /// The health of each site, computed once for all services.
     sites: Mutex<BTreeMap<SiteOnLine, Arc<SiteHealth>>>,
     holds_until_ms: AtomicU64,
 }
 
-/// A site as a line sees it, or without one as the voters do, and with so many seconds of patience.
+/// The cache key of a site's health: the site, the line whose view counts (`None` for the voters' view), and the
+/// seconds for which a silent server is tolerated.
 type SiteOnLine = (SiteCode, Option<LineCode>, u32);
 
 impl<'a> SnapshotHealth<'a> {
-    /// The health at `now_ms`.
+    /// Creates a view of the snapshot's health at `now_ms`.
     pub fn new(snapshot: &'a SteeringSnapshot, addresses: &'a SiteAddresses, now_ms: u64) -> Self {
         Self {
             snapshot,
@@ -45,7 +47,7 @@ impl<'a> SnapshotHealth<'a> {
         }
     }
 
-    /// When the first of the answers that it has given changes, unless the snapshot does before.
+    /// The earliest time at which a health value that this view has returned changes by itself, without a new snapshot.
     pub fn holds_until_ms(&self) -> u64 {
         self.holds_until_ms.load(Ordering::Relaxed)
     }
@@ -59,8 +61,8 @@ impl<'a> SnapshotHealth<'a> {
         self.site_health(site).whole
     }
 
-    /// The health of a site as people are told it. A site without a check of its own is as well as the best of the services
-    /// that are checked there. None if no check has a verdict on such a site. Decisions use [`Self::site`].
+    /// The health of a site as shown to operators. A site without a check of its own gets the best health of the
+    /// services that are checked there, or `None` if none has a verdict. Decisions use [`Self::site`].
     pub fn observed(&self, site: &Site) -> Option<Health> {
         if site.is_checked() {
             return Some(self.site(site));
@@ -97,12 +99,13 @@ impl<'a> SnapshotHealth<'a> {
         self.site_health_on(None, site)
     }
 
-    /// The same for the clients of a line, or without one for the voters.
+    /// What the site's own check says about its addresses, as seen from a line. With `None`, as seen by the voters.
     pub fn site_health_on(&self, line: Option<&LineCode>, site: &Site) -> Arc<SiteHealth> {
         self.site_health_for(line, site, 0)
     }
 
-    /// The same for a service with this patience.
+    /// What the site's own check says about its addresses, for a service that tolerates a silent server for
+    /// `patience_s` seconds.
     pub(super) fn site_health_for(
         &self,
         line: Option<&LineCode>,
@@ -146,7 +149,8 @@ impl<'a> SnapshotHealth<'a> {
         self.site_health_for(line, site, patience_s).for_service(service, site, family, health_of)
     }
 
-    /// Like [`Self::each_address_on`]. An only address is never left out, so it need not be judged again.
+    /// Like [`Self::each_address_on`], but skips the evaluation if the site has a single address, which is always
+    /// published.
     fn several_addresses(
         &self,
         line: Option<&LineCode>,
@@ -244,7 +248,8 @@ impl HealthView for SnapshotHealth<'_> {
         self.snapshot.evacuated()
     }
 
-    /// By the service's check, which is the same at all sites. Only a service without one uses those of the sites.
+    /// The median latency from a line to a site. It uses the service's check, which is the same at all sites, or the
+    /// site's own check if the service has none.
     fn latency_ms(&self, line: &LineCode, service: &Service, site: &Site) -> Option<u32> {
         let checked = service.check.is_some().then_some(service);
         let checks = checks_at(site, checked, self.addresses).into_iter();

@@ -1,5 +1,5 @@
-//! What follows for the lines of one service. That asks for the same health many times, and the id of a target is a
-//! digest, so both are computed once.
+//! Evaluates health for the lines of one service. Line assignment asks for the same health many times, and a target id
+//! is a digest, so both are cached.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use portolan_types::Message;
 use super::SnapshotHealth;
 
 impl SnapshotHealth<'_> {
-    /// The owners of a service's lines from now on.
+    /// Decides which sites serve each line of a service from now on.
     pub fn assign(
         &self,
         service: &Service,
@@ -44,7 +44,8 @@ impl SnapshotHealth<'_> {
     }
 }
 
-/// A family of a site as a line sees it, or without one as the voters do.
+/// The cache key of a health value: the address family, the site, and the line whose view counts (`None` for the
+/// voters' view).
 type FamilyOnLine = (Family, SiteCode, Option<LineCode>);
 
 /// [`SnapshotHealth`] for one service.

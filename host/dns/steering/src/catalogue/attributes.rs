@@ -1,4 +1,4 @@
-//! Checks the attributes of a request against those that the providers of its zone have.
+//! Validates the record attributes in a request against the attributes that the zone's providers support.
 
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{
@@ -12,7 +12,7 @@ use super::ASKS_WITHIN;
 use super::records::refused_by_all;
 use crate::connections::Connections;
 
-/// The attributes that any provider of a zone has.
+/// Collects the schemas of the record attributes that any provider of a zone supports.
 pub(super) async fn schemas_of(
     connections: &Connections,
     zone: &ZoneName,
@@ -27,7 +27,8 @@ pub(super) async fn schemas_of(
     Ok(all)
 }
 
-/// Refuses an attribute of a set that no provider has, or whose value all of them reject, unless it is stored like that.
+/// Refuses a record set's attribute if no provider supports it, or if all providers reject its value. Attributes that
+/// are already stored with the same value are not checked.
 pub(super) async fn check_attributes(
     connections: &Connections,
     zone: &ZoneName,
@@ -59,7 +60,7 @@ pub(super) async fn check_attributes(
     }
 }
 
-/// Why all providers of a zone refuse a set. None also if one of them cannot be asked.
+/// Returns the reason if all providers of a zone refuse a record set. `None` if one accepts it or cannot be asked.
 async fn refusal(connections: &Connections, zone: &ZoneName, set: &Desired) -> Option<Message> {
     let names = [&set.key.name].into();
     let asking = refused_by_all(connections, zone, std::slice::from_ref(set), &names, true);

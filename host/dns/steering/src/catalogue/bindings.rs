@@ -1,4 +1,4 @@
-//! Bindings, as operators configure and see them.
+//! Provider bindings (DNS accounts), as operators configure and see them.
 
 mod access;
 mod check;
@@ -37,17 +37,17 @@ use self::served::{check_zones, claim_zone, release_zone};
 use super::input;
 use crate::connections::Connections;
 
-/// A binding, as a request gives it.
+/// A DNS provider binding, as a request gives it.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BindingSpec {
-    /// Optional. It is accepted so that the JSON of an answer can be sent back.
+    /// The provider's name. Optional; it is accepted so that a response can be sent back unchanged.
     #[serde(default)]
     name: Option<BindingName>,
     plugin: String,
     #[serde(default)]
     settings: Map<String, Value>,
-    /// None keeps the stored ones.
+    /// The credentials, by name. If left out, the stored credentials are kept.
     #[serde(default)]
     #[schemars(with = "Option<BTreeMap<String, String>>")]
     credentials: Option<BTreeMap<String, SecretString>>,
@@ -55,30 +55,30 @@ pub struct BindingSpec {
     hosts: Vec<HostGrant>,
     #[serde(default)]
     zones: Vec<ZoneName>,
-    /// None: the rate in the members' configuration.
+    /// How many calls may be sent to the provider per second. Defaults to the rate in the members' configuration.
     #[serde(default)]
     calls_per_second: Option<NonZeroU32>,
-    /// How its zones are verified.
+    /// How the provider's zones are verified at their name servers.
     #[serde(default)]
     verify: Option<VerifySettings>,
-    /// The proxy for all of its requests and DNS messages.
+    /// The proxy for all of the provider's HTTP requests and DNS messages.
     #[serde(default)]
     proxy: Option<Proxy>,
-    /// `USER:PASSWORD` for the proxy. The word `set` keeps the stored one.
+    /// `USER:PASSWORD` for the proxy. The word `set` keeps the stored login.
     #[serde(default)]
     #[schemars(with = "Option<String>")]
     proxy_login: Option<SecretString>,
-    /// The only certificate authorities that it trusts for its hosts, in PEM.
+    /// The certificate authorities to trust for the provider's hosts, instead of the default ones, in PEM.
     #[serde(default)]
     ca: Option<String>,
-    /// The certificate that it shows to its hosts, and those above it, in PEM.
+    /// The TLS client certificate for the provider's hosts, followed by its chain, in PEM.
     #[serde(default)]
     client_certificate: Option<String>,
-    /// The private key of that certificate, in PEM. The word `set` keeps the stored one.
+    /// The private key of the client certificate, in PEM. The word `set` keeps the stored key.
     #[serde(default)]
     #[schemars(with = "Option<String>")]
     client_key: Option<SecretString>,
-    /// Its own limits for each call.
+    /// This provider's own limits for each plugin call.
     #[serde(default)]
     limits: Option<BindingLimits>,
     /// The credentials that each member reads from a file of its own.
@@ -86,34 +86,34 @@ pub struct BindingSpec {
     rotating_credentials: Option<RotatingCredentials>,
 }
 
-/// A binding, as answers show it: without its secrets.
+/// A DNS provider binding as responses show it, without its secrets.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct BindingView {
-    /// Its name.
+    /// The provider's name.
     pub name: BindingName,
     /// The plugin's name.
     pub plugin: String,
-    /// A JSON object.
+    /// The plugin's settings, as a JSON object.
     pub settings: Map<String, Value>,
-    /// The names of its credentials, each with the word `set`.
+    /// The names of the provider's credentials, each with the word `set` in place of the value.
     pub credentials: BTreeMap<String, String>,
     /// The hosts to which the plugin may send requests.
     pub hosts: Vec<HostGrant>,
-    /// The zones that it serves.
+    /// The zones that the provider serves.
     pub zones: Vec<ZoneName>,
     /// How many calls may be sent per second, if it differs from the members' configuration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub calls_per_second: Option<NonZeroU32>,
-    /// How its zones are verified, if anything is set.
+    /// How the provider's zones are verified, if that differs from the defaults.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verify: Option<VerifySettings>,
-    /// How it reaches its service.
+    /// How to connect to the provider's API.
     #[serde(flatten)]
     pub access: Access,
-    /// The word `set`, if it has a login for its proxy.
+    /// The word `set`, if a login for the proxy is stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proxy_login: Option<String>,
-    /// The word `set`, if it has the key of a client certificate.
+    /// The word `set`, if the key of a client certificate is stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_key: Option<String>,
     /// The document's revision, for `ETag` and `If-Match`.
@@ -142,7 +142,7 @@ impl BindingView {
     }
 }
 
-/// The bindings of the catalogue.
+/// The catalogue's operations on provider bindings.
 pub struct Bindings {
     pub(super) store: SteeringStore,
     pub(super) connections: Arc<Connections>,
@@ -157,7 +157,7 @@ impl Bindings {
         Ok(views.collect())
     }
 
-    /// One binding.
+    /// Returns the provider binding with this name.
     pub async fn get(&self, name: &str) -> Result<BindingView, SteeringError> {
         let name = binding_name(name)?;
         let stored = self.store.load_binding(&name, Linearizable).await?;
@@ -165,7 +165,7 @@ impl Bindings {
         Ok(BindingView::new(name, stored))
     }
 
-    /// The zone, and the binding of this plugin that serves it, if there is one.
+    /// Parses a zone name, and finds the provider that serves the zone with this plugin, if any.
     pub async fn serving(
         &self,
         zone: &str,
@@ -177,11 +177,11 @@ impl Bindings {
         Ok((zone, serving.map(|it| it.name)))
     }
 
-    /// Creates or replaces a binding, as `PUT` does. What the body leaves out gets its default, except that
-    /// credentials stay as they are. A credential with the value `set` stays, too.
+    /// Creates or replaces a provider binding, as `PUT` does. Omitted fields get their defaults, except that omitted
+    /// credentials are kept. A credential with the value `set` is kept too.
     ///
-    /// `revision` is the one that the binding must have ([`Revision::ZERO`]: it must not exist). `force` is
-    /// needed to give up zones that still have records, unless another provider has them all.
+    /// `revision` is the revision that the binding must have ([`Revision::ZERO`]: it must not exist). `force` is needed
+    /// to give up zones that still have records, unless another provider has them all.
     pub async fn put(
         &self,
         name: &str,
@@ -265,7 +265,8 @@ impl Bindings {
         .await
     }
 
-    /// As [`Documents::change`](portolan_consensus::documents::Documents::change).
+    /// Runs a read-modify-write of a binding's document through
+    /// [`Documents::change`](portolan_consensus::documents::Documents::change).
     async fn change<T, A: Future<Output = Result<T, SteeringError>>>(
         &self,
         name: &BindingName,
@@ -336,7 +337,8 @@ impl Bindings {
         for zone in &old - &binding.zones.iter().collect() {
             txn = release_zone(&self.store, txn, name, zone, force).await?;
         }
-        // After the claims, whose guards fail if another binding joins one of the zones meanwhile.
+        // This check must follow the zone claims, whose guards fail if another binding joins one of the zones
+        // meanwhile.
         self.check_beside(name, &binding, is_local).await?;
         let refusal = |reason| SteeringError::invalid("plugin", reason);
         self.adopter.adopt(&binding.plugin, &format!("the provider {name}"), refusal).await?;

@@ -1,4 +1,4 @@
-//! What a service cannot be combined with: fixed records on its own lines, and some sites that are host names.
+//! Checks a service for conflicts with fixed records on its lines, and with sites that are given by a host name.
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_dns::{Desired, RecordType};
@@ -6,7 +6,7 @@ use portolan_lines::{Service, Site, host_conflict, service_lines};
 use portolan_steering_store::{SteeringError, SteeringStore};
 use portolan_types::{Message, message};
 
-/// How a service makes room for a fixed record.
+/// The advice that an error gives when a fixed record conflicts with a service's line.
 pub(super) fn leave_the_line() -> Message {
     message!(
         "dns-fixed-record-can-only-line",
@@ -14,7 +14,8 @@ pub(super) fn leave_the_line() -> Message {
     )
 }
 
-/// The index of a record that the service has too, on one of its lines. A CNAME allows no other record there.
+/// The index of the first fixed record that conflicts with the service: it has the service's name, one of its lines,
+/// and one of its types or the type CNAME.
 pub(super) async fn record_of(
     store: &SteeringStore,
     service: &Service,
@@ -37,7 +38,7 @@ pub(super) fn may_write(service: &Service, rtype: &RecordType) -> bool {
     rtype.is("CNAME") || types.any(|it| RecordType::of_family(it.family()) == *rtype)
 }
 
-/// Checks a service against the sites that are host names.
+/// Checks that a service has no conflict with the sites that are given by a host name instead of addresses.
 pub(super) async fn check_hosts_of(
     store: &SteeringStore,
     service: &Service,
@@ -53,7 +54,7 @@ pub(super) async fn check_hosts_of(
     conflict.map_or(Ok(()), |why| Err(SteeringError::invalid("target", why)))
 }
 
-/// Checks a site's host name against the services that run there.
+/// Checks that a site's host name has no conflict with the services that run at the site.
 pub(super) async fn check_host(store: &SteeringStore, site: &Site) -> Result<(), SteeringError> {
     let mut sites = sites(store).await?;
     sites.retain(|other| other.code != site.code);
@@ -65,7 +66,7 @@ pub(super) async fn check_host(store: &SteeringStore, site: &Site) -> Result<(),
     conflict.map_or(Ok(()), |why| Err(SteeringError::invalid("host", why)))
 }
 
-/// All callers have just read linearizably, so these are as new as their request.
+/// Loads all sites with a local read. That is current enough, because every caller has just done a linearizable read.
 async fn sites(store: &SteeringStore) -> Result<Vec<Site>, SteeringError> {
     let sites = store.load_sites(Stale).await?;
     Ok(sites.into_iter().map(|it| it.document).collect())

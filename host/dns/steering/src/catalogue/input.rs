@@ -1,4 +1,4 @@
-//! Parses what requests give: JSON into types, with the path of what is wrong.
+//! Parses the JSON bodies of requests. An error has the path of the wrong field.
 
 use std::fmt::Display;
 
@@ -8,7 +8,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// For the schema of a body: the path has this field, so the body may leave it out. It has no unknown ones.
+/// Adjusts the schema of a request body: makes `field` optional, because the URL path gives it, and forbids unknown
+/// fields.
 pub(crate) fn named_by_path(field: &'static str) -> impl FnMut(&mut schemars::Schema) {
     move |schema| {
         schema.insert("additionalProperties".to_owned(), false.into());

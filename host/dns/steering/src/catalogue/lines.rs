@@ -1,5 +1,5 @@
-//! Lines other than the common ones. A provider must list them, or an operator must declare them, so that a
-//! typing error does not create a line.
+//! Validates lines other than the built-in ones. A provider must list such a line, or an operator must declare it, so
+//! that a typing error does not create a line.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! A service that is stored in one transaction with other documents.
+//! Creates a service in one transaction with other documents.
 
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::documents::PutDocument as _;
@@ -11,7 +11,8 @@ use super::services::shares_records;
 use super::{Services, check_level};
 
 impl Services {
-    /// Has `txn` create a service. The caller sees to it that its sites exist, and that no fixed records are in its way.
+    /// Adds the creation of a service to `txn`. The caller must ensure that the service's sites exist and that no fixed
+    /// records conflict with it.
     pub async fn create_in(&self, txn: Txn, service: &Service) -> Result<Txn, SteeringError> {
         let service = &service.clone().with_named_check(None);
         check_level(&self.store.member, "update_only", service.update_only)?;
@@ -21,7 +22,8 @@ impl Services {
         }
         let txn =
             txn.put_if(Space::Steering, &keys::service(&service.name), Revision::ZERO, service);
-        // The index comes first: its guard fails if another service arrives after the check below.
+        // Update the name index before checking for other services: its guard fails if another service arrives after
+        // the check.
         let txn = self.index(txn, service, true).await?;
         let scope = Scope::Names(service.domain().into_iter().collect());
         let others = self.store.at_names::<ServicesAt>(&service.zone, &scope, Stale);

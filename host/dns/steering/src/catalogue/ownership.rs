@@ -1,4 +1,4 @@
-//! Giving record sets up: they are no longer desired or owned, and stay at their providers as they are.
+//! Releases record sets: they stop being desired and owned, and stay unchanged at their providers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,8 +35,8 @@ impl Records {
     }
 }
 
-/// By name, the writes that end the ownership of some desired sets, also at providers that have left the zone and may
-/// return.
+/// Builds a transaction for each name that ends Portolan's ownership of these record sets, including at providers that
+/// have left the zone and may return.
 pub(super) async fn giving_up(
     store: &SteeringStore,
     connections: &Connections,
@@ -83,7 +83,7 @@ pub(super) async fn giving_up(
     Ok(txns)
 }
 
-/// A binding's codes for nested lines; none if it was deleted.
+/// A provider's codes for nested lines. Empty if the provider was deleted.
 pub(super) async fn line_map_of(
     store: &SteeringStore,
     connections: &Connections,

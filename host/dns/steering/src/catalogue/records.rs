@@ -1,6 +1,6 @@
 //! A zone's desired record sets, as operators configure and see them.
 //!
-//! This file has the zone as a whole, and `single` one set at a time. All changes are written by `edit`.
+//! This file handles the zone as a whole, and `single` handles one set at a time. All changes are written by `edit`.
 
 mod edit;
 mod refusals;
@@ -37,22 +37,23 @@ use super::input;
 use crate::changes::Recorder;
 use crate::connections::Connections;
 
-/// A zone's desired record sets, as answers show them. The JSON can be sent back unchanged.
+/// A zone's desired record sets, as responses show them. The JSON can be sent back unchanged.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RecordsView {
     /// The zone.
     pub zone: ZoneName,
-    /// The binding that serves it, if any.
+    /// The provider that serves the zone, if any.
     pub provider: Option<BindingName>,
     /// The desired record sets.
     pub records: Vec<RecordSpec>,
-    /// Only after a dry run: the types among the records that no provider of the zone can hold.
+    /// Only after a dry run: the record types in the request that no provider of the zone supports.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unsupported_types: BTreeSet<RecordType>,
-    /// Only after a dry run: the changed record sets of other types that no provider of the zone can hold as they are.
+    /// Only after a dry run: the changed record sets whose type is supported, but that every provider of the zone would
+    /// refuse.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<RefusalView>,
-    /// Only after a dry run: the attributes that the providers of the zone have.
+    /// Only after a dry run: the record attributes that the zone's providers support.
     #[serde(default, skip_serializing_if = "AttributeSchemas::is_empty")]
     pub attributes: AttributeSchemas,
     /// The document's revision, for `ETag` and `If-Match`. Zero if no records were ever set.
@@ -108,9 +109,8 @@ impl Records {
     /// Replaces a zone's desired record sets. An empty list needs `allow_empty`, because it deletes all owned
     /// record sets. `revision` is as in [`Bindings::put`](crate::Bindings::put).
     ///
-    /// All changes at one name take effect together. If more than about a mebibyte changes, the names follow
-    /// one another, and those that are no longer desired come last. If this is interrupted, send the same
-    /// request again.
+    /// All changes at one name take effect atomically. If more than about 1 MiB changes, the names are written in
+    /// several transactions, with the deleted names last. If this is interrupted, send the same request again.
     pub async fn put(
         &self,
         zone: &str,
@@ -123,7 +123,8 @@ impl Records {
         self.replace(zone, body, options, allow_empty).await
     }
 
-    /// Fails as [`Records::put`] would, or answers as it would, with the current revision.
+    /// A dry run of [`Records::put`]: returns the same error or response, with the current revision, and stores
+    /// nothing.
     pub async fn try_put(
         &self,
         zone: &str,
@@ -178,7 +179,8 @@ impl Records {
             (unsupported_types, refused) =
                 refused_by_all(&self.connections, &zone, &records, &touched, true).await?;
             attributes = match schemas_of(&self.connections, &zone).await {
-                // An import would leave out the attributes of its file.
+                // Fail while the plugin is loading. With an empty list of attributes, an import would drop the
+                // attributes in its file.
                 Err(error @ (SteeringError::Compiling { .. } | SteeringError::Awaited { .. })) => {
                     return Err(error);
                 }
@@ -194,7 +196,8 @@ impl Records {
     }
 }
 
-/// The edits that leave only these sets: one for each, in their order, and then the deletions. `records` are sorted.
+/// Builds the edits that replace a zone's record sets with `records`: one write for each set, in order, and then the
+/// deletions. `records` must be sorted by key.
 fn replacing(before: &NameDocuments<DesiredSets>, records: &[Desired]) -> Vec<SetEdit> {
     let edit = |set: &Desired, after| SetEdit { key: set.key.clone(), expected: None, after };
     let stored = before.iter().flat_map(|(_, document)| &document.records);

@@ -1,5 +1,5 @@
-//! Reverts an entry of a zone's history, or the zone to a time. All changes at one name take effect together, so a
-//! service gives way to the records that it replaced without a gap.
+//! Reverts an entry of a zone's history, or the whole zone to a point in time. All changes at one name are atomic, so
+//! the records that a service replaced come back without a gap.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,7 +60,7 @@ impl Catalogue {
         Ok(plan.deltas.iter().filter_map(sides).collect())
     }
 
-    /// Makes the changes of a preview.
+    /// Performs a revert that was previewed.
     pub async fn revert(
         &self,
         zone: &str,
@@ -79,7 +79,8 @@ impl Catalogue {
         Ok(RevertOutcome { id: recorder.entry(), counts: plan.counts(), zone: plan.zone })
     }
 
-    /// One attempt. If the earlier state is not valid beside what exists now, that is a conflict.
+    /// Makes one attempt to write the deltas of a revert. If the restored state is invalid together with the current
+    /// state, the error is a conflict.
     async fn write_deltas(
         &self,
         zone: &ZoneName,
@@ -103,7 +104,7 @@ impl Catalogue {
         })
     }
 
-    /// By name, the writes of services and of ownership.
+    /// Builds, for each name, the writes of services and ownership that accompany a revert's record set edits.
     async fn beside_edits(
         &self,
         zone: &ZoneName,
@@ -139,8 +140,8 @@ impl Catalogue {
         Ok(txns)
     }
 
-    /// The writes of the services at a name. `deltas` are all at that name. Adds the record sets to `released` that
-    /// services leave at the provider.
+    /// Builds the writes that revert the services at one name. `deltas` must all be at that name. Adds to `released`
+    /// the record sets that removed services leave at the provider.
     async fn services_at(
         &self,
         zone: &ZoneName,
@@ -169,7 +170,7 @@ impl Catalogue {
                 continue;
             };
             let before = services.remove(subject);
-            // A service that moves is written together with its new name.
+            // A service that moves to another name is written in the transaction of its new name.
             if delta.names().last() != Some(name) {
                 continue;
             }
@@ -215,14 +216,15 @@ impl Catalogue {
         if service.survivor.is_some() {
             txn = self.services.check_records(txn, service).await?;
         }
-        // Where the name has no records to keep, the service waits for verdicts like a new one.
+        // Restore the line owners only if the name has records that must keep being served. Otherwise the service waits
+        // for health verdicts like a new one.
         if let Some(owners) = delta.owners.as_ref().filter(|_| replaces_sets || delta.unmanaged) {
             txn = txn.put(Space::Steering, keys::owners(name), encode(owners));
         }
         Ok(txn.put_if(Space::Steering, &key, read, service))
     }
 
-    /// Checks that no two of the services and the record sets at one name have the same records.
+    /// Checks that no service at a name would publish the same records as another service or a fixed record set.
     async fn check_neighbours(
         &self,
         services: &BTreeMap<ServiceName, Service>,
@@ -243,7 +245,7 @@ impl Catalogue {
         Ok(())
     }
 
-    /// The record sets that are owned at any provider, except those of `fixed`.
+    /// The keys of the record sets in `scope` that are owned at any provider, except the sets in `fixed`.
     async fn owned_beside(
         &self,
         zone: &ZoneName,

@@ -41,7 +41,7 @@ use crate::changes::record;
 use crate::connections::Connections;
 use crate::policies::Policies;
 
-/// A service, as a request gives it. The fields that only answers have are ignored.
+/// A service, as a request gives it. Fields that appear only in responses are ignored.
 #[derive(Deserialize, JsonSchema)]
 #[schemars(transform = input::named_by_path("name"))]
 pub struct ServiceSpec {
@@ -68,7 +68,7 @@ pub struct ServiceSpec {
     rest: serde_json::Map<String, Value>,
 }
 
-/// The services of the catalogue.
+/// The catalogue's operations on services.
 #[derive(Clone)]
 pub struct Services {
     /// Checks the policies that services name.
@@ -90,15 +90,15 @@ impl Services {
         Ok(views)
     }
 
-    /// One service.
+    /// Returns the service with this name.
     pub async fn get(&self, name: &str) -> Result<ServiceView, SteeringError> {
         let name = service_name(name)?;
         let stored = self.store.load_service(&name, Linearizable).await?;
         self.view(stored.ok_or_else(|| SteeringError::no_service(&name))?).await
     }
 
-    /// Creates or replaces a service. `revision` is the one that it must have ([`Revision::ZERO`]: it must
-    /// not exist).
+    /// Creates or replaces a service. `revision` is the revision that the service must have ([`Revision::ZERO`]: it
+    /// must not exist).
     pub async fn put(
         &self,
         name: &str,
@@ -164,7 +164,8 @@ impl Services {
             let txn = delete_if(key, stored.modified).delete(Space::Steering, keys::owners(&name));
             let txn = txn.delete(Space::Steering, keys::figures(&name));
             let txn = self.index(txn, &stored.document, false).await?;
-            // The deletion must not wait in the store until somebody adds a provider, or takes the zone over.
+            // Release the records if they cannot be deleted at once. Otherwise the deletion would lie in wait until
+            // someone adds a provider or switches the zone to `manage`.
             let zone = &stored.document.zone;
             let can_delete = self.store.serving(zone, Linearizable).await?.is_some()
                 && !self.store.is_watched(zone);
@@ -208,7 +209,7 @@ impl Services {
         service: &Service,
         copy: &ZoneCopy,
     ) -> Result<Txn, SteeringError> {
-        // Checked when it was stored.
+        // The domain name was validated when the service was stored, so this cannot fail.
         let Ok(name) = service.domain() else {
             return Ok(txn);
         };
@@ -230,7 +231,8 @@ impl Services {
         Ok(per_name::write(txn, copy, &write))
     }
 
-    /// As [`Documents::change`](portolan_consensus::documents::Documents::change).
+    /// Runs a read-modify-write of a service's document through
+    /// [`Documents::change`](portolan_consensus::documents::Documents::change).
     async fn change<T, A: Future<Output = Result<T, SteeringError>>>(
         &self,
         name: &ServiceName,
@@ -283,7 +285,7 @@ impl Services {
         self.view(Stored { document: service, created, modified }).await
     }
 
-    /// The checks of a service that are not about what else is at its name.
+    /// Validates a service, except for conflicts with other records and services at its name.
     pub(super) async fn check(
         &self,
         service: &Service,
@@ -336,8 +338,8 @@ impl Services {
         self.policies.check(service, before).await
     }
 
-    /// Checks that all sites exist that the service names for the first time. A site that it named before may
-    /// be gone, which does not prevent other changes.
+    /// Checks that every site exists that the service newly names. A site that it already named may have been deleted,
+    /// which must not block other changes.
     async fn check_sites(
         &self,
         service: &Service,
@@ -362,7 +364,8 @@ impl Services {
         }
     }
 
-    /// Checks that a provider serves the zone, and that nothing else has the service's records.
+    /// Checks that a provider serves the zone, and that no fixed record or other service conflicts with the service's
+    /// records.
     pub(super) async fn check_records(
         &self,
         mut txn: Txn,
@@ -370,7 +373,7 @@ impl Services {
     ) -> Result<Txn, SteeringError> {
         let zone = &service.zone;
         let (name, serves) = self.store.served_by(zone, Linearizable).await?;
-        // Checked when it was parsed.
+        // The domain name was validated when the service was parsed, so this cannot fail.
         let Ok(domain) = service.domain() else {
             return Ok(txn);
         };
@@ -393,7 +396,8 @@ impl Services {
             txn = self.store.check_survivor_zone(txn, zone).await?;
             let binding = self.store.load_binding(&name, Linearizable).await?;
             let calls = binding.map(|binding| self.connections.connect(&name, &binding));
-            // If it cannot be connected now, the error shows where it is used.
+            // Ignore a provider that cannot be connected at the moment: that error is reported when the provider is
+            // used.
             if calls.is_some_and(|calls| calls.is_ok_and(|calls| !calls.is_remote())) {
                 return Err(SteeringError::needs_the_group(zone));
             }
@@ -428,7 +432,7 @@ impl Services {
         service: &Service,
         is_there: bool,
     ) -> Result<Txn, SteeringError> {
-        // Checked when it was stored.
+        // The domain name was validated when the service was stored, so this cannot fail.
         let Ok(name) = service.domain() else {
             return Ok(txn);
         };
@@ -457,7 +461,7 @@ impl Services {
     }
 }
 
-/// The lines that a service names itself, by the field that does.
+/// The lines that a service names explicitly, grouped by the field that names them.
 fn named_lines(service: &Service) -> [(&'static str, BTreeSet<&LineCode>); 2] {
     let overridden = service.overrides.values().flat_map(|it| &it.lines).flatten();
     [

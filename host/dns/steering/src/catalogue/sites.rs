@@ -23,31 +23,32 @@ use super::{check_level, input};
 use crate::HealthMonitor;
 use crate::connections::Connections;
 
-/// A site, as answers show it. Its JSON can be sent back unchanged.
+/// A site, as responses show it. Its JSON can be sent back unchanged.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SiteView {
-    /// As it is configured.
+    /// The site's configuration.
     #[serde(flatten)]
     pub site: Site,
-    /// Its state.
+    /// The site's state.
     pub state: SiteState,
-    /// Why it is in this state.
+    /// Why the site is in this state.
     pub reason: Message,
-    /// Whether it is evacuated. It then counts as draining, whatever its `intent` is.
+    /// Whether the site is evacuated. It then counts as draining, whatever its `intent` is.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub evacuated: bool,
     /// Whether no check has a verdict on the site, neither its own nor that of a service. The state `up` is then only assumed.
     /// Absent for a site with a check of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unchecked: Option<bool>,
-    /// Since when its check has had this verdict. Milliseconds since 1970.
+    /// Since when the site's check has had its current verdict. Milliseconds since 1970.
     pub since_ms: Option<u64>,
-    /// Its addresses, given, detected or resolved.
+    /// The site's addresses, whether configured, detected or resolved.
     pub known_addresses: Vec<IpAddr>,
-    /// Those of them at which its own check fails.
+    /// The site's addresses at which its own check fails.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub down_addresses: Vec<IpAddr>,
-    /// When its router last pushed addresses; to the hour, while they stay the same. Milliseconds since 1970.
+    /// When the site's router last pushed its addresses. While they stay the same, this is updated only hourly.
+    /// Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pushed_ms: Option<u64>,
     /// The document's revision, for `ETag` and `If-Match`.
@@ -56,12 +57,12 @@ pub struct SiteView {
 }
 
 impl SiteView {
-    /// Its code.
+    /// The site's code.
     pub fn code(&self) -> &SiteCode {
         &self.site.code
     }
 
-    /// Its state in a word for people, which is not `up` without evidence.
+    /// The site's state as a word for display. A site that is only assumed to be up is shown as `unchecked`.
     pub fn state_word(&self) -> &'static str {
         if self.unchecked.unwrap_or(!self.site.is_checked()) && self.state == SiteState::Up {
             "unchecked"
@@ -71,7 +72,7 @@ impl SiteView {
     }
 }
 
-/// A site, as a request gives it. The fields that only answers have are ignored.
+/// A site, as a request gives it. Fields that appear only in responses are ignored.
 #[derive(Deserialize, JsonSchema)]
 #[schemars(transform = input::named_by_path("code"))]
 pub struct SiteSpec {
@@ -98,14 +99,14 @@ pub struct SiteSpec {
     rest: serde_json::Map<String, Value>,
 }
 
-/// The order in `POST sites/{code}/…`.
+/// An operator's command for a site, from `POST sites/{code}/…`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SiteOrder {
-    /// Move its lines to other sites.
+    /// Moves the site's lines to other sites.
     Drain,
-    /// Let its health decide again.
+    /// Ends a drain or a forced state, so that the site's health decides again.
     Resume,
-    /// Treat it as up or down, whatever its checks say.
+    /// Treats the site as up or down, whatever its checks say.
     Force {
         /// True for up, false for down.
         up: bool,
@@ -123,7 +124,7 @@ impl SiteOrder {
     }
 }
 
-/// The sites of the catalogue.
+/// The catalogue's operations on sites.
 pub struct Sites {
     pub(super) store: SteeringStore,
     pub(super) connections: Arc<Connections>,
@@ -144,7 +145,7 @@ impl Sites {
         Ok(sites.into_iter().map(|it| self.view(it)).collect())
     }
 
-    /// One site.
+    /// Returns the site with this code.
     pub async fn get(&self, code: &str) -> Result<SiteView, SteeringError> {
         let code = site_code(code)?;
         let stored = self.load(&code).await?;
@@ -152,7 +153,7 @@ impl Sites {
         Ok(self.view(stored))
     }
 
-    /// Creates or replaces a site. `revision` is the one that it must have ([`Revision::ZERO`]: it must not
+    /// Creates or replaces a site. `revision` is the revision that the site must have ([`Revision::ZERO`]: it must not
     /// exist).
     pub async fn put(
         &self,
@@ -178,8 +179,8 @@ impl Sites {
         self.change(&code, revision, |current| async {
             let stored = current.clone().ok_or_else(|| no_site(&code))?;
             let mut document = input::patched(&stored.document, &patch)?;
-            // A merge patch removes a field, which then gets its default. But here `null` is a value: never
-            // take over lines.
+            // In a merge patch, `null` removes a field, which then gets its default. For `fallback`, `null` is a value
+            // that means "never take over lines", so keep it.
             if patch.get("fallback").is_some_and(Value::is_null) {
                 document["fallback"] = Value::Null;
             }
@@ -214,7 +215,7 @@ impl Sites {
         .await
     }
 
-    /// Refuses a site that is evacuated. Returns the revision of the document that says so.
+    /// Fails if the site is evacuated. Otherwise returns the revision of the evacuation document, for a guard.
     async fn check_in_service(&self, code: &SiteCode) -> Result<Revision, SteeringError> {
         let stored = self.store.load::<EvacuatedSite>(keys::EVACUATION, Stale).await?;
         match stored.as_ref().map(|it| &it.document) {
@@ -270,7 +271,8 @@ impl Sites {
         Ok(self.store.load(&key, Linearizable).await?)
     }
 
-    /// As [`Documents::change`](portolan_consensus::documents::Documents::change).
+    /// Runs a read-modify-write of a site's document through
+    /// [`Documents::change`](portolan_consensus::documents::Documents::change).
     async fn change<T, A: Future<Output = Result<T, SteeringError>>>(
         &self,
         code: &SiteCode,
@@ -389,7 +391,7 @@ impl Sites {
         check_lines(&self.connections, "lines", lines, &zones).await
     }
 
-    /// Checks how the site's addresses are found, together with the other sites of its member.
+    /// Validates how the site's addresses are detected, including against the other sites (uplinks) of the same member.
     async fn check_member(&self, site: &Site) -> Result<(), SteeringError> {
         let member = &self.store.member;
         check_level(member, "push", !uplinks::pushed_families(site).is_empty())?;
@@ -405,7 +407,7 @@ impl Sites {
     }
 }
 
-/// The event for a change of a site, if it deserves one.
+/// The text of the event for a change of a site. `None` for minor changes.
 fn event_text(before: Option<&Site>, after: &Site) -> Option<Message> {
     let code = &after.code;
     match before {

@@ -1,14 +1,14 @@
-//! How much history is kept, and which entries go first. Pure.
+//! How much change history is kept, and which entries are removed first. Pure.
 
 use std::collections::HashMap;
 
 use portolan_consensus::Key;
 use portolan_types::Revision;
 
-/// From this size on, the changes of an entry count as large. Bytes.
+/// A history entry counts as large if its stored changes take at least this many bytes.
 pub(crate) const LARGE_BYTES: u64 = 32 << 10;
 
-/// The bounds of the history.
+/// The limits on the age, number and size of change history entries.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Bounds {
     pub(crate) age_ms: u64,
@@ -19,7 +19,7 @@ pub(crate) struct Bounds {
 }
 
 impl Bounds {
-    /// The sizes are shares of `limits.max_live_bytes`, so the history never fills the store.
+    /// Derives the size limits as fractions of `limits.max_live_bytes`, so that the history never fills the store.
     pub(crate) fn of(max_live_bytes: u64) -> Self {
         Self {
             age_ms: 90 * 86_400_000,
@@ -31,16 +31,16 @@ impl Bounds {
     }
 }
 
-/// What becomes of an entry.
+/// What the history sweep does with an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fate {
     Kept,
-    /// It is still listed, but its changes are deleted.
+    /// The entry stays listed, but its recorded changes are deleted.
     Emptied,
     Dropped,
 }
 
-/// What is known of a stored entry without decoding it.
+/// The metadata of a stored history entry that is known without decoding it.
 #[derive(Debug)]
 pub(crate) struct Held {
     pub(crate) key: Key,
@@ -66,10 +66,10 @@ impl Held {
     }
 }
 
-/// Gives the author of an entry, and the first label of the name that it changed.
+/// Returns the author of a history entry, and the first label of the name that the entry changed.
 pub(crate) type Source<'a> = &'a dyn Fn(&Held) -> (String, String);
 
-/// Decides the fate of all entries. Each zone has its oldest first.
+/// Decides which history entries to keep, empty or drop. The entries of each zone must be sorted oldest first.
 pub(crate) fn judge(zones: Vec<&mut Vec<Held>>, bounds: Bounds, now_ms: u64, source: Source<'_>) {
     let mut all = Vec::new();
     for zone in zones {
@@ -88,8 +88,8 @@ pub(crate) fn judge(zones: Vec<&mut Vec<Held>>, bounds: Bounds, now_ms: u64, sou
     shrink(&mut all, bounds.all_bytes);
 }
 
-/// Drops the entries that have the most successors from the same author and at the same label. So a program that
-/// writes `_acme-challenge` all day pushes out its own entries, even if it shares its token with people.
+/// Keeps `most` entries, and drops those that have the most newer entries from the same author and for the same label.
+/// So a program that writes `_acme-challenge` all day evicts its own entries, even if it shares its token with people.
 fn thin_out(entries: &mut [&mut Held], most: usize, source: Source<'_>) {
     if entries.len() <= most {
         return;
@@ -111,7 +111,8 @@ fn thin_out(entries: &mut [&mut Held], most: usize, source: Source<'_>) {
     }
 }
 
-/// Empties the oldest large entries, as long as those take more than half of the room. Then drops the oldest entries.
+/// Shrinks the history to `room` bytes. First empties the oldest large entries while large entries take more than half
+/// of the room, and then drops the oldest entries.
 fn shrink(entries: &mut [&mut Held], room: u64) {
     let mut total: u64 = entries.iter().map(|it| it.bytes()).sum();
     let large = entries.iter().filter(|it| it.is_large());
@@ -157,7 +158,7 @@ mod tests {
         held.collect()
     }
 
-    /// For each zone, the first letters of the fates of its entries.
+    /// Returns a string for each zone, with one letter per entry: Kept, Emptied or Dropped.
     fn fates(mut zones: Vec<Vec<Held>>, now_ms: u64) -> Vec<String> {
         let source = |held: &Held| {
             let (author, label) = held.key.split_once(' ').unwrap();
@@ -170,12 +171,12 @@ mod tests {
     }
 
     #[test]
-    fn entries_end_with_their_age() {
+    fn entries_past_the_maximum_age_are_dropped() {
         assert_eq!(fates(vec![zone(0, &[("ann www", 1); 3])], 1_001), ["DKK"]);
     }
 
     #[test]
-    fn frequent_changes_push_out_their_own_kind() {
+    fn frequent_changes_at_one_label_evict_only_their_own_entries() {
         for robot in ["robot _acme-challenge", "ann _acme-challenge"] {
             let entries = [&[("ann www", 1), ("ann mail", 1)][..], &[(robot, 1); 8]].concat();
             let fates = fates(vec![zone(0, &entries)], 10).remove(0);
@@ -184,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn old_large_entries_lose_their_changes_before_any_entry_goes() {
+    fn old_large_entries_are_emptied_before_any_entry_is_dropped() {
         let (small, large) = (("ann www", 1), ("ann @", 2 * LARGE_BYTES));
         assert_eq!(fates(vec![zone(0, &[small, large, large, large])], 10), ["KEEK"]);
         let zones = [0, 10, 20].map(|first_ms| zone(first_ms, &[small, large]));

@@ -8,7 +8,7 @@ use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a [`Delta`] is about.
+/// The record set or service that a [`Delta`] changes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum DeltaSubject {
@@ -46,13 +46,13 @@ impl DeltaSet {
     }
 }
 
-/// One side of a [`Delta`].
+/// The state of a record set or service before or after a [`Delta`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum DeltaState {
-    /// That of a record set.
+    /// The state of a record set.
     Set(DeltaSet),
-    /// That of a service.
+    /// The state of a service.
     Service(Box<Service>),
 }
 
@@ -66,7 +66,7 @@ impl DeltaState {
         })
     }
 
-    /// The record set with this key, if it is the state of one.
+    /// Converts the state to a desired record set with this key. `None` if it is the state of a service.
     pub fn to_set(&self, key: &RecordKey) -> Option<Desired> {
         let Self::Set(set) = self else { return None };
         Some(Desired {
@@ -76,7 +76,7 @@ impl DeltaState {
         })
     }
 
-    /// The service, if it is the state of one.
+    /// Returns the service. `None` if this is the state of a record set.
     pub fn service(&self) -> Option<&Service> {
         match self {
             Self::Set(_) => None,
@@ -84,7 +84,7 @@ impl DeltaState {
         }
     }
 
-    /// The same, with the permission to take over what the provider has in its place.
+    /// Returns the state with `adopt` set, so that it may take over existing records at the provider.
     pub(crate) fn adopting(mut self) -> Self {
         match &mut self {
             Self::Set(set) => set.adopt = true,
@@ -93,7 +93,7 @@ impl DeltaState {
         self
     }
 
-    /// About how many bytes it takes in the store.
+    /// The approximate size of this state in the store, in bytes.
     fn bytes(&self) -> usize {
         const AROUND: usize = 32;
         match self {
@@ -106,22 +106,23 @@ impl DeltaState {
     }
 }
 
-/// The change of one record set or service. At least one side exists.
+/// The change of one record set or service. At least one of `before` and `after` is present.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delta {
-    /// What has changed.
+    /// The record set or service that changed.
     pub subject: DeltaSubject,
-    /// None if it was not desired before.
+    /// The state before the change. `None` if the record set or service was not desired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<DeltaState>,
-    /// None if it is not desired afterwards.
+    /// The state after the change. `None` if the record set or service is not desired any more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<DeltaState>,
-    /// Whether the missing side means unmanaged records at the provider, instead of no records.
+    /// Whether a missing `before` or `after` stands for unmanaged records at the provider (an adoption or a release),
+    /// instead of no records.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unmanaged: bool,
-    /// Who served the lines of a deleted service. If it returns in place of records, it has none without them until its
-    /// first verdict.
+    /// Which sites served the lines of a deleted service. A revert restores this, because the service would otherwise
+    /// have no records until its first health verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owners: Option<Owners>,
 }
@@ -135,7 +136,7 @@ impl Delta {
         Self { subject, before, after, unmanaged: false, owners: None }
     }
 
-    /// What it does.
+    /// Classifies the delta as a create, update, delete, adoption or release.
     pub fn action(&self) -> ChangeAction {
         match (&self.before, &self.after, self.unmanaged) {
             (Some(_), Some(_), _) => ChangeAction::Update,
@@ -146,7 +147,7 @@ impl Delta {
         }
     }
 
-    /// The names whose records it changes. A service that moves has two, the new one last.
+    /// The names whose records the delta changes. A service that moves has two names, the new one last.
     pub fn names(&self) -> Vec<DomainName> {
         if let DeltaSubject::Set(key) = &self.subject {
             return vec![key.name.clone()];
@@ -157,12 +158,12 @@ impl Delta {
         names
     }
 
-    /// Whether it is about a service.
+    /// Whether the delta changes a service, and not a record set.
     pub fn is_of_service(&self) -> bool {
         matches!(self.subject, DeltaSubject::Service(_))
     }
 
-    /// About how many bytes it takes in the store.
+    /// The approximate size of the delta in the store, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         const SUBJECT: usize = 112;
         let sides = self.before.iter().chain(&self.after);
@@ -174,32 +175,32 @@ impl Delta {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ChangeAction {
-    /// It is added.
+    /// The record set or service is added.
     Create,
-    /// It is changed.
+    /// The record set or service is changed.
     Update,
-    /// It is deleted, also at the provider.
+    /// The record set or service is deleted, and so are its records at the provider.
     Delete,
-    /// It is added, and takes over what the provider has in its place.
+    /// The record set or service is added, and takes over existing records at the provider.
     Adopt,
-    /// It is no longer desired. Its records stay at the provider, unmanaged.
+    /// The record set or service is removed from the desired state. Its records stay at the provider, unmanaged.
     Release,
 }
 
-/// Numbers of record sets and services, by what happens to them.
+/// How many record sets and services a change affects, by kind of action.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ChangeCounts {
-    /// Added.
+    /// How many record sets and services are added.
     pub created: usize,
-    /// Changed.
+    /// How many record sets and services are changed.
     pub updated: usize,
-    /// Deleted.
+    /// How many record sets and services are deleted.
     pub deleted: usize,
-    /// Taken over from the provider.
+    /// How many record sets and services take over existing records at the provider.
     pub adopted: usize,
-    /// Left at the provider, unmanaged.
+    /// How many record sets and services are removed while their records stay at the provider, unmanaged.
     pub released: usize,
-    /// All of them.
+    /// How many record sets and services are affected in all.
     pub total: usize,
 }
 

@@ -1,4 +1,4 @@
-//! The stored documents of the history, and their keys. All are from feature level 2.
+//! The stored documents of the change history, and their keys. All are from feature level 2.
 
 use portolan_dns::{DomainName, ZoneName};
 use portolan_steering_store::keys;
@@ -14,7 +14,7 @@ use crate::changes::delta::{ChangeCounts, Delta};
 pub enum ChangeKind {
     /// A change of single record sets.
     Edit,
-    /// A new list of all record sets.
+    /// A replacement of all record sets of the zone.
     Replacement,
     /// An import of a file.
     Import,
@@ -30,26 +30,26 @@ pub enum ChangeKind {
     Revert,
 }
 
-/// What a request does as a whole, which its writes do not show.
+/// The larger operation that a request belongs to, which cannot be seen from its writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Via {
-    /// It imports a file.
+    /// The request is part of a file import.
     Import,
-    /// It applies the whole desired state.
+    /// The request applies the whole desired state.
     Apply,
 }
 
 impl Via {
-    /// The header in which a client names it. Older servers ignore it.
+    /// The HTTP header in which a client names the operation. Older servers ignore it.
     pub const HEADER: &str = "portolan-via";
 
-    /// None for any other name, which a later release may send.
+    /// Parses the header's value. `None` for an unknown value, which a later release may send.
     pub fn parse(name: &[u8]) -> Option<Self> {
         let mut all = [Self::Import, Self::Apply].into_iter();
         all.find(|it| it.as_str().as_bytes() == name)
     }
 
-    /// Its name in that header, and in an [`Author`](portolan_consensus::Author).
+    /// The operation's name in the `portolan-via` header and in an [`Author`](portolan_consensus::Author).
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Import => "import",
@@ -58,10 +58,10 @@ impl Via {
     }
 }
 
-/// What one request changed in a zone. Its deltas are in [`Part`]s.
+/// A history entry: what one request changed in a zone. Its deltas are stored separately, in [`Part`]s.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct StoredChange {
-    /// Milliseconds since 1970, by the clock of the member that took the request.
+    /// When the change was made, by the clock of the member that handled the request. Milliseconds since 1970.
     pub(crate) at_ms: u64,
     pub(crate) author: String,
     pub(crate) kind: ChangeKind,
@@ -72,11 +72,12 @@ pub(crate) struct StoredChange {
     pub(crate) counts: ChangeCounts,
     /// Whether the request's last transaction was committed.
     pub(crate) complete: bool,
-    /// All of its parts, also those that are not kept.
+    /// A summary of each of the entry's parts, including parts that are not stored.
     pub(crate) parts: Vec<PartRange>,
 }
 
-/// What a [`Part`] has, so that a page or a search reads only the parts that it needs.
+/// The number of deltas in a [`Part`] and its range of names, so that a page or a search reads only the parts that it
+/// needs.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct PartRange {
     pub(crate) count: usize,
@@ -100,16 +101,16 @@ impl PartRange {
     }
 }
 
-/// Some deltas of an entry, all from one transaction.
+/// Some of the deltas of a history entry, all from one transaction.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Part {
     pub(crate) deltas: Vec<Delta>,
 }
 
-/// The history of a zone has every change after this time.
+/// The start of a zone's history: every change after this time is recorded.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Start {
-    /// Milliseconds since 1970.
+    /// The start of the history. Milliseconds since 1970.
     pub(crate) at_ms: u64,
 }
 
@@ -117,19 +118,19 @@ impl Document for StoredChange {}
 impl Document for Part {}
 impl Document for Start {}
 
-/// A key that no other entry has.
+/// Generates a unique key for a new history entry, from the time and a random number.
 pub(crate) fn new_key(zone: &ZoneName, at_ms: u64) -> String {
     let (prefix, random) = (keys::names_in(keys::CHANGES, zone), rand::random::<u64>());
     format!("{prefix}{at_ms:013}-{random:016x}")
 }
 
-/// The time in the key of an entry. It spares decoding the entry.
+/// Reads the time from the key of a history entry, so that the entry need not be decoded.
 pub(crate) fn time_in(key: &str) -> u64 {
     let time = || key.rsplit_once('/')?.1.split_once('-')?.0.parse().ok();
     time().unwrap_or(0)
 }
 
-/// The prefix of the parts of the entry with this key.
+/// The key prefix of the parts of the history entry with this key.
 pub(crate) fn parts_of(key: &str) -> String {
     let rest = key.strip_prefix(keys::CHANGES).unwrap_or(key);
     format!("{}{rest}/", keys::CHANGE_PARTS)

@@ -21,18 +21,18 @@ use crate::changes::view::{
     ChangeDiff, ChangeFilter, ChangeList, ChangeSummary, DeltaView, DiffWindow, checked_limit,
 };
 
-/// How many changes of each entry a list shows.
+/// How many changes of each entry the history listing shows.
 const SHOWN: usize = 3;
 
 /// The history of a zone and its desired state, as of one revision.
 pub struct ChangeLog {
     zone: ZoneName,
     state: State,
-    /// Oldest first.
+    /// The stored history entries, oldest first.
     rows: Vec<(Key, Record)>,
 }
 
-/// An entry, and its parts if all of them are kept.
+/// A decoded history entry, with its parts if all of them are still stored.
 struct Loaded {
     id: u64,
     entry: StoredChange,
@@ -40,7 +40,7 @@ struct Loaded {
 }
 
 impl ChangeLog {
-    /// Fails if the zone has neither a provider nor a history.
+    /// Opens the history of a zone. Fails if the zone has neither a provider nor a history.
     pub async fn open(store: &SteeringStore, zone: &str) -> Result<Self, SteeringError> {
         let zone = zone_name(zone)?;
         let state = store.member.state(Linearizable).await?;
@@ -53,7 +53,7 @@ impl ChangeLog {
         Ok(Self { zone, state, rows })
     }
 
-    /// A page of the entries.
+    /// Lists a page of history entries, newest first.
     pub fn list(&self, filter: &ChangeFilter) -> Result<ChangeList, SteeringError> {
         let limit = checked_limit(filter.limit)?;
         let name = filter.name.as_deref().filter(|it| !it.is_empty());
@@ -79,7 +79,7 @@ impl ChangeLog {
         Ok(ChangeList { zone: self.zone.clone(), entries, next, earliest_ms: self.earliest_ms()? })
     }
 
-    /// An entry, and a page of its changes.
+    /// Returns a history entry with a page of its changes.
     pub fn diff(&self, id: u64, window: DiffWindow) -> Result<ChangeDiff, SteeringError> {
         let (mut skip, limit) = (window.offset.unwrap_or(0), checked_limit(window.limit)?);
         let loaded = self.find(id)?;
@@ -94,7 +94,8 @@ impl ChangeLog {
         Ok(ChangeDiff { zone: self.zone.clone(), entry: loaded.summary(Vec::new()), changes })
     }
 
-    /// What a revert has to change now. Fails unless all that it goes back over is kept.
+    /// Plans a revert against the current state. Fails if the changes of an entry to be reverted are not stored any
+    /// more.
     pub fn plan(&self, target: RevertTarget) -> Result<RevertPlan, SteeringError> {
         let entries = match target {
             RevertTarget::StoredChange(id) => vec![self.find(id)?],
@@ -107,7 +108,8 @@ impl ChangeLog {
                      of the history; a backup from before it has the records"))
             })?);
         }
-        // Other entries may have come between the transactions of a large one.
+        // Sort the parts by revision, because other entries may have been written between the transactions of a large
+        // entry.
         parts.sort_by_key(|(_, record)| record.created);
         let mut deltas = Vec::new();
         for part in &parts {
@@ -117,7 +119,7 @@ impl ChangeLog {
         RevertPlan::new(&self.zone, target, deltas, &mut |it| desired.of(it))
     }
 
-    /// The entries after a time.
+    /// Loads the history entries after a time. Fails if the history does not reach back that far.
     fn since(&self, at_ms: u64) -> Result<Vec<Loaded>, SteeringError> {
         let earliest_ms = self.earliest_ms()?;
         if at_ms < earliest_ms {
@@ -130,7 +132,8 @@ impl ChangeLog {
                 ),
             ));
         }
-        // The clocks of members differ. Cutting at one entry gives a state that the zone has really had.
+        // The clocks of members differ, so cut the list at one entry instead of filtering by time. That gives a state
+        // that the zone really had.
         let later = self.rows.iter().skip_while(|it| time_in(&it.0) <= at_ms);
         later.map(|row| self.load(row)).collect()
     }
@@ -161,7 +164,8 @@ impl ChangeLog {
 }
 
 impl Loaded {
-    /// Its first changes, or those at a name. None if it has none there. If they are not kept, it may have had some.
+    /// Returns the entry's first changes, or its first changes at `name`. `None` if it has none at that name. An empty
+    /// list means that it may have had some, but they are not stored.
     fn first_changes(
         &self,
         name: Option<&DomainName>,
@@ -201,7 +205,8 @@ impl Loaded {
     }
 }
 
-/// Where a history begins that was not there when its zone got a provider: just before its first entry, or now.
+/// The start time for a history that has no stored start: just before its first entry, or the current time if it has
+/// none.
 pub(crate) fn start_before(first_key: Option<&str>) -> u64 {
     first_key.map_or_else(now_ms, |key| time_in(key).saturating_sub(1))
 }
@@ -219,7 +224,7 @@ fn stored<D: Document>(state: &State, key: &str) -> Result<Option<D>, SteeringEr
 pub(crate) struct DesiredState<'a> {
     state: &'a State,
     zone: &'a ZoneName,
-    /// The name that was read last, and its sets. Callers ask in the order of names.
+    /// The name that was read last, whose record sets are cached in `sets`. Callers ask in the order of names.
     name: Option<DomainName>,
     sets: BTreeMap<RecordKey, DeltaState>,
 }

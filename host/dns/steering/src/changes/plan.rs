@@ -1,4 +1,4 @@
-//! What a revert has to change.
+//! Plans the changes that revert history entries.
 
 use std::collections::{BTreeMap, BTreeSet, btree_map};
 
@@ -15,23 +15,23 @@ use crate::changes::view::{DeltaView, RevertPreview, RevertQuery, RevertSpec, ch
 
 /// How far a client's clock may be ahead of the member's. Milliseconds.
 const CLOCK_SKEW_MS: u64 = 60_000;
-/// How many conflicts a refusal names.
+/// How many conflicts the error of a refused revert names.
 const NAMED: usize = 5;
 
-/// Gives the desired state of a record set or a service now.
+/// Looks up the current desired state of a record set or a service.
 type Current<'a> = &'a mut dyn FnMut(&DeltaSubject) -> Result<Option<DeltaState>, SteeringError>;
 
 /// What to revert.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RevertTarget {
-    /// The entry with this number.
+    /// The history entry with this number.
     StoredChange(u64),
     /// All entries after this time. Milliseconds since 1970.
     Time(u64),
 }
 
 impl RevertTarget {
-    /// The target of a request, which names one of the two.
+    /// Parses the target of a revert request, which must give exactly one of `entry` and `as_of`.
     pub fn parse(
         entry: Option<u64>,
         as_of: Option<&str>,
@@ -76,13 +76,14 @@ impl RevertTarget {
 
 /// All recorded changes of one record set or service, taken together.
 struct Span {
-    /// From before the first change to after the last.
+    /// The net change, from the state before the first change to the state after the last.
     delta: Delta,
-    /// Whether the provider had unmanaged records in its place before.
+    /// Whether the first change adopted unmanaged records at the provider.
     was_unmanaged: bool,
-    /// Whether they were left there afterwards.
+    /// Whether the last change left the records at the provider, unmanaged.
     is_unmanaged: bool,
-    /// The name at which services and fixed sets can take over from one another.
+    /// The name at which a service and fixed record sets can replace each other. `None` for sets other than A, AAAA and
+    /// CNAME.
     shared_name: Option<DomainName>,
 }
 
@@ -107,19 +108,19 @@ impl Span {
     }
 }
 
-/// The changes that take a zone back.
+/// The changes that revert a zone to an earlier state.
 #[derive(Debug)]
 pub struct RevertPlan {
     pub zone: ZoneName,
     pub(crate) target: RevertTarget,
-    /// From the state now to the earlier one, in the order of their subjects.
+    /// The changes from the current state to the earlier one, sorted by subject.
     pub deltas: Vec<Delta>,
-    /// Those that are no longer as the reverted entries left them.
+    /// The record sets and services that have changed again since the reverted entries.
     pub(crate) conflicts: BTreeSet<DeltaSubject>,
 }
 
 impl RevertPlan {
-    /// Plans the revert of some deltas, which are in the order in which they were made. Pure.
+    /// Plans the revert of the `recorded` deltas, which must be in the order in which they were made. Pure.
     pub(crate) fn new(
         zone: &ZoneName,
         target: RevertTarget,
@@ -135,8 +136,9 @@ impl RevertPlan {
                 }
             }
         }
-        // Adopted sets that have become a service are gone, and their records are the service's now. It must leave
-        // those at the provider in their stead. The same holds the other way round, and for taking records over again.
+        // If adopted record sets later became a service, the service has their records, so reverting it must leave
+        // those records at the provider. The same holds if a service became record sets, and for adopting released
+        // records again.
         let passed_on = |is_unmanaged: fn(&Span) -> bool| -> BTreeSet<(DomainName, bool)> {
             let gone = spans.values().filter(|it| is_unmanaged(it));
             let gone = gone.filter(|it| it.delta.before.is_none() && it.delta.after.is_none());
@@ -152,7 +154,8 @@ impl RevertPlan {
             if now == then {
                 continue;
             }
-            // A revert that takes records over again adds `adopt`, which is nobody's change.
+            // Ignore `adopt` when looking for conflicts: an earlier revert may have set it to adopt records again,
+            // which is not an operator's change.
             if now.clone().map(DeltaState::adopting) != left.map(DeltaState::adopting) {
                 conflicts.insert(subject.clone());
             }
@@ -175,14 +178,14 @@ impl RevertPlan {
         Ok(Self { zone: zone.clone(), target, deltas, conflicts })
     }
 
-    /// How much it changes.
+    /// Counts the changes of the plan by action.
     pub fn counts(&self) -> ChangeCounts {
         let mut counts = ChangeCounts::default();
         self.deltas.iter().for_each(|delta| counts.count(delta));
         counts
     }
 
-    /// The page of it that a query asks for.
+    /// Builds the page of the preview that a query asks for, with the conflicts first.
     pub fn preview(
         &self,
         query: &RevertQuery,
@@ -211,7 +214,8 @@ impl RevertPlan {
         })
     }
 
-    /// Checks that this is the plan that the request has seen, and that it may overwrite the conflicts.
+    /// Checks that this plan is the one that the client previewed, and that the request has `force` if there are
+    /// conflicts.
     pub fn check(&self, spec: &RevertSpec) -> Result<(), SteeringError> {
         if spec.preview != self.digest() {
             return Err(SteeringError::Precondition(message!(
@@ -233,8 +237,8 @@ impl RevertPlan {
         )))
     }
 
-    /// The deltas that are still to be made in this state of the store. A large revert goes on with them after it has
-    /// lost a race.
+    /// The deltas that have not been applied yet in this state of the store. A large revert continues with them after
+    /// it loses a race.
     pub fn remaining(&self, state: &State) -> Result<Vec<&Delta>, SteeringError> {
         let mut desired = DesiredState::new(state, &self.zone);
         let mut remaining = Vec::new();

@@ -17,30 +17,32 @@ use crate::changes::entry::{
 use crate::changes::plan::{RevertPlan, RevertTarget};
 use crate::changes::transaction::deltas_of;
 
-/// The size from which a part takes no further delta. A page of a diff decodes one or two parts. Bytes.
+/// The size limit of one stored part of a history entry. A page of a diff then decodes only one or two parts. Bytes.
 const PART_BYTES: usize = 64 << 10;
 
-/// The author of a write that no request has made.
+/// The author recorded for a write that the daemon makes without a request.
 const DAEMON: &str = "portolan";
 
-/// Adds an entry to a change that is one transaction.
+/// Adds a history entry to a change that consists of a single transaction.
 pub fn record(store: &SteeringStore, txn: Txn) -> Txn {
     Recorder::new(store).add(txn, true).0
 }
 
-/// Records all transactions of one request as one entry in each zone that they change.
+/// Records all transactions of one request as one history entry in each zone that they change.
 pub struct Recorder {
     store: SteeringStore,
-    /// Decided once, so that no entry lacks its beginning.
+    /// Whether the group supports the change history. It is decided once per request, so that no entry lacks its first
+    /// transactions.
     is_enabled: bool,
     author: Option<Author>,
     kind: ChangeKind,
-    /// What is reverted, and what that takes over from the provider or leaves there.
+    /// For a revert: its target, and the record sets and services whose records it adopts from the provider or leaves
+    /// there.
     revert: Option<(RevertTarget, BTreeSet<DeltaSubject>)>,
     committed: Mutex<Committed>,
 }
 
-/// What the committed transactions have written.
+/// The history entries that the request's committed transactions have written so far.
 #[derive(Default)]
 struct Committed {
     entries: BTreeMap<ZoneName, OpenEntry>,
@@ -51,12 +53,12 @@ struct Committed {
 struct OpenEntry {
     key: String,
     entry: StoredChange,
-    /// The size of its parts. None if they are not kept.
+    /// The size of the entry's parts in bytes. `None` if the parts are too large to be stored.
     bytes: Option<u64>,
 }
 
 impl Recorder {
-    /// For a change of some record sets or services.
+    /// Creates a recorder for a change of some record sets or services.
     pub fn new(store: &SteeringStore) -> Self {
         Self {
             store: store.clone(),
@@ -68,12 +70,12 @@ impl Recorder {
         }
     }
 
-    /// For a new list of all record sets.
+    /// Creates a recorder for a replacement of all record sets of a zone.
     pub fn replacement(store: &SteeringStore) -> Self {
         Self { kind: ChangeKind::Replacement, ..Self::new(store) }
     }
 
-    /// For the writes that carry out a plan.
+    /// Creates a recorder for the writes that carry out a revert.
     pub fn revert(store: &SteeringStore, plan: &RevertPlan) -> Self {
         let unmanaged = plan.deltas.iter().filter(|it| it.unmanaged);
         let unmanaged = unmanaged.map(|it| it.subject.clone()).collect();
@@ -84,7 +86,7 @@ impl Recorder {
         }
     }
 
-    /// Commits a transaction together with its history. The entry counts as interrupted until one `is_last`.
+    /// Commits a transaction together with its history. The entry counts as incomplete until a commit with `is_last`.
     pub async fn commit(&self, txn: Txn, is_last: bool) -> Result<Revision, SteeringError> {
         let (txn, entries) = self.add(txn, is_last);
         let revision = self.store.commit(txn).await?;
@@ -96,18 +98,19 @@ impl Recorder {
         Ok(revision)
     }
 
-    /// The number of the entry. None if nothing has changed.
+    /// The number of the history entry that was written. `None` if nothing has changed.
     pub fn entry(&self) -> Option<u64> {
         self.committed.lock().first.map(|revision| revision.0)
     }
 
-    /// The transaction with its history, and the entries as they are once it is committed.
+    /// Adds the history writes to a transaction. Also returns the entries as they will be once it is committed.
     fn add(&self, mut txn: Txn, is_last: bool) -> (Txn, BTreeMap<ZoneName, OpenEntry>) {
         let mut entries = self.committed.lock().entries.clone();
         if !self.is_enabled {
             return (txn, entries);
         }
-        // Changes that were recorded one by one, and then joined into this transaction, become one entry.
+        // Remove the history writes of changes that were recorded separately and then merged into this transaction, so
+        // that they become one entry.
         txn.ops.retain(|op| {
             let key = op.key_in(Space::Steering);
             !key.is_some_and(|it| {
@@ -116,7 +119,7 @@ impl Recorder {
         });
         let member = &self.store.member;
         let stored = |key: &str| Some(member.peek(Space::Steering, key)?.value);
-        // In a full store, the history must not keep a delete from making room.
+        // When the store is full, record no parts, so that the history does not keep a delete from freeing space.
         let room = match member.quota() {
             quota if quota.is_reserve_spent() => 0,
             quota => Bounds::of(quota.limit).entry_bytes,
@@ -176,7 +179,7 @@ impl Recorder {
 }
 
 impl OpenEntry {
-    /// Adds parts. If all of them would take more than `room` bytes, none is kept.
+    /// Adds the deltas to the entry as parts. If the entry's parts would exceed `room` bytes, none of them is stored.
     fn add(&mut self, mut txn: Txn, zone: &ZoneName, deltas: Vec<Delta>, room: u64) -> Txn {
         let earlier = self.entry.parts.len();
         let mut texts = Vec::new();

@@ -1,4 +1,4 @@
-//! Begins the history of a zone, keeps it within its bounds, and ends it.
+//! Starts the change history of a zone, trims it to its limits, and deletes it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,18 +14,19 @@ use crate::changes::bounds::{Bounds, Fate, Held, LARGE_BYTES, judge};
 use crate::changes::entry::{Start, StoredChange, parts_of, time_in};
 use crate::changes::log::start_before;
 
-/// How often the leader looks. Meanwhile a history can exceed its bounds.
+/// How often the leader trims the histories. In between, a history can exceed its limits.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// From so many deletes on, a transaction takes no further entry.
+/// A transaction of the sweep is committed once it has this many deletes.
 const STEP_KEYS: usize = 500;
 
-/// Adds to the transaction that gives a zone a provider that its history begins now, unless it has one.
+/// Adds the start of the zone's history to the transaction that gives the zone a provider, unless the history has
+/// already started.
 pub fn begin_history(store: &SteeringStore, txn: Txn, zone: &ZoneName) -> Txn {
     let (member, key) = (&store.member, keys::change_start(zone));
     if !member.has_feature(Feature::ChangeHistory) || member.peek(Space::Steering, &key).is_some() {
         return txn;
     }
-    // People name times in whole seconds.
+    // Round down, because people give revert times in whole seconds.
     let at_ms = now_ms() / 1_000 * 1_000;
     txn.put(Space::Steering, key, encode(&Start { at_ms }))
 }
@@ -46,7 +47,7 @@ pub async fn forget_history(store: &SteeringStore, zone: &ZoneName) -> Result<()
     Ok(())
 }
 
-/// The leader's work: removes what exceeds the bounds, until the future is dropped.
+/// The leader's task that periodically trims the histories to their limits. It runs until the future is dropped.
 pub async fn sweep_histories(store: &SteeringStore, worker: Worker) {
     loop {
         tokio::time::sleep(INTERVAL).await;
@@ -119,7 +120,8 @@ fn held(state: &State, (key, record): (Key, Record)) -> Held {
     }
 }
 
-/// A large entry has no label: it is no successor of the small ones at its first name.
+/// Returns the author of an entry and the first label of its first name. A large entry gets an empty label, so that it
+/// does not evict the small entries for that name.
 fn source_of(state: &State, held: &Held) -> Option<(String, String)> {
     let record = state.get(Space::Steering, &held.key)?;
     let entry: StoredChange = decode(&held.key, &record.value).ok()?;
@@ -130,8 +132,8 @@ fn source_of(state: &State, held: &Held) -> Option<(String, String)> {
     Some((entry.author.clone(), label.to_owned()))
 }
 
-/// Deletes what is not kept, in small transactions. The start of the history moves first, so no revert to an earlier
-/// time overlooks a missing entry.
+/// Deletes the dropped entries and the parts of emptied ones, in small transactions. The start of the history is moved
+/// first, so that no revert to an earlier time overlooks a missing entry.
 async fn carry_out(
     store: &SteeringStore,
     state: &State,
@@ -147,7 +149,7 @@ async fn carry_out(
         for key in held.parts.iter().chain(own) {
             txn = txn.delete(Space::Steering, key.clone());
         }
-        // A large change may still be adding parts, which would be left without their entry.
+        // Guard the entry: a large change may still be adding parts, which would be orphaned.
         let modified = state.get(Space::Steering, &held.key).map(|it| it.modified);
         txn = txn.guard(Space::Steering, held.key.clone(), modified.unwrap_or_default());
         if txn.ops.len() >= STEP_KEYS {
@@ -160,7 +162,8 @@ async fn carry_out(
     Ok(())
 }
 
-/// The transaction that gives a history its start, moves that past the entries that go, or ends the history.
+/// Builds the transaction that sets a history's start time, moves it past the removed entries, or deletes it with the
+/// history. `None` if nothing changes.
 fn move_start(state: &State, zone: &ZoneName, entries: &[Held]) -> Option<Txn> {
     let (key, serves) = (keys::change_start(zone), keys::serves(zone));
     let record = state.get(Space::Steering, &key);

@@ -1,4 +1,4 @@
-//! Times as people write them.
+//! Parses times as people write them, such as `10m ago` or `yesterday 18:00`.
 
 use chrono::{
     DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, SecondsFormat, TimeZone as _,
@@ -6,14 +6,15 @@ use chrono::{
 use chrono_tz::Tz;
 use portolan_types::{InvalidValue, message};
 
-/// The longest text of a time, or of a time zone. Bytes.
+/// The longest accepted text of a time or of a time zone. Bytes.
 const MAX_TEXT: usize = 80;
-/// The longest text of a duration. humantime panics on a sum that takes more to write. Bytes.
+/// The longest accepted text of a duration. A longer one could add up to a sum on which humantime panics. Bytes.
 const MAX_DURATION: usize = 24;
 /// The last moment of the year 9999, after which RFC 3339 ends. Milliseconds since 1970.
 const LAST_MS: u64 = 253_402_300_799_999;
 
-/// Chinese words in times, with what is read in their place. A word comes before those that are a part of it.
+/// Chinese words in times, each with its replacement for parsing. A word must come before any word that is a part of
+/// it.
 const CHINESE: [(&str, &str); 12] = [
     ("（北京时间）", " Asia/Shanghai"),
     ("昨天", "yesterday "),
@@ -29,8 +30,7 @@ const CHINESE: [(&str, &str); 12] = [
     ("：", ":"),
 ];
 
-/// Reads a time, and returns it in milliseconds since 1970. `time_zone` is that of a text that names none; without it,
-/// that is UTC.
+/// Parses a time into milliseconds since 1970. `time_zone` applies if the text names no time zone, and defaults to UTC.
 pub fn parse_time(text: &str, time_zone: Option<&str>, now_ms: u64) -> Result<u64, InvalidValue> {
     let time_zone = time_zone.filter(|it| !it.is_empty()).unwrap_or("UTC");
     if text.len().max(time_zone.len()) > MAX_TEXT {
@@ -68,13 +68,13 @@ pub fn parse_time(text: &str, time_zone: Option<&str>, now_ms: u64) -> Result<u6
     at_ms.ok_or_else(not_a_time)
 }
 
-/// `2026-03-01T06:30:05.000Z`
+/// Formats a time as in `2026-03-01T06:30:05.000Z`.
 pub(crate) fn rfc3339(at_ms: u64) -> String {
     let time = DateTime::from_timestamp_millis(at_ms.min(LAST_MS) as i64).unwrap_or_default();
     time.to_rfc3339_opts(SecondsFormat::Millis, true)
 }
 
-/// Seconds as `date +%s` prints them, or milliseconds as in the API.
+/// Parses a Unix time: 10 digits are seconds, as `date +%s` prints them, and 13 digits are milliseconds, as in the API.
 fn since_1970(text: &str) -> Option<u64> {
     let digits = text.strip_prefix('@').unwrap_or(text);
     let number: u64 = digits.parse().ok()?;
@@ -85,7 +85,7 @@ fn since_1970(text: &str) -> Option<u64> {
     }
 }
 
-/// `10m`, `-10m`, `1 hour 30 minutes ago`
+/// Parses a time in the past such as `10m`, `-10m` or `1 hour 30 minutes ago`.
 fn ago(text: &str, now_ms: u64) -> Option<u64> {
     let span = text.strip_suffix("ago").or_else(|| text.strip_prefix('-'));
     let span = Some(span.unwrap_or(text).trim()).filter(|it| it.len() <= MAX_DURATION)?;
@@ -93,7 +93,7 @@ fn ago(text: &str, now_ms: u64) -> Option<u64> {
     Some(now_ms.saturating_sub(u64::try_from(span.as_millis()).ok()?))
 }
 
-/// A date, a time of day, or both. A date alone is the beginning of that day.
+/// Parses a date, a time of day, or both. A date alone means the beginning of that day.
 fn date_and_time(text: &str, today: NaiveDate) -> Option<NaiveDateTime> {
     let (date, time) = if let Some(time) = text.strip_prefix("yesterday") {
         (today.pred_opt()?, time)
@@ -133,7 +133,7 @@ enum Clock {
 }
 
 impl Clock {
-    /// `Z`, `+08`, `+0800`, `+08:00`, `UTC`, `Asia/Shanghai`
+    /// Parses a time zone such as `Z`, `+08`, `+0800`, `+08:00`, `UTC` or `Asia/Shanghai`.
     fn parse(text: &str) -> Option<Self> {
         if text.eq_ignore_ascii_case("z") || text.eq_ignore_ascii_case("utc") {
             return Some(Self::Named(Tz::UTC));
@@ -160,7 +160,7 @@ impl Clock {
         })
     }
 
-    /// None if its clocks have shown this time twice, or never.
+    /// Converts a local time to milliseconds since 1970. `None` if a clock change makes the time ambiguous or skips it.
     fn ms_of(self, local: NaiveDateTime) -> Option<i64> {
         Some(match self {
             Self::Offset(offset) => offset.from_local_datetime(&local).single()?.timestamp_millis(),
@@ -176,7 +176,7 @@ mod tests {
 
     use super::*;
 
-    /// 2026-03-01T17:00:00Z. In Shanghai, the next day has begun.
+    /// 2026-03-01T17:00:00Z. In Shanghai it is already the next day.
     const NOW_MS: u64 = 1_772_384_400_000;
 
     fn read(text: &str, time_zone: &str) -> String {
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_one_time_is_refused() {
+    fn invalid_or_ambiguous_times_are_refused() {
         for (text, time_zone, words) in [
             ("", "", "is not a time"),
             ("17", "", "is not a time"),
@@ -232,7 +232,7 @@ mod tests {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
         #[test]
-        fn what_is_printed_is_read_back(at_ms in 0..=LAST_MS) {
+        fn printed_time_parses_back_to_the_same_instant(at_ms in 0..=LAST_MS) {
             prop_assert_eq!(parse_time(&rfc3339(at_ms), Some("Asia/Shanghai"), NOW_MS), Ok(at_ms));
         }
 

@@ -1,7 +1,7 @@
 //! Finds out what a transaction changes in the desired state of zones. Pure.
 //!
-//! Writers guard the documents that they replace. So if the transaction is committed, what is stored now is what it
-//! has replaced.
+//! Writers guard the documents that they replace. So if the transaction commits, the currently stored values are
+//! exactly the ones that it replaces.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,9 +26,9 @@ struct AtName {
     gains_ownership: bool,
 }
 
-/// The deltas of a transaction, by zone, in the order of their names.
+/// Computes the deltas of a transaction, grouped by zone and sorted by name.
 pub(crate) fn deltas_of(txn: &Txn, stored: Lookup<'_>) -> BTreeMap<ZoneName, Vec<Delta>> {
-    // The last change of a key counts.
+    // If a key is written several times, the last write counts.
     let mut written: BTreeMap<&str, Option<&Bytes>> = BTreeMap::new();
     for op in &txn.ops {
         if let Some(key) = op.key_in(Space::Steering) {
@@ -54,7 +54,7 @@ pub(crate) fn deltas_of(txn: &Txn, stored: Lookup<'_>) -> BTreeMap<ZoneName, Vec
         } else if let Some(place) = place_of_owned(key) {
             let at_name = names.entry(place).or_default();
             at_name.writes_ownership = true;
-            // Only services need to know, and a large adoption is spared the decoding.
+            // Only service deltas need `gains_ownership`. Skipping it otherwise saves a large adoption the decoding.
             if has_services {
                 let sides = sides::<OwnedSets>(key, value, stored);
                 let [before, after] = sides.map(|it| it.map_or(0, |it| it.count()));
@@ -72,10 +72,10 @@ pub(crate) fn deltas_of(txn: &Txn, stored: Lookup<'_>) -> BTreeMap<ZoneName, Vec
 }
 
 impl AtName {
-    /// The deltas, of which those are marked that take records over from the provider, or leave them there.
+    /// Returns the deltas, with `unmanaged` set on those that adopt records from the provider or leave records there.
     ///
-    /// Whether something with `adopt` finds anything to take over shows only in a later round. It counts as an
-    /// adoption, so that its revert never deletes records that Portolan did not create.
+    /// Only a later reconcile round shows whether a set or service with `adopt` finds records to take over. It counts
+    /// as an adoption anyway, so that a revert never deletes records that Portolan did not create.
     fn marked(mut self) -> Vec<Delta> {
         let has = |is_of_service, action| {
             let mut deltas = self.deltas.iter();
@@ -96,7 +96,8 @@ impl AtName {
     }
 }
 
-/// A document before and after. One that cannot be read counts as missing, so that it can be replaced.
+/// Decodes a document before and after the transaction. An unreadable document counts as missing, so that it can be
+/// replaced.
 fn sides<D: Document>(key: &str, after: Option<&Bytes>, stored: Lookup<'_>) -> [Option<D>; 2] {
     [stored(key), after.cloned()].map(|text| decode(key, &text?).ok())
 }
@@ -117,7 +118,8 @@ pub(crate) fn states_of(document: Option<DesiredSets>) -> BTreeMap<RecordKey, De
     sets.map(|set| (set.key.clone(), DeltaState::of_set(set))).collect()
 }
 
-/// A service that moves to another zone is deleted in one history, and created in the other.
+/// Computes the delta of a service for each zone. A service that moves to another zone is a delete in one history and a
+/// create in the other.
 fn service_deltas(sides: [Option<Service>; 2], stored: Lookup<'_>) -> BTreeMap<ZoneName, Delta> {
     let mut deltas = BTreeMap::new();
     if sides[0] == sides[1] {

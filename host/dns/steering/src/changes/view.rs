@@ -1,4 +1,4 @@
-//! The requests about a zone's history, and their answers.
+//! The API requests and responses for a zone's change history.
 
 use std::collections::BTreeSet;
 
@@ -19,29 +19,29 @@ const MAX_LIMIT: usize = 1_000;
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ChangeFilter {
-    /// Only those that changed the record sets or a service at this name, which is relative or absolute.
+    /// Lists only entries that changed the record sets or a service at this name, which may be relative or absolute.
     pub name: Option<String>,
-    /// Only those of this author.
+    /// Lists only the entries of this author.
     pub author: Option<String>,
-    /// Only those before the entry with this number: the `next` of the previous page.
+    /// Lists only entries older than the entry with this number. Use the `next` of the previous page.
     pub before: Option<u64>,
-    /// At most this many, from 1 to 1,000. The default is 100.
+    /// The page size, from 1 to 1,000. The default is 100.
     #[schemars(range(min = 1, max = 1000))]
     pub limit: Option<usize>,
 }
 
-/// A page of a diff.
+/// Selects a page of the changes of a history entry.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct DiffWindow {
     /// How many changes to skip.
     pub offset: Option<usize>,
-    /// At most this many, from 1 to 1,000. The default is 100.
+    /// The page size, from 1 to 1,000. The default is 100.
     #[schemars(range(min = 1, max = 1000))]
     pub limit: Option<usize>,
 }
 
-/// The size of a page.
+/// Validates a requested page size, and applies the default.
 pub(crate) fn checked_limit(limit: Option<usize>) -> Result<usize, SteeringError> {
     match limit.unwrap_or(STANDARD_LIMIT) {
         limit @ 1..=MAX_LIMIT => Ok(limit),
@@ -57,9 +57,9 @@ pub(crate) fn checked_limit(limit: Option<usize>) -> Result<usize, SteeringError
 pub struct ChangeList {
     /// The zone.
     pub zone: ZoneName,
-    /// The newest first.
+    /// The history entries, newest first.
     pub entries: Vec<ChangeSummary>,
-    /// The `before` of the next page, if there is one.
+    /// The value to send as `before` for the next page, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<u64>,
     /// The earliest time to which the zone can be reverted. Milliseconds since 1970.
@@ -69,72 +69,75 @@ pub struct ChangeList {
 /// An entry of the history: what one request changed in a zone.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ChangeSummary {
-    /// Its number. Later entries have higher ones, with gaps.
+    /// The entry's number. Later entries have higher numbers, with gaps.
     pub id: u64,
-    /// When. Milliseconds since 1970.
+    /// When the change was made. Milliseconds since 1970.
     pub at_ms: u64,
-    /// Who, as the audit names them.
+    /// Who made the change, as the audit log names them.
     pub author: String,
-    /// What kind of request it was.
+    /// The kind of request that made the change.
     pub kind: ChangeKind,
-    /// The entry that it reverted.
+    /// For a revert of one entry: the number of that entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reverts: Option<u64>,
-    /// The time to which it reverted the zone. Milliseconds since 1970.
+    /// For a revert to a point in time: that time. Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reverts_to_ms: Option<u64>,
-    /// How much it changed.
+    /// How many record sets and services the request changed.
     pub counts: ChangeCounts,
-    /// False while a large change runs, and if it was interrupted. The entry has what was written.
+    /// False while a large change is running, and if it was interrupted. The entry then lists the changes that were
+    /// written.
     pub complete: bool,
-    /// False if its changes are not kept, because they exceed a bound of the history.
+    /// False if the entry's changes are not stored, because they exceed a size limit of the history.
     pub revertible: bool,
-    /// In a list: its first three changes, of those at the name if the list is filtered by one.
+    /// Only in a listing: the entry's first three changes, or the first three at the name that the listing is filtered
+    /// by.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<DeltaView>,
 }
 
-/// An entry with a page of its changes.
+/// A history entry with a page of its changes.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ChangeDiff {
     /// The zone.
     pub zone: ZoneName,
     /// The entry.
     pub entry: ChangeSummary,
-    /// Empty if the entry is not `revertible`.
+    /// A page of the entry's changes. Empty if the entry is not `revertible`.
     pub changes: Vec<DeltaView>,
 }
 
-/// A record set or a service, before and after.
+/// A record set or a service, before and after a change.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct DeltaView {
-    /// What happens to it.
+    /// What happens to the record set or service.
     pub action: ChangeAction,
-    /// The name of its records.
+    /// The domain name of the affected records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<DomainName>,
-    /// The same in its own script, if it is internationalised.
+    /// The domain name in Unicode, if it is internationalised.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unicode_name: Option<String>,
-    /// The record set, if it is one.
+    /// The key of the record set, if the change is about a record set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<RecordKey>,
-    /// The service, if it is one.
+    /// The name of the service, if the change is about a service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ServiceName>,
-    /// The set's `ttl`, `values` and `adopt` before, or the service.
+    /// The state before the change: the record set's `ttl`, `values` and `adopt`, or the whole service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<Value>,
-    /// The same afterwards.
+    /// The state after the change: the record set's `ttl`, `values` and `adopt`, or the whole service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Value>,
-    /// `before` in one line. Of a changed service, it has only the fields that differ.
+    /// `before` as one line of text. For a changed service, it has only the fields that differ.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before_text: Option<String>,
-    /// `after` in one line.
+    /// `after` as one line of text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_text: Option<String>,
-    /// In a preview: it has changed since, and the revert would overwrite that.
+    /// Only in a revert preview: whether the record set or service was changed again later, so that the revert would
+    /// overwrite that change.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub conflict: bool,
 }
@@ -169,7 +172,8 @@ fn document(state: &DeltaState) -> Value {
     }
 }
 
-/// One side in a line that tells it from the other side.
+/// Describes the state before or after a change in one line. For a service, it lists only the fields that differ from
+/// `other`.
 fn text(state: &DeltaState, other: Option<&DeltaState>) -> String {
     if let DeltaState::Set(set) = state {
         let only_here = matches!(other, Some(DeltaState::Set(other)) if set.adopt && !other.adopt);
@@ -212,23 +216,24 @@ pub struct RevertPreview {
     /// The time to go back to, as in RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of: Option<String>,
-    /// The same in milliseconds since 1970.
+    /// The time to go back to, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of_ms: Option<u64>,
-    /// Stands for all changes of the revert, on all pages.
+    /// A digest of all changes of the revert, on all pages. Send it as `preview` to perform the revert.
     pub preview: String,
-    /// How much it would change.
+    /// How many record sets and services the revert would change.
     pub counts: ChangeCounts,
-    /// How many of those have changed since. They come first, and need `force`.
+    /// How many of the affected record sets and services were changed again later. They are listed first, and reverting
+    /// them needs `force`.
     pub conflicts: usize,
-    /// Why the zone cannot have that state now, not even with `force`.
+    /// Why the zone cannot return to the earlier state, even with `force`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<Message>,
     /// A page of the changes.
     pub changes: Vec<DeltaView>,
 }
 
-/// A revert. Copy `entry` or `as_of`, and `preview`, from its preview.
+/// A request to revert. Copy `entry` or `as_of`, and `preview`, from the revert's preview.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RevertSpec {
@@ -238,9 +243,9 @@ pub struct RevertSpec {
     /// The time to go back to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of: Option<String>,
-    /// The revert is refused with 412 unless it changes exactly what this preview showed.
+    /// The digest from the preview. The revert is refused with 412 unless it changes exactly what that preview showed.
     pub preview: String,
-    /// Whether to overwrite what has changed since.
+    /// Whether to overwrite changes that were made after the reverted ones.
     #[serde(default)]
     pub force: bool,
 }
@@ -253,6 +258,6 @@ pub struct RevertOutcome {
     /// The number of the revert's own entry. None if there was nothing to change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<u64>,
-    /// How much it has changed.
+    /// How many record sets and services the revert has changed.
     pub counts: ChangeCounts,
 }

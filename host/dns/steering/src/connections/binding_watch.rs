@@ -1,4 +1,4 @@
-//! Ends work for a binding when the binding is changed or deleted.
+//! Cancels work for a provider binding when the binding is changed or deleted.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use portolan_dns::BindingName;
 use portolan_steering_store::keys;
 use portolan_types::Revision;
 
-/// How often work in progress looks at its binding. Most calls end sooner, and never look.
+/// How often running work checks whether its binding has changed. Most provider calls finish before the first check.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// One revision of a binding.
+/// Detects that a provider binding has changed since a given revision.
 pub struct BindingWatch {
     pub(crate) member: Member,
     key: String,
@@ -23,7 +23,8 @@ impl BindingWatch {
         Self { member: member.clone(), key: keys::binding(name), revision }
     }
 
-    /// The result of `work`; none if it was dropped, because the binding has another revision or is gone.
+    /// Runs `work` and returns its result. Cancels it and returns `None` if the binding is changed or deleted
+    /// meanwhile.
     pub async fn unless_changed<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;

@@ -1,4 +1,4 @@
-//! Calls of a provider, at the rate of its queue and with the priority of their ticket, within a deadline, with metrics.
+//! Calls to a provider, with its queue's rate limit, the caller's priority, a deadline and metrics.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -20,37 +20,38 @@ use super::queue::BindingQueue;
 use super::ticket::Ticket;
 use crate::connections::meter::CallMeter;
 
-/// How long a plan waits for its share of the quota.
+/// How long a read for a plan waits for room in the vendor's quota.
 const PLAN_WAITS: Duration = Duration::from_secs(60);
-/// How long a routine write may go on while a failover waits for its zone.
+/// How long a routine write may continue while a failover is waiting to write to the same zone.
 const GRACE: Duration = Duration::from_millis(500);
 
-/// Wraps the provider of a binding.
+/// Wraps a provider, and adds rate limits, priorities, deadlines and metrics to its calls.
 pub struct ProviderCalls {
-    /// The provider itself. Its calls are neither paced nor measured.
+    /// The wrapped provider. Direct calls to it are neither rate-limited nor measured.
     pub provider: Arc<dyn DnsProvider>,
     /// The name of the binding.
     pub binding: BindingName,
-    /// Where the calls of the binding wait.
+    /// The queue in which the provider's calls wait.
     pub queue: Arc<BindingQueue>,
     pub(crate) meter: Arc<CallMeter>,
     pub(super) ticket: Arc<Ticket>,
-    /// The revision of the binding that the provider is connected for.
+    /// Detects that the binding has changed since the provider was connected.
     pub watch: BindingWatch,
-    /// After this many pages, reading a zone is given up.
+    /// The most pages of a zone that are read before the read fails.
     pub max_pages: usize,
     /// How long one read may take, with all its pages.
     pub deadline: Duration,
 }
 
 impl ProviderCalls {
-    /// The same calls with another ticket. They begin with that of a plan, which a request waits for.
+    /// Replaces the ticket, which carries the priority of the calls. The initial ticket has the priority of a plan that
+    /// an API request waits for.
     #[must_use]
     pub fn with_ticket(self, ticket: Arc<Ticket>) -> Self {
         Self { ticket, ..self }
     }
 
-    /// The provider, with requests that count against an account.
+    /// Returns the provider, wrapped so that its HTTP requests are charged to a quota account.
     fn charged(&self, account: Arc<QuotaAccount>) -> Arc<dyn DnsProvider> {
         self.provider.charged_to(account).unwrap_or_else(|| Arc::clone(&self.provider))
     }
@@ -73,8 +74,8 @@ impl ProviderCalls {
         }
     }
 
-    /// Ends a read at its deadline. The sandbox limits each page, but not how long their number keeps us.
-    /// The time that a round waits for the quota does not count.
+    /// Applies the deadline to a whole read. The sandbox limits the time of each page, but not the total of many pages.
+    /// Time spent waiting for the vendor's quota does not count.
     pub async fn in_time<T>(
         &self,
         read: impl Future<Output = Result<T, ProviderError>>,
@@ -104,15 +105,15 @@ impl ProviderCalls {
         self.queue.pacer.batch(self.ticket.priority, caps.changes_per_call) as usize
     }
 
-    /// Waits until the quota has room for a write of this many changes. That can take long, so it comes before the
-    /// last look at whether the write is still allowed.
+    /// Waits until the quota has room for a write of this many changes. That can take long, so call it before the final
+    /// check that the write is still allowed.
     pub async fn wait_to_write(&self, changes: usize) -> Result<(), ProviderError> {
         let requests = u32::try_from(changes).unwrap_or(u32::MAX);
         *self.ticket.next_write.lock() = Some(self.share(requests).await?);
         Ok(())
     }
 
-    /// Waits until the ticket's share of the quota has room for this many requests.
+    /// Waits until the quota share of this ticket's priority has room for this many requests.
     async fn share(&self, requests: u32) -> Result<Arc<QuotaAccount>, ProviderError> {
         let (ticket, pacer) = (&self.ticket, &self.queue.pacer);
         if ticket.priority != Priority::Plan {
@@ -130,12 +131,12 @@ impl ProviderCalls {
         })
     }
 
-    /// The provider for one request, once the ticket's share has room for it.
+    /// Waits until the quota has room for one request, and returns the provider that charges it.
     async fn paced(&self) -> Result<Arc<dyn DnsProvider>, ProviderError> {
         Ok(self.charged(self.share(1).await?))
     }
 
-    /// Makes a call in its turn. A failover in the same zone cuts it off.
+    /// Waits for the call's turn in the queue, and then makes it. A failover in the same zone cancels the call.
     async fn in_turn<T>(
         &self,
         call: &'static str,
@@ -172,7 +173,7 @@ impl ProviderCalls {
         self.measured("apply", self.write(&*provider, zone, changes)).await
     }
 
-    /// The one way in which a change reaches a provider. None does for a zone that is only watched.
+    /// The only path by which changes reach a provider. It refuses changes of a zone that Portolan only watches.
     async fn write(
         &self,
         provider: &dyn DnsProvider,
@@ -212,7 +213,7 @@ impl DnsProvider for ProviderCalls {
     }
 
     async fn describe(&self) -> Result<Caps, ProviderError> {
-        // This does not call the provider's service, so the rate does not apply.
+        // `describe` sends no request to the vendor, so the rate limit does not apply.
         self.provider.describe().await
     }
 
@@ -242,7 +243,7 @@ impl DnsProvider for ProviderCalls {
         zone: &ZoneName,
         desired: &[RecordSet],
     ) -> Result<PerItem<RecordSet>, ProviderError> {
-        // It seldom sends a request, so it does not wait for the quota.
+        // `normalize` rarely sends a request, so it does not wait for the quota.
         let provider = self.charged(self.queue.pacer.quotas.account(self.ticket.priority, 0));
         self.in_turn("normalize", provider.normalize(zone, desired)).await
     }
@@ -255,7 +256,8 @@ impl DnsProvider for ProviderCalls {
         let (ticket, quotas) = (&self.ticket, &self.queue.pacer.quotas);
         let account = ticket.next_write.lock().take();
         let provider = self.charged(account.unwrap_or_else(|| quotas.account(ticket.priority, 0)));
-        // A provider of single records first reads the zone, page by page.
+        // Apply the read deadline to the write too: a provider that edits single records first reads the zone, page by
+        // page.
         let bounded = async {
             let applying = timeout(self.deadline, self.write(&*provider, zone, changes));
             let reason = match self.watch.unless_changed(applying).await {

@@ -1,8 +1,9 @@
-//! Plans on other members wait in the leader's line. A vendor counts the requests of an account, whichever member
-//! sends them.
+//! Provider reads for plans on other members wait for the leader's quota, because a vendor counts an account's requests
+//! whichever member sends them.
 //!
 //! Before each read, a member tells the leader how many requests it has sent since it last asked. The leader counts
-//! them, and answers when the share of plans has room. Without an answer, the member's own count is all that holds.
+//! them, and answers when the quota share for plans has room. If the leader does not answer, only the member's own
+//! count limits it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +16,10 @@ use tokio::time::timeout;
 use super::Connections;
 
 const TOPIC: &str = "steering/quota";
-/// How long a member waits for the answer.
+/// How long a member waits for the leader to admit a provider read.
 const WITHIN: Duration = Duration::from_secs(30);
 
-/// Waits until the leader has room for a read, if another member leads.
+/// If another member is the leader, waits until the leader's quota has room for a read.
 pub async fn wait(member: &Member, binding: &BindingName, quotas: &Quotas) {
     let leader = member.leadership().borrow().leader;
     let requests = quotas.take_count();
@@ -31,7 +32,7 @@ pub async fn wait(member: &Member, binding: &BindingName, quotas: &Quotas) {
     }
 }
 
-/// Lets this member answer the others.
+/// Registers the handler with which this member, as the leader, answers the other members' requests for quota.
 pub fn answer(connections: &Arc<Connections>) {
     let weak = Arc::downgrade(connections);
     connections.store.member.on_ask(TOPIC, move |question| {

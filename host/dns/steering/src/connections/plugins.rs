@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use self::details::of_sets::{from_facts, from_value, to_value};
 use self::records::parse_all;
 
-/// The most that is kept of the exchanges of a test.
+/// The size limit of the HTTP exchanges that are recorded during a provider test. Bytes.
 const RECORDED_BYTES: usize = 8 << 20;
 
 /// Provides the installed plugins as DNS providers.
@@ -68,7 +68,7 @@ impl Providers for PluginProviders {
     }
 }
 
-/// Connects a binding to this version of its plugin, whether or not that is the one that runs.
+/// Connects a provider binding to the given version of its plugin, which need not be the active version.
 ///
 /// # Errors
 /// The field of the binding that does not fit the plugin.
@@ -187,7 +187,7 @@ fn attribute_schemas(plugin: &Plugin) -> Result<AttributeSchemas, Message> {
     serde_json::from_value(declared.into()).map_err(|error| error.to_message())
 }
 
-/// Converts hosts to the sandbox's type.
+/// Converts a binding's host grants from JSON to the sandbox's type.
 fn granted(hosts: Vec<Value>) -> Result<Vec<HostGrant>, ConnectError> {
     let hosts = hosts.into_iter().enumerate().map(|(index, host)| {
         serde_json::from_value(host)
@@ -200,7 +200,7 @@ fn refuse(at: String, message: Message) -> ConnectError {
     ConnectError::Refused { at, message }
 }
 
-/// Why there is no plugin with this name.
+/// Builds the error that explains why no plugin with this name is available.
 fn missing(plugins: &Plugins, name: &str) -> ConnectError {
     let known = plugins.list();
     let status = known.iter().find(|status| status.name == name);
@@ -238,7 +238,7 @@ fn missing(plugins: &Plugins, name: &str) -> ConnectError {
     refuse("plugin".to_owned(), reason)
 }
 
-/// The plugin of one binding.
+/// A DNS provider that calls a plugin with the settings of one binding.
 #[derive(Clone)]
 struct PluginProvider {
     plugin: DnsPlugin,
@@ -297,7 +297,7 @@ impl DnsProvider for PluginProvider {
         let page = self.plugin.read(zone.as_str(), name, cursor).await;
         let page = page.map_err(reading)?;
         let read = page.sets.len();
-        // We never write a key that does not parse, so such a record set belongs to somebody else.
+        // Count a record set with an unparsable key as foreign: Portolan never writes such a key.
         let sets: Vec<RecordSet> =
             page.sets.into_iter().filter_map(|set| from_plugin(set).ok()).collect();
         Ok(RecordPage { foreign: read - sets.len(), sets, total: page.total, next: page.next })
@@ -340,7 +340,7 @@ impl DnsProvider for PluginProvider {
     }
 }
 
-/// The error of a call that changes nothing. Such a call can always be repeated.
+/// Converts the error of a read-only plugin call. Such a call can always be repeated.
 fn reading(error: CallError) -> ProviderError {
     match error {
         CallError::Provider { error, .. } => provider_error(error),
@@ -349,7 +349,7 @@ fn reading(error: CallError) -> ProviderError {
     }
 }
 
-/// The error of a call that changes something. The change may have been made.
+/// Converts the error of a plugin call that writes. If the change may have been made, the result is `UnknownOutcome`.
 fn writing(error: CallError) -> ProviderError {
     match error.may_have_acted() && error.provider().is_none() {
         true => ProviderError::UnknownOutcome(error.to_message()),

@@ -1,5 +1,5 @@
-//! Runs of the conformance suite through a binding. They are the leader's, which paces all calls of a binding, and they
-//! go on to their end without the client that has started them.
+//! Runs the conformance suite against a configured provider. The leader runs it, because the leader paces all calls to
+//! a provider. A run continues even if the client that started it disconnects.
 
 mod paced;
 
@@ -27,7 +27,7 @@ use crate::connections::{Connections, Ticket};
 
 const TOPIC: &str = "steering/provider-test";
 const ANSWER_WITHIN: Duration = Duration::from_secs(20);
-/// How long the result of a run can be fetched.
+/// How long the result of a conformance test stays available.
 const KEPT_FOR: Duration = Duration::from_secs(3_600);
 
 /// A run of the conformance suite through a provider.
@@ -35,29 +35,29 @@ const KEPT_FOR: Duration = Duration::from_secs(3_600);
 pub struct ProviderTest {
     /// The plugin of the provider.
     pub plugin: String,
-    /// The zone. The suite writes at the names `suite-…` below `portolan-test` in it.
+    /// The zone in which the suite runs. It writes to the names `suite-…` below `portolan-test`.
     pub zone: ZoneName,
-    /// How many calls it has made so far.
+    /// How many provider calls the suite has made so far.
     pub calls: u32,
     /// Whether the provider has passed; null while the suite runs.
     pub passed: Option<bool>,
-    /// The step at which it has failed, and why.
+    /// The step at which the provider failed the suite, and why.
     pub failure: Option<Message>,
-    /// Contents that the provider says it cannot hold, which it may.
+    /// Record contents that the provider declared it cannot store. This does not fail the suite.
     pub refused: Vec<String>,
-    /// At the end, the account and all HTTP exchanges without secrets, as `portolan plugin test --replay` reads them.
-    /// Null if there were none, or more than 8 MiB.
+    /// Once the suite has ended: the account and all HTTP exchanges without secrets, in the format that
+    /// `portolan plugin test --replay` reads. Null if there were no exchanges, or more than 8 MiB.
     pub recording: Option<Value>,
 }
 
-/// What is asked of the leader.
+/// A command about a conformance test, which is sent to the leader.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Order {
-    /// Begin a run in this zone, unless one is under way.
+    /// Starts a test run in this zone, unless one is already running.
     Start(ZoneName),
-    /// Only tell of the last run.
+    /// Only reports the last test run.
     Tell,
-    /// Have the run delete its records, and end.
+    /// Stops the test run, which then deletes its records.
     Stop,
 }
 
@@ -77,7 +77,7 @@ impl Run {
     }
 }
 
-/// The last run of each binding.
+/// The last conformance test run of each provider.
 #[derive(Default)]
 pub(crate) struct Runs(Mutex<HashMap<BindingName, Arc<Run>>>);
 
@@ -91,7 +91,7 @@ impl Runs {
 
 type Answer = Result<Option<ProviderTest>, Message>;
 
-/// Lets this member answer the others.
+/// Registers the handler for the conformance test commands that other members forward to the leader.
 pub fn answer(connections: &Arc<Connections>) {
     let weak = Arc::downgrade(connections);
     connections.store.member.on_ask(TOPIC, move |question| {
@@ -109,7 +109,7 @@ pub fn answer(connections: &Arc<Connections>) {
 }
 
 impl Connections {
-    /// Has the leader carry out an order. Returns the last run of the binding that it knows.
+    /// Has the leader carry out a conformance test command. Returns the provider's last test run that the leader knows.
     pub async fn test(
         &self,
         name: &BindingName,
@@ -155,7 +155,7 @@ impl Connections {
         zone: ZoneName,
     ) -> Result<Arc<Run>, SteeringError> {
         self.store.check_managed(&zone)?;
-        // Sets the pace of the binding's queue.
+        // The connection is not used. Connecting sets the call rate of the provider's queue.
         self.connect(name, stored)?;
         let unsealed = self.store.unseal(name, &stored.document)?;
         let rotating = stored.document.access.rotating_credentials.iter();
@@ -167,7 +167,7 @@ impl Connections {
             "zone_in_use": zone,
         });
         let (provider, recorded) = self.providers.connect_recorded(unsealed)?;
-        // Unlike a plan, a change waits for its share of the quota as long as that takes.
+        // Use the priority of a change, which waits for the quota without a time limit, unlike a plan.
         let provider = self.calls(name, stored, provider).with_ticket(Ticket::of(Priority::Change));
         let view = ProviderTest {
             plugin: stored.document.plugin.clone(),

@@ -1,9 +1,9 @@
-//! A binding's queue: how fast and how often its provider is called. It has slots, a rate, a pause after
-//! failures, and the wait that the provider asks for. Nothing on our side cuts that wait short.
+//! A provider's call queue. It limits concurrency and rate, backs off after failures, and obeys the wait that the
+//! provider asks for. Nothing in Portolan shortens that requested wait.
 //!
-//! Each priority has slots of its own, so a failover never stands behind routine work. Routine calls also wait for
-//! their share of the vendor's quota (`pacer`), which the leader keeps for all members (`leaders_quota`). A round
-//! carries its priority in a `ticket`.
+//! Each priority has its own concurrency slots, so a failover never waits behind routine work. Routine calls also wait
+//! for their share of the vendor's quota (`pacer`), which the leader tracks for all members (`leaders_quota`). A
+//! reconcile round carries its priority in a `ticket`.
 
 #[cfg(test)]
 mod a_day;
@@ -27,8 +27,8 @@ use self::pacer::Pacer;
 /// The longest wait that a provider can ask for. A wrong header must not block a binding for days.
 const LONGEST_WAIT: Duration = Duration::from_secs(3_600);
 
-/// How many times more zones fail over at once than are worked on otherwise. A dead site concerns many zones, and
-/// some vendors take seconds to confirm a change.
+/// The factor by which failovers get more concurrency slots than other work. A dead site affects many zones, and some
+/// vendors take seconds to confirm a change.
 const FAILOVER_SLOTS: usize = 4;
 
 /// The delay after the `failures`-th failure in a row. It doubles each time, from `backoff_min_ms` up to
@@ -40,24 +40,24 @@ pub fn backoff(options: &SteeringOptions, failures: u32) -> Duration {
     Duration::from_millis(rand::rng().random_range(full / 2..=full))
 }
 
-/// Until when a binding is not called, and why.
+/// Until when calls to a provider are suspended, and why.
 #[derive(Debug, Clone)]
 pub struct Postponed {
     /// When calls may be sent again.
     pub until: Instant,
-    /// Why they wait.
+    /// Why calls are suspended.
     pub reason: Message,
 }
 
-/// The queue of one binding for calls of its provider.
+/// The queue for the calls to one provider.
 pub struct BindingQueue {
-    /// The binding, as it was last decoded.
+    /// A cache of the provider's decoded binding document.
     pub binding: Mutex<Option<Arc<Stored<Binding>>>>,
-    /// Spaces the calls.
+    /// Keeps routine calls within their share of the vendor's quota.
     pub pacer: Pacer,
-    /// By priority.
+    /// The concurrency slots, with one semaphore for each priority.
     slots: [Semaphore; 4],
-    /// Routine calls take their turns one after another, so that at most one is ahead of a failover.
+    /// Routine calls wait for the rate limit one at a time, so that at most one of them is ahead of a failover.
     routine_turn: tokio::sync::Mutex<()>,
     state: Mutex<State>,
 }
@@ -70,10 +70,10 @@ struct State {
     asked: Option<Postponed>,
     failures: u32,
     paused: Option<Postponed>,
-    /// The revision of the binding to which the failures belong.
+    /// The revision of the binding that `failures` and `paused` apply to.
     revision: Revision,
-    /// The provider, connected for this revision of the binding and this state of the plugins. It keeps its
-    /// connections between calls.
+    /// The connected provider, with the binding revision and the plugin change count that it was connected at. It keeps
+    /// its connections open between calls.
     connected: Option<(Revision, u64, Arc<dyn DnsProvider>)>,
 }
 
@@ -97,14 +97,14 @@ impl BindingQueue {
         }
     }
 
-    /// Waits for a slot. Fails if the binding is paused; a change of the binding ends the pause. A failover
-    /// is tried nevertheless, because the failure may have been that of another zone.
+    /// Waits for a concurrency slot. Fails while the provider is paused after failures; a change of its binding ends
+    /// the pause. A failover ignores the pause, because the failure may have concerned another zone.
     pub async fn enter(
         &self,
         revision: Revision,
         priority: Priority,
     ) -> Result<SemaphorePermit<'_>, Postponed> {
-        // The semaphore is never closed, so this never happens. A pause of no length would do no harm.
+        // The semaphore is never closed, so this error never occurs. A zero-length pause would be harmless.
         let closed = |_| Postponed { until: Instant::now(), reason: Message::word("stopping") };
         let slot = self.slots[priority as usize].acquire().await.map_err(closed)?;
         let mut state = self.state.lock();
@@ -126,14 +126,14 @@ impl BindingQueue {
         self.slots[Priority::Plan as usize].acquire().await.ok()
     }
 
-    /// The provider of the last connection, if neither its binding nor the plugins have changed.
+    /// Returns the cached provider connection, if neither its binding nor the plugins have changed since it was made.
     pub fn connected(&self, revision: Revision, plugins: u64) -> Option<Arc<dyn DnsProvider>> {
         let state = self.state.lock();
         let (of, when, provider) = state.connected.as_ref()?;
         (*of == revision && *when == plugins).then(|| Arc::clone(provider))
     }
 
-    /// Keeps a connected provider. From now on its calls are at least `spacing` apart.
+    /// Caches a provider connection, and sets the minimum time between its calls to `spacing`.
     pub fn set_connected(
         &self,
         revision: Revision,
@@ -146,7 +146,8 @@ impl BindingQueue {
         state.spacing = spacing;
     }
 
-    /// Waits for a [`turn`](Self::turn), behind the failovers.
+    /// Waits for a [`turn`](Self::turn) under the rate limit. Routine calls line up so that failovers can overtake
+    /// them.
     pub async fn turn_for(&self, priority: Priority) -> Result<(), ProviderError> {
         let _routine = match priority {
             Priority::Failover => None,
@@ -183,7 +184,7 @@ impl BindingQueue {
         }
     }
 
-    /// Remembers how long the provider asks not to be called.
+    /// If the error asks for a wait (`Retry-After`), suspends all calls to the provider for that long.
     pub fn heed(&self, error: &ProviderError) {
         if let ProviderError::Throttled { message, retry_after: Some(wait) } = error {
             let mut state = self.state.lock();
@@ -205,7 +206,7 @@ impl BindingQueue {
         state.paused = Some(Postponed { until, reason: error.to_message() });
     }
 
-    /// Ends the pause, because the provider answers.
+    /// Ends the backoff and resets the failure count, because the provider answers again.
     pub fn resume(&self) {
         let mut state = self.state.lock();
         state.failures = 0;
@@ -279,13 +280,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_the_provider_asked_for_outlives_every_success() {
+    async fn retry_after_still_applies_after_the_queue_resumes() {
         let queue = BindingQueue::new(&options());
         queue.heed(&ProviderError::Throttled {
             message: "slow".into(),
             retry_after: Some(Duration::from_secs(30)),
         });
-        // As the round of another zone does, or an operator, or a change of the binding.
+        // A successful round of another zone, an operator or a change of the binding would resume the queue like this.
         queue.resume();
         assert!(queue.enter(Revision(2), Priority::Change).await.is_ok());
         let left = Some(Duration::from_secs(30));
@@ -298,7 +299,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn no_provider_silences_its_binding_for_good() {
+    async fn retry_after_is_capped_at_the_longest_wait() {
         let queue = BindingQueue::new(&options());
         queue.heed(&ProviderError::Throttled {
             message: "never again".into(),

@@ -1,8 +1,9 @@
-//! The priority of a round, which all of its calls have, and the way to make it give way to more urgent work.
+//! A ticket carries the priority of a reconcile round and its provider calls, and lets more urgent work preempt the
+//! round.
 //!
-//! A zone has one round at a time, and a routine one can wait for minutes. So it ends when something more urgent
-//! waits for the zone: where it waits for a slot or for the quota, and for a failover even within a call. A write
-//! that is cut off is an intent without an outcome, which a later round completes.
+//! A zone has one round at a time, and a routine round can wait for minutes. So more urgent work for the zone ends the
+//! round while it waits for a slot or for the quota, and a failover ends it even during a call. A cancelled write
+//! leaves an intent without an outcome, which a later round completes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,24 +18,24 @@ use portolan_types::{Message, message};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// The ticket of one round.
+/// The priority and the preemption state of one reconcile round.
 pub struct Ticket {
     /// How urgent the calls are.
     pub priority: Priority,
     /// The names that a failover is about.
     pub names: BTreeSet<DomainName>,
-    /// The share of the quota that was waited for, for the next write.
+    /// The quota that has already been reserved for the next write.
     pub next_write: Mutex<Option<Arc<QuotaAccount>>>,
-    /// Something more urgent waits for the zone.
+    /// Cancelled when more urgent work is waiting for the zone.
     outranked: CancellationToken,
-    /// It is a failover.
+    /// Cancelled when a failover is waiting for the zone.
     interrupted: CancellationToken,
     gave_way: AtomicBool,
     for_slot: Stopwatch,
     for_quota: Stopwatch,
 }
 
-/// The sum of the waits that are over, and the start of the present one.
+/// The total time of the finished waits, and the start of the current wait, if any.
 type Stopwatch = Mutex<(Duration, Option<Instant>)>;
 
 impl Ticket {
@@ -52,12 +53,12 @@ impl Ticket {
         })
     }
 
-    /// A ticket for work that is no round.
+    /// A ticket for provider calls outside a reconcile round.
     pub fn of(priority: Priority) -> Arc<Self> {
         Self::new(priority, BTreeSet::new())
     }
 
-    /// Whether the round makes the changes at a name.
+    /// Whether the round handles the changes at a name. A failover round handles only its own names.
     pub fn covers(&self, name: &DomainName) -> bool {
         self.priority < Priority::Failover || self.names.contains(name)
     }
@@ -72,12 +73,12 @@ impl Ticket {
         }
     }
 
-    /// Ends when a failover waits for the zone.
+    /// Completes when a failover is waiting for the zone.
     pub async fn interrupted(&self) {
         self.interrupted.cancelled().await;
     }
 
-    /// Notes that a call ends for the sake of more urgent work, and returns the text of its error.
+    /// Records that a call was preempted by more urgent work, and returns the text for its error.
     pub fn give_way(&self) -> Message {
         self.gave_way.store(true, Relaxed);
         message!("dns-more-urgent-work-zone-goes", "more urgent work in the zone goes first")
@@ -88,22 +89,22 @@ impl Ticket {
         self.gave_way.load(Relaxed)
     }
 
-    /// Waits for a slot. None if more urgent work came first.
+    /// Waits for a concurrency slot. `None` if more urgent work preempts the round first.
     pub async fn queue<T>(&self, slot: impl Future<Output = T>) -> Option<T> {
         self.wait(&self.for_slot, slot).await
     }
 
-    /// Waits for the quota. None if more urgent work came first.
+    /// Waits for the vendor's quota. `None` if more urgent work preempts the round first.
     pub async fn pace<T>(&self, share: impl Future<Output = T>) -> Option<T> {
         self.wait(&self.for_quota, share).await
     }
 
-    /// How long it has waited for the quota.
+    /// How long the round has waited for the vendor's quota.
     pub fn paced(&self) -> Duration {
         elapsed(&self.for_quota)
     }
 
-    /// How long it has waited for a slot and for the quota.
+    /// How long the round has waited in all, for a slot and for the vendor's quota.
     pub fn waited(&self) -> Duration {
         elapsed(&self.for_slot) + self.paced()
     }

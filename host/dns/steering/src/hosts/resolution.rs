@@ -10,13 +10,14 @@ use portolan_steering_store::DetectedAddresses;
 use portolan_types::{Message, message};
 use portolan_verify::HostAnswer;
 
-/// The pause after a failure, and the shortest one: each new address is a write to the store.
+/// The delay after a failed lookup. It is also the minimum time between lookups, because each new address is a write to
+/// the store.
 pub(super) const RETRY: Duration = Duration::from_secs(5);
-/// The longest pause, whatever the TTL.
+/// The longest time between two lookups of a host name, whatever its TTL.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
-/// The longest pause while addresses are about to leave.
+/// The longest time between two lookups while an address is missing from the last answer and about to be removed.
 const OVERLAP: Duration = Duration::from_secs(10);
-/// The most addresses that are taken from one answer. Those of two answers are as many as any site may have.
+/// The most addresses that are taken from one DNS answer. Two answers together then fit the address limit of a site.
 const MAX_ADDRESSES: usize = 8;
 
 /// The resolver's answer for each family, or why there is none.
@@ -41,10 +42,11 @@ impl Resolution {
         self.pause
     }
 
-    /// The site's addresses after a lookup.
+    /// Computes the site's addresses after a lookup, and the time until the next lookup.
     ///
-    /// An address leaves when two answers in a row lack it. So the site has checked addresses while the new ones wait for
-    /// their first verdict. After a failure all addresses stay, and the second one in a row is trouble.
+    /// An address is removed only when two answers in a row lack it, so the site keeps checked addresses while the new
+    /// ones wait for their first verdict. After a failed lookup all addresses stay; the second failure in a row is
+    /// reported as a trouble.
     pub(super) fn take_in(
         &mut self,
         before: &DetectedAddresses,
@@ -71,7 +73,7 @@ impl Resolution {
         for (family, answer) in answers {
             let known = known(family);
             let mut found = answer.unwrap_or_default().addresses;
-            // Of a long answer in changing order, the same addresses are taken each time.
+            // Prefer known addresses, so that a long answer in changing order yields the same addresses each time.
             found.sort_by_key(|address| (!known.contains(address), *address));
             found.truncate(MAX_ADDRESSES);
             let last = self.last.insert(family, found.clone());
@@ -90,7 +92,8 @@ impl Resolution {
         after
     }
 
-    /// The same addresses with one warning, whatever the number of families.
+    /// Returns the unchanged addresses with a warning that the host name cannot be resolved. The warning is set on one
+    /// family only.
     fn troubled(
         &self,
         before: &DetectedAddresses,
@@ -112,8 +115,8 @@ impl Resolution {
     }
 }
 
-/// Why a lookup has failed. Some balancers never answer for a family that they lack, so an error counts only if that
-/// family is in use, or if the other one has no address either.
+/// Returns why a lookup failed, if it did. Some load balancers never answer for an address family that they lack, so an
+/// error counts only if that family is in use, or if the other family has no address either.
 fn failure(answers: &Answers, is_in_use: impl Fn(Family) -> bool) -> Option<Message> {
     let is_empty = answers.values().flatten().all(|it| it.addresses.is_empty());
     let mut errors = answers.iter().filter(|it| is_empty || is_in_use(*it.0));
@@ -125,7 +128,7 @@ fn failure(answers: &Answers, is_in_use: impl Fn(Family) -> bool) -> Option<Mess
 mod tests {
     use super::*;
 
-    /// A host name whose server fails all queries for IPv6.
+    /// A sequence of lookups of a host name whose server fails all IPv6 queries.
     struct Story(Resolution, DetectedAddresses);
 
     impl Story {
@@ -134,7 +137,8 @@ mod tests {
             Self(Resolution::new(host), DetectedAddresses::default())
         }
 
-        /// The last octets of the addresses after an answer with these, the pause in seconds, and whether it is trouble.
+        /// Feeds in an answer with these last octets. Returns the last octets of the site's addresses, the seconds
+        /// until the next lookup, and whether there is a trouble.
         fn after(&mut self, octets: &[u8], ttl: u32) -> (Vec<u8>, u64, bool) {
             let address = |last: &u8| IpAddr::from([192, 0, 2, *last]);
             let answer = HostAnswer {

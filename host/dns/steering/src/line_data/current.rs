@@ -1,4 +1,4 @@
-//! What a member makes of the line data in its copy of the store.
+//! A member's decoded and merged view of the line data in its local store.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -16,20 +16,20 @@ use crate::line_data::view::LineSourceView;
 /// The names of sources that cannot be read, each with the reason.
 type Faults = Vec<(String, Message)>;
 
-/// The sources at one revision of the store.
+/// The line sources and their merged networks, as of one store revision.
 #[derive(Default)]
 pub(crate) struct Current {
     pub(crate) revision: Revision,
     pub(crate) sources: BTreeMap<String, Stored<Source>>,
-    /// Those whose documents cannot be read.
+    /// The sources whose documents cannot be decoded, each with the reason.
     unreadable: Faults,
     pub(crate) merged: Arc<Merged>,
 }
 
-/// The networks of all sources.
+/// The merged networks of all line sources.
 #[derive(Default)]
 pub(crate) struct Merged {
-    /// What it was made of: the name, the priority and the version of each source with networks.
+    /// The inputs of the merge: the name, priority and version of each source that has networks.
     basis: Vec<(String, Option<u32>, Version)>,
     in_force: BTreeMap<String, SourceInForce>,
     /// The sources whose networks cannot be read.
@@ -37,7 +37,7 @@ pub(crate) struct Merged {
     pub(crate) table: Arc<LineTable>,
 }
 
-/// The networks of one source.
+/// The networks of one line source that are in use.
 pub(crate) struct SourceInForce {
     pub(crate) priority: u32,
     pub(crate) lines: Vec<LineCode>,
@@ -46,7 +46,8 @@ pub(crate) struct SourceInForce {
 }
 
 impl Current {
-    /// Reads the sources. It merges their networks again only if those or their priorities have changed.
+    /// Reads the line sources from a newer store state. The networks are merged again only if they or their priorities
+    /// have changed.
     pub(crate) fn next(&self, state: &State) -> Self {
         let (sources, unreadable) = Self::sources_in(state);
         let basis = Vec::from_iter(sources.iter().filter_map(|(name, Stored { document, .. })| {
@@ -59,7 +60,7 @@ impl Current {
         Self { revision: state.revision(), sources, unreadable, merged }
     }
 
-    /// The sources that can be read, and the others.
+    /// Decodes the stored line sources. Returns the readable sources, and the errors of the unreadable ones.
     pub(crate) fn sources_in(state: &State) -> (BTreeMap<String, Stored<Source>>, Faults) {
         let (mut sources, mut unreadable) = (BTreeMap::new(), Vec::new());
         for (key, record) in state.range(SPACE, SOURCES, "") {

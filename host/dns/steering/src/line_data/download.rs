@@ -1,5 +1,5 @@
-//! Downloads a file. No error has any part of its URL but the host, or any of its content: a server may repeat the
-//! URL in its answer.
+//! Downloads a file of line data. Errors contain only the host of the URL, and nothing of the response body, in which a
+//! server may repeat the secret URL.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -22,7 +22,8 @@ pub struct DownloadOptions {
     pub timeout_ms: u64,
     /// A PEM file of certificates to trust in addition to the operating system's.
     pub extra_ca_file: Option<PathBuf>,
-    /// The private networks that sources with `allow_private` may reach. All if there is no list.
+    /// The private networks that sources with `allow_private` may reach. Without a list, they may reach all private
+    /// networks.
     pub private_networks: PrivateNetworks,
 }
 
@@ -59,7 +60,7 @@ impl Downloader {
         })
     }
 
-    /// The networks in the file at a URL.
+    /// Downloads the file at a URL and parses its networks.
     pub(crate) async fn networks(
         &self,
         url: Url,
@@ -83,7 +84,8 @@ impl Downloader {
         })
     }
 
-    /// Follows redirects, by which most publishers hand out their files. Each target is checked like the first.
+    /// Sends the request and follows redirects, which most publishers use for their files. Each redirect target is
+    /// checked like the first URL.
     async fn get(&self, mut url: Url, allow_private: bool) -> Result<Response, Message> {
         let reach =
             Reach { family: None, private: allow_private, networks: self.private_networks.clone() };

@@ -10,7 +10,7 @@ pub enum LineDataError {
     /// The request is wrong.
     #[error("{message}")]
     Invalid {
-        /// Where: a field, or `body`.
+        /// The part of the request that is wrong: a field, or `body`.
         at: String,
         /// What is wrong, and what to do.
         message: Message,
@@ -25,7 +25,7 @@ pub enum LineDataError {
     /// The same request may succeed later.
     #[error("{0}")]
     Unavailable(Message),
-    /// The store has refused, or has something that cannot be read.
+    /// The store refused the request, or a stored document cannot be read.
     #[error(transparent)]
     Document(#[from] DocumentError),
 }

@@ -29,14 +29,14 @@ use crate::line_data::view::LineSourceView;
 pub struct LineData {
     pub(crate) member: Member,
     pub(crate) current: watch::Sender<Arc<Current>>,
-    /// That of `current`. It changes less often.
+    /// The line table of `current`. It has its own channel, because it changes less often.
     table: watch::Sender<Arc<LineTable>>,
     /// Merging takes time and memory, so one task does it and the others wait for its result.
     refreshing: Arc<Mutex<()>>,
 }
 
 impl LineData {
-    /// It is empty until [`Self::load`] or [`Self::run`].
+    /// Creates the line data of a member. It is empty until [`Self::load`] or [`Self::run`].
     pub fn new(member: Member) -> Arc<Self> {
         let current = Current::default();
         Arc::new(Self {
@@ -47,15 +47,15 @@ impl LineData {
         })
     }
 
-    /// The same, read and written through another handle.
+    /// Returns a copy that reads and writes through another member handle, and shares the merged data.
     #[must_use]
     pub(crate) fn through(&self, member: &Member) -> Self {
         Self { member: member.clone(), ..self.clone() }
     }
 
-    /// Reads this member's copy of the store, so that its first answers are on the right lines.
+    /// Loads the line data from this member's local store, so that even its first DNS answers use the right lines.
     pub async fn load(&self) {
-        // It fails only during shutdown.
+        // `refresh` fails only during shutdown.
         if let Err(error) = self.refresh(Consistency::Stale).await {
             tracing::debug!(%error, "line data cannot be read");
         }
@@ -84,23 +84,23 @@ impl LineData {
         }
     }
 
-    /// The line of every address, now and after each change.
+    /// Subscribes to the table that maps every IP address to its line.
     pub fn table(&self) -> watch::Receiver<Arc<LineTable>> {
         self.table.subscribe()
     }
 
-    /// Downloads that fail or are held, and sources that cannot be read.
+    /// The troubles of line sources: downloads that failed or are held back, and sources that cannot be read.
     pub fn troubles(&self) -> Vec<Trouble> {
         self.current().troubles()
     }
 
-    /// The networks that have an address, as this member knows them. The first decides.
+    /// The imported networks that contain an address, as this member knows them. The first one determines the line.
     pub async fn matches(&self, address: IpAddr) -> Result<Vec<LineMatch>, LineDataError> {
         let current = self.refresh(Consistency::Stale).await?;
         compute(move || current.merged.matches(address)).await
     }
 
-    /// All sources, in the order in which they count.
+    /// Lists all line sources in the order of their priority.
     pub async fn list(&self) -> Result<Vec<LineSourceView>, LineDataError> {
         let current = self.refresh(Consistency::Linearizable).await?;
         let mut views =
@@ -109,7 +109,7 @@ impl LineData {
         Ok(views)
     }
 
-    /// One source.
+    /// Returns the line source with this name.
     pub async fn get(&self, name: &str) -> Result<LineSourceView, LineDataError> {
         let view = self.refresh(Consistency::Linearizable).await?.view(name);
         view.ok_or_else(|| LineDataError::NotFound(name.to_owned()))
@@ -126,7 +126,7 @@ impl LineData {
         self.get(name).await
     }
 
-    /// As [`Self::put`], without the answer. A draft of the store has no views.
+    /// Like [`Self::put`], but returns no view, so that it also works on a draft of the store.
     pub async fn set(
         &self,
         name: &str,
@@ -147,7 +147,7 @@ impl LineData {
         change(&self.member, name, expected, None, decide).await
     }
 
-    /// Replaces the networks of a source, which need not exist, with those of a file.
+    /// Replaces the networks of a line source with those in a file. Creates the source if it does not exist.
     pub async fn import(
         &self,
         name: &str,
@@ -191,7 +191,7 @@ impl LineData {
         self.edit(name, request, &message!("dns-has-no-url", "has no URL")).await
     }
 
-    /// Puts a held download in force.
+    /// Accepts a download that was held back as suspicious, and starts to use its networks.
     pub async fn accept(&self, name: &str) -> Result<LineSourceView, LineDataError> {
         let accept =
             |source: &mut Source| source.held.take().map(|it| source.switch_to(it)).is_some();
@@ -199,7 +199,7 @@ impl LineData {
             .await
     }
 
-    /// Drops a held download. The next one is judged like any other.
+    /// Discards a download that was held back as suspicious. The next download is judged like any other.
     pub async fn discard(&self, name: &str) -> Result<LineSourceView, LineDataError> {
         let discard = |source: &mut Source| source.held.take().is_some();
         self.edit(name, discard, &message!("dns-no-download-held", "has no download that is held"))
@@ -219,7 +219,8 @@ impl LineData {
         change(&self.member, name, expected, None, decide).await
     }
 
-    /// Changes a source that exists. `edit` returns whether it can; `lack` says why not.
+    /// Changes an existing line source. `edit` returns whether the change is possible; if not, `lack` goes into the
+    /// error.
     async fn edit(
         &self,
         name: &str,
@@ -244,12 +245,12 @@ impl LineData {
         Arc::clone(&self.current.borrow())
     }
 
-    /// Catches up with the store.
+    /// Updates the merged line data from the store, if the store is newer.
     pub(crate) async fn refresh(
         &self,
         consistency: Consistency,
     ) -> Result<Arc<Current>, LineDataError> {
-        // The networks of a draft must not come into force.
+        // Read the real store, never a draft: the networks of a draft must not take effect.
         let state = self.member.direct().state(consistency).await?;
         let _alone = self.refreshing.lock().await;
         let known = self.current();
@@ -265,8 +266,8 @@ impl LineData {
         Ok(next)
     }
 
-    /// What a request says about downloads. The same URL keeps its sealed text, so the result shows whether anything
-    /// has changed.
+    /// Builds the download settings from a request. An unchanged URL keeps its sealed text, so that the result can be
+    /// compared with the old settings.
     fn subscription(
         &self,
         name: &str,

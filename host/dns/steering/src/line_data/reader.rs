@@ -12,7 +12,7 @@ pub(crate) async fn read(
 ) -> Result<Result<PackedNetworks, NetworksError>, JoinError> {
     let turn = TURN.acquire().await;
     let work = move || {
-        // The work goes on if its caller gives up.
+        // Move the permit into the blocking task, which keeps running even if the caller gives up.
         let _turn = turn;
         options.read(file)
     };

@@ -1,4 +1,5 @@
-//! The leader's work: it downloads the sources that are due, and deletes the chunks of imports that broke off.
+//! The leader's tasks for line data: downloading the sources that are due, and deleting the chunks of interrupted
+//! imports.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,9 +16,9 @@ use crate::line_data::operations::LineData;
 use crate::line_data::source::{CHUNKS, SPACE, Source, Subscription, Version};
 use crate::line_data::store::{Upload, change};
 
-/// How often the leader looks at the clock, and how long it waits after the store has failed.
+/// How often the leader checks for due downloads, and how long it waits after a store error.
 const LOOK: Duration = Duration::from_secs(5);
-/// Chunks that no source has named for so long are abandoned. No import takes that long.
+/// A chunk that no source has referred to for this long counts as abandoned. No import takes that long.
 const ABANDONED_AFTER: Duration = Duration::from_secs(15 * 60);
 
 impl LineData {
@@ -48,7 +49,7 @@ impl LineData {
         Ok(())
     }
 
-    /// Stores the result, whether it is good or not.
+    /// Downloads a line source, and stores either its networks or the reason for the failure.
     async fn download(
         &self,
         downloader: &Downloader,
@@ -96,7 +97,7 @@ impl LineData {
     }
 }
 
-/// Deletes abandoned chunks, again and again.
+/// Periodically deletes the abandoned chunks of line data.
 pub(crate) async fn sweep_regularly(member: &Member) {
     let mut suspects = BTreeSet::new();
     loop {
@@ -107,15 +108,15 @@ pub(crate) async fn sweep_regularly(member: &Member) {
     }
 }
 
-/// Deletes the chunks that no source names, and none named at the sweep before. The others that none names become the
-/// `suspects`.
+/// Deletes the chunks that no source refers to and that were already `suspects` at the previous sweep. The other
+/// unreferenced chunks become the new `suspects`.
 pub(crate) async fn sweep(
     member: &Member,
     suspects: &mut BTreeSet<String>,
 ) -> Result<(), LineDataError> {
     let state = member.state(Consistency::Linearizable).await?;
     let (sources, unreadable) = Current::sources_in(&state);
-    // Nobody knows which chunks an unreadable source names.
+    // Delete nothing while a source is unreadable, because the chunks that it refers to are unknown.
     if !unreadable.is_empty() {
         return Ok(());
     }

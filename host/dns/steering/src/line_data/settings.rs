@@ -1,4 +1,4 @@
-//! The settings of all line sources, for the desired state as one document.
+//! Exports the settings of all line sources for the desired-state document.
 
 use portolan_consensus::Consistency::Linearizable;
 use portolan_consensus::documents::Documents;
@@ -10,7 +10,8 @@ use crate::line_data::source::{SOURCES, SPACE, Source};
 use crate::line_data::spec::{DAY_MS, LineSourceSpec};
 
 impl LineData {
-    /// The settings of each source, with the whole URL, which is a secret. One that cannot be opened is the word `set`.
+    /// Returns the settings of each line source, including the whole URL, which is a secret. A URL that cannot be
+    /// decrypted is given as the word `set`.
     pub async fn settings(&self) -> Result<Vec<(String, LineSourceSpec)>, LineDataError> {
         let documents = Documents::new(self.member.clone(), SPACE);
         let mut all = Vec::new();
@@ -31,9 +32,9 @@ impl LineData {
 }
 
 impl LineSourceSpec {
-    /// The fields of a request that gives these settings, without defaults.
+    /// Converts the settings to the JSON fields of a request, leaving out those with default values.
     pub fn fields(self) -> Map<String, Value> {
-        // Without `..`, so that a new field cannot be forgotten here.
+        // Destructure without `..`, so that a new field cannot be forgotten here.
         let Self { priority, url, interval_ms, allow_private, line, invert } = self;
         let fields = [
             ("priority", json!(priority)),

@@ -1,4 +1,5 @@
-//! A line source as it is stored, in the space `steering`, and the decisions about it. From feature level 2.
+//! The stored form of a line source, in the space `steering`, and the rules for accepting and scheduling its downloads.
+//! From feature level 2.
 //!
 //! | Key | Value |
 //! |---|---|
@@ -17,42 +18,43 @@ pub(crate) const SPACE: Space = Space::Steering;
 pub(crate) const SOURCES: &str = "line-source/";
 pub(crate) const CHUNKS: &str = "line-chunk/";
 
-/// Each chunk is a write of its own, so a failover waits behind no more than this.
+/// The size of one stored chunk of networks. Each chunk is a separate write, so a failover never waits behind more
+/// bytes than this.
 pub(crate) const CHUNK_BYTES: usize = 64 << 10;
-/// The least pause after a download that has failed.
+/// The minimum delay before a failed download is retried.
 const RETRY_MS: u64 = 60_000;
 
-/// The documents with secrets.
+/// The kinds of line data documents that contain encrypted secrets.
 pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<Source>()];
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Source {
-    /// None for the usual one of its format.
+    /// The source's priority. `None` means the default priority of its file format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) priority: Option<u32>,
-    /// None if its networks come from files.
+    /// The download settings. `None` if the source's networks are uploaded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) subscription: Option<Subscription>,
-    /// The networks that are in force.
+    /// The version of the networks that is in use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) data: Option<Version>,
-    /// A download that waits for an operator.
+    /// A suspicious download that is held back until an operator accepts or discards it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) held: Option<Version>,
-    /// The last download.
+    /// The time and the outcome of the last download.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) attempt: Option<Attempt>,
-    /// Whether the next download does not wait for its time.
+    /// Whether the next download is due at once, regardless of the interval.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_due: bool,
 }
 
-/// What is downloaded, and how often.
+/// The download settings of a line source: what is downloaded, and how often.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Subscription {
     /// The URL, sealed with the cluster key, in base64.
     pub(crate) sealed: String,
-    /// Its scheme, host and port, which are no secret.
+    /// The URL's scheme, host and port, which are not secret.
     pub(crate) origin: String,
     pub(crate) interval_ms: u64,
     pub(crate) allow_private: bool,
@@ -64,14 +66,14 @@ pub(crate) struct Subscription {
 /// One import of a source's networks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Version {
-    /// Random, so that two imports at once never write the same chunks.
+    /// A random id for the keys of the chunks, so that two concurrent imports never write the same chunks.
     pub(crate) id: String,
-    /// Of the packed networks.
+    /// The hash of the packed networks.
     pub(crate) digest: String,
     pub(crate) bytes: usize,
     pub(crate) chunks: usize,
     pub(crate) format: LineFormat,
-    /// Of IPv4, and of IPv6.
+    /// The number of IPv4 networks and the number of IPv6 networks.
     pub(crate) networks: [usize; 2],
     pub(crate) imported_ms: u64,
 }
@@ -86,7 +88,7 @@ pub(crate) struct Attempt {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Failure {
     pub(crate) reason: Message,
-    /// The first failure after the last success.
+    /// The time of the first failed download since the last success. Milliseconds since 1970.
     pub(crate) since_ms: u64,
 }
 
@@ -104,7 +106,7 @@ impl Sealed for Source {
     }
 }
 
-/// Binds a sealed URL to its source.
+/// The encryption context that ties a sealed URL to its line source.
 pub(crate) fn context(name: &str) -> String {
     format!("steering/line-source/{name}/url")
 }
@@ -130,19 +132,20 @@ impl Version {
         self.networks.iter().sum()
     }
 
-    /// The keys of its chunks, in order.
+    /// The store keys of this version's chunks, in order.
     pub(crate) fn keys(&self) -> impl Iterator<Item = String> {
         (0..self.chunks).map(|number| format!("{CHUNKS}{}/{number}", self.id))
     }
 }
 
 impl Source {
-    /// Those whose chunks must stay in the store.
+    /// The versions whose chunks must stay in the store: the one in use, and a held download.
     pub(crate) fn versions(&self) -> impl Iterator<Item = &Version> {
         self.data.iter().chain(&self.held)
     }
 
-    /// Why new networks look like a broken file: there are none, or a third of them or a whole family is gone.
+    /// Returns why new networks look like a broken file, if they do: there are none, or more than a third of them or a
+    /// whole address family is gone.
     pub(crate) fn doubt(&self, new: &Version) -> Option<Message> {
         if new.count() == 0 {
             return Some(message!("dns-it-has-no-networks", "it has no networks"));
@@ -164,7 +167,8 @@ impl Source {
         ))
     }
 
-    /// Puts networks in force. If they are so already, the stored chunks stay.
+    /// Starts to use a new version of the networks. If its content equals the current version, the stored chunks are
+    /// kept instead.
     pub(crate) fn switch_to(&mut self, new: Version) {
         self.held = None;
         if self.data.as_ref().is_none_or(|old| old.digest != new.digest) {
@@ -172,7 +176,8 @@ impl Source {
         }
     }
 
-    /// Takes in the result of a download.
+    /// Records the result of a download. New networks take effect, unless they look like a broken file; then they are
+    /// held back.
     pub(crate) fn downloaded(&mut self, result: Result<Version, Message>, now_ms: u64) {
         let before = self.attempt.take().and_then(|attempt| attempt.failure);
         let failure = result.as_ref().err().map(|reason| Failure {
@@ -191,7 +196,8 @@ impl Source {
         }
     }
 
-    /// When the next download is due. After a failure, the pause is as long as the failures have lasted.
+    /// When the next download is due. After a failure, the delay equals the time for which downloads have been failing,
+    /// between a minute and the interval.
     pub(crate) fn next_download_ms(&self) -> Option<u64> {
         let interval_ms = self.subscription.as_ref()?.interval_ms;
         let Some(attempt) = self.attempt.as_ref().filter(|_| !self.is_due) else {
@@ -213,7 +219,7 @@ impl Source {
         self.attempt.as_ref()?.failure.as_ref()
     }
 
-    /// A download that fails, and one that is held.
+    /// The source's trouble, if its download fails or a download is held back.
     pub(crate) fn trouble(&self, name: &str) -> Option<Trouble> {
         let meanwhile = match self.data {
             Some(_) => message!(

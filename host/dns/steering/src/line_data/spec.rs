@@ -1,4 +1,4 @@
-//! What operators say about a line source.
+//! The requests with which operators configure and import line sources.
 
 use portolan_dns::LineCode;
 use portolan_networks::ReadOptions;
@@ -20,16 +20,17 @@ pub(crate) const DAY_MS: u64 = 24 * 60 * MINUTE_MS;
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct LineSourceSpec {
-    /// Where sources overlap, the lowest wins. By default 100 for a list, 200 for ip2region, 300 for an MMDB, 400 for
-    /// a registry's file, and 500 for an inverted list.
+    /// Where sources overlap, the one with the lowest priority number wins. By default 100 for a list, 200 for
+    /// ip2region, 300 for an MMDB, 400 for a registry's file, and 500 for an inverted list.
     pub priority: Option<u32>,
-    /// The file that the leader downloads. Only its host is shown; what is shown stands for the stored URL.
+    /// The URL of the file that the leader downloads. Responses show a masked URL with only the host; sending that back
+    /// keeps the stored URL.
     pub url: Option<String>,
     /// The time between two downloads, from a minute to 90 days. A day by default. Milliseconds.
     pub interval_ms: Option<u64>,
     /// Whether the host of the URL may have a private address.
     pub allow_private: bool,
-    /// The line of a downloaded list that has only networks.
+    /// The line to which the networks belong, if the downloaded file is a plain list of networks.
     pub line: Option<LineCode>,
     /// Whether `line` gets all public addresses that the list does not have.
     pub invert: bool,
@@ -39,18 +40,18 @@ pub struct LineSourceSpec {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct LineImport {
-    /// The line of a list that has only networks.
+    /// The line to which the networks belong, if the file is a plain list of networks.
     pub line: Option<LineCode>,
     /// Whether `line` gets all public addresses that the list does not have.
     pub invert: bool,
-    /// The priority of the source; without it, the source keeps the one that it has.
+    /// The priority of the source. If left out, the source keeps its current priority.
     pub priority: Option<u32>,
-    /// Imports a file that has far fewer networks than the source has now.
+    /// Whether to import the file even if it has far fewer networks than the source currently has.
     pub force: bool,
 }
 
 impl LineSourceSpec {
-    /// Reads a request, which may be a changed answer.
+    /// Parses a request body. It may be an edited response, whose read-only fields are ignored.
     pub fn parse(mut body: Value) -> Result<Self, LineDataError> {
         let Some(fields) = body.as_object_mut() else {
             return Err(LineDataError::invalid(
@@ -86,7 +87,7 @@ impl LineSourceSpec {
     }
 }
 
-/// The options for a file. The line may be spelt as in a lines file.
+/// Builds the options for parsing a file of networks. The line may be spelt in any way that a lines file accepts.
 pub(crate) fn read_options(
     line: Option<&LineCode>,
     invert: bool,
@@ -98,7 +99,7 @@ pub(crate) fn read_options(
     Ok(options)
 }
 
-/// Errors never quote the URL.
+/// Parses the URL of a line source. Errors never quote the URL, because it may be a secret.
 pub(crate) fn parse_url(text: &str) -> Result<Url, LineDataError> {
     let url = Some(text.trim()).filter(|it| it.len() <= MAX_URL).and_then(|it| Url::parse(it).ok());
     url.filter(|url| ["http", "https"].contains(&url.scheme())).ok_or_else(|| {
@@ -110,7 +111,7 @@ pub(crate) fn parse_url(text: &str) -> Result<Url, LineDataError> {
     })
 }
 
-/// What answers have in place of a URL: its path and query may hold a licence key.
+/// The masked URL that responses show, because the real path and query may hold a licence key.
 pub(crate) fn shown_url(origin: &str) -> String {
     format!("{origin}/set")
 }

@@ -1,5 +1,5 @@
-//! Writes line sources. New networks are written chunk by chunk beside the old ones. Then one transaction names them
-//! in the source and deletes the old ones, so no member ever has a part of them in force.
+//! Writes line sources. New networks are written chunk by chunk while the old ones stay. Then one transaction points
+//! the source at the new chunks and deletes the old ones, so no member ever uses a partial import.
 
 use portolan_consensus::documents::{Documents, PutDocument as _, Stored, revision_of};
 use portolan_consensus::{Consistency, Error as StoreError, Feature, Member, Txn};
@@ -11,12 +11,12 @@ use crate::line_data::source::{CHUNK_BYTES, SOURCES, SPACE, Source, Version};
 
 const MAX_SOURCES: usize = 64;
 
-/// Networks that a change may name, with their version.
+/// New networks that a change of a source may store, with their version.
 pub(crate) type Upload<'a> = (&'a Version, &'a PackedNetworks);
 
-/// Changes a source, which `decide` gets if it exists. No result deletes it.
+/// Changes a line source. `decide` gets the current source, if any, and returns the new one, or `None` to delete it.
 ///
-/// Chunks that a failure leaves behind are named by no source, and the leader deletes them later.
+/// If the change fails, no source refers to the chunks that were already written, and the leader deletes them later.
 pub(crate) async fn change(
     member: &Member,
     name: &str,
@@ -50,7 +50,7 @@ pub(crate) async fn change(
         let is_kept =
             |version: &Version| new.iter().flat_map(Source::versions).any(|it| it == version);
         if let Some(upload) = upload.filter(|(version, _)| is_kept(version)) {
-            // An import that is very slow must not name chunks that the leader has taken for abandoned.
+            // Guard the chunks: during a very slow import, the leader may have deleted them as abandoned.
             for (key, revision) in chunks.get_or_try_init(|| write_chunks(member, upload)).await? {
                 txn = txn.guard(SPACE, key.as_str(), *revision);
             }
@@ -66,7 +66,7 @@ pub(crate) async fn change(
         .await
 }
 
-/// Refuses a source that takes all of them past their limits.
+/// Refuses a change that would exceed the limit on the number of line sources, or on their total number of networks.
 async fn check_limits(
     documents: &Documents,
     name: &str,
@@ -93,12 +93,12 @@ async fn check_limits(
     Ok(())
 }
 
-/// Returns the key and the revision of each chunk.
+/// Writes the networks to the store in chunks. Returns the key and the revision of each chunk.
 async fn write_chunks(
     member: &Member,
     (version, networks): Upload<'_>,
 ) -> Result<Vec<(String, Revision)>, StoreError> {
-    // The store would let these writes go on into the reserve, which is for failovers.
+    // Check the quota here, because the store would let these writes use its reserve, which is meant for failovers.
     let quota = member.quota();
     let live_bytes = quota.used() + version.bytes as u64;
     if live_bytes > quota.limit {

@@ -77,7 +77,7 @@ async fn chunks(member: &Member) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_store_keeps_only_chunks_in_use_and_none_in_its_reserve() {
+async fn store_keeps_only_used_chunks_and_never_uses_its_reserve() {
     let home = tempfile::tempdir().unwrap();
     let mut options = options(home.path());
     options.limits.max_live_bytes = 180_000;

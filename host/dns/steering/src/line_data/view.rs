@@ -14,14 +14,14 @@ use crate::line_data::spec::shown_url;
 /// A line source: its settings, and its state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LineSourceView {
-    /// Its name.
+    /// The line source's name.
     pub name: String,
-    /// The revision of its last change.
+    /// The revision of the source's last change.
     pub revision: Revision,
-    /// Its own priority, if it has one.
+    /// The priority that was set for the source, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<u32>,
-    /// The host of the file that is downloaded, with `/set` for the rest of the URL.
+    /// The masked URL of the downloaded file: its host, with `/set` in place of the rest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
     /// The time between two downloads. Milliseconds.
@@ -29,50 +29,51 @@ pub struct LineSourceView {
     pub interval_ms: Option<u64>,
     /// Whether the host of the URL may have a private address.
     pub allow_private: bool,
-    /// The line of a downloaded list.
+    /// The line to which the networks of a downloaded plain list belong.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<LineCode>,
-    /// Whether that line gets the addresses that the list does not have.
+    /// Whether `line` gets the addresses that are not in the list.
     pub invert: bool,
-    /// Its state. A request may have it; it is ignored there.
+    /// The source's state. It is ignored in requests.
     pub status: LineSourceStatus,
 }
 
 /// The state of a line source. Times are in milliseconds since 1970.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LineSourceStatus {
-    /// The networks that are in force.
+    /// The imported networks that are in use.
     pub data: Option<LineDataView>,
-    /// The priority that they have.
+    /// The effective priority of the source's networks.
     pub priority: Option<u32>,
-    /// Their lines, in order.
+    /// The lines that the source's networks belong to, sorted.
     pub lines: Vec<LineCode>,
-    /// How many of them are on another line, wholly or in part, because another network comes first.
+    /// How many of the source's networks are wholly or partly assigned to another line, because an overlapping network
+    /// takes precedence.
     pub overruled: usize,
     /// A download that waits to be accepted or discarded.
     pub held: Option<LineDataView>,
-    /// Whether a download was asked for, and has not ended.
+    /// Whether a download was requested and has not finished yet.
     pub downloading: bool,
     /// When the last download ended.
     pub last_download_ms: Option<u64>,
-    /// When the next one is due.
+    /// When the next download is due.
     pub next_download_ms: Option<u64>,
-    /// What needs an operator.
+    /// A problem of the source that needs an operator.
     pub trouble: Option<Message>,
 }
 
 /// One import of a source's networks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LineDataView {
-    /// The format of its file.
+    /// The format of the imported file.
     pub format: LineFormat,
     /// The number of IPv4 networks.
     pub ipv4: usize,
     /// The number of IPv6 networks.
     pub ipv6: usize,
-    /// What they take in the store.
+    /// The size of the networks in the store, in bytes.
     pub bytes: usize,
-    /// When they were imported. Milliseconds since 1970.
+    /// When the networks were imported. Milliseconds since 1970.
     pub imported_ms: u64,
 }
 

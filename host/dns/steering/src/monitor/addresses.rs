@@ -1,4 +1,4 @@
-//! The addresses of sites: the member there detects them and stores them, or their routers `push` them.
+//! The addresses of sites. The member at a site detects and stores them, or the site's router pushes them (`push`).
 
 mod claims;
 mod push;
@@ -23,25 +23,25 @@ use self::claims::AddressClaims;
 pub use self::push::PushOutcome;
 use crate::monitor::health_monitor::joined;
 
-/// How soon different addresses are detected again to confirm them.
+/// How soon a changed address is detected again to confirm it.
 const CONFIRM: Duration = Duration::from_secs(5);
 /// How soon an uplink that has fallen silent is tried again.
 const RETRY: Duration = Duration::from_secs(1);
-/// How many times in a row different addresses must be found.
+/// How many detections in a row must find a changed address before it is used.
 const CONFIRMATIONS: u32 = 2;
 
 /// Keeps the detected and the pushed addresses of sites in the store.
 #[derive(Clone)]
 pub struct AddressTracker {
-    /// Where they are kept.
+    /// The store that holds the addresses.
     pub store: SteeringStore,
-    /// Finds them.
+    /// Detects the public addresses of this member's sites.
     pub detector: Detector,
     /// The time between two detections that find nothing new.
     pub interval: Duration,
 }
 
-/// The state of the detection at one of this member's sites.
+/// The state of address detection at one of this member's sites.
 struct SiteTracking<'a> {
     site: &'a Site,
     /// Whether a detection without any answer means that the site is down.
@@ -51,7 +51,7 @@ struct SiteTracking<'a> {
 }
 
 impl AddressTracker {
-    /// Detects the addresses of this member's own sites, again and again, until `shutdown`.
+    /// Periodically detects the addresses of this member's own sites, until `shutdown`.
     pub async fn run(&self, shutdown: CancellationToken) {
         let mut snapshots = self.store.snapshots.subscribe();
         while !shutdown.is_cancelled() {
@@ -197,7 +197,7 @@ fn change_events(
     events
 }
 
-/// The text of the event and of the trouble for a detection that fails.
+/// The text of the event and of the trouble for a failed address detection.
 pub(crate) fn unconfirmed(code: impl Display, family: Family, warning: &Warning) -> Message {
     let why = &warning.message;
     message!(

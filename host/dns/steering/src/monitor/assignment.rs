@@ -17,15 +17,16 @@ use crate::policies::Advices;
 
 /// How often the leader decides again while it waits for first verdicts.
 const WAITING_MS: u64 = 1_000;
-/// The longest that lines which follow latency or a policy wait for a decision. A shorter hold time shortens it.
+/// The longest time between two decisions on lines that follow latency or a policy. A service with a shorter hold time
+/// is decided more often.
 const LATENCY_MS: u64 = 5_000;
-/// The windows of fail-backs open and close at whole minutes.
+/// Fail-back windows open and close at whole minutes.
 const MINUTE_MS: u64 = 60_000;
 
-/// What follows from the decision on a service's lines.
+/// The writes and events that result from assigning one service's lines.
 #[derive(Default)]
 struct Decision {
-    /// The new owners as they are stored; none if they stay.
+    /// The encoded new `Owners` document. `None` if the assignment has not changed.
     text: Option<Bytes>,
     news: Vec<Message>,
     moved_to: Vec<SiteCode>,
@@ -46,8 +47,8 @@ impl Decision {
     }
 }
 
-/// The writes for the services whose lines get other owners. With `leaves_out`, owners may name dead addresses that
-/// their records omit. A move waits unless it also follows from the `foreseen` health.
+/// Computes the writes for the services whose lines move to other sites. `leaves_out` says whether the group supports
+/// omitting dead addresses from records. A move is postponed unless it also follows from the `foreseen` health.
 pub(crate) fn changed_owners(
     health_view: &SnapshotHealth<'_>,
     foreseen: Option<&SnapshotHealth<'_>>,
@@ -65,7 +66,8 @@ pub(crate) fn changed_owners(
         }
         let stored = snapshot.owners.get(name);
         let before = stored.map_or(&nobody, |stored| &stored.document);
-        // Where there are thousands, they were made in series from one pattern.
+        // Reuse the previous service's decision if this service is steered alike. Where there are thousands of
+        // services, they were usually created in series from one template.
         if !decided.is_some_and(|(other, owners)| {
             owners == before
                 && service.is_steered_like(other)
@@ -94,8 +96,8 @@ pub(crate) fn changed_owners(
     writes
 }
 
-/// The earliest time after `now_ms` at which a target has been up for long enough, at which the wait for a
-/// first verdict may have ended, or at which a service may choose differently.
+/// The earliest time after `now_ms` at which lines must be assigned again: a target has been up long enough to return,
+/// the wait for a first verdict may have ended, or a service may choose differently.
 pub(crate) fn next_decision_ms(
     snapshot: &SteeringSnapshot,
     targets: &BTreeMap<TargetId, (Target, Vec<Message>)>,
@@ -119,7 +121,7 @@ pub(crate) fn next_decision_ms(
     returns.chain(choices).filter(|at_ms| *at_ms > now_ms).min().unwrap_or(u64::MAX)
 }
 
-/// If up to this many services move in the same way, each gets an event. More get one event together.
+/// If up to this many services move in the same way, each gets its own event. More services share one event.
 const MAX_SINGLE_EVENTS: usize = 20;
 
 /// The events for what has happened to the lines of services.

@@ -14,36 +14,36 @@ use crate::monitor::polling::MemberViews;
 /// One health check.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct CheckView {
-    /// What is checked, and how.
+    /// The target of the check, and how it is checked.
     pub target: Message,
-    /// The sites and services that depend on it.
+    /// The sites and services that depend on this check.
     pub purposes: Vec<Message>,
-    /// All voters, and the learners that answer and are on a line, by id.
+    /// The view of each voter, and of each responding learner that observes a line, sorted by member id.
     pub members: Vec<CheckVote>,
 }
 
 impl CheckView {
-    /// Whether its target, or one of its purposes, has the text.
+    /// Whether the check's target, or one of its purposes, matches the search text.
     pub fn matches(&self, filter: &TextFilter) -> bool {
         filter.matches(&self.target) || self.purposes.iter().any(|it| filter.matches(it))
     }
 
-    /// Whether any member sees it down.
+    /// Whether any member sees the check's target down.
     pub fn is_seen_down(&self) -> bool {
         let mut votes = self.members.iter();
         votes.any(|vote| matches!(vote.state, CheckState::Down))
     }
 }
 
-/// What one member sees.
+/// One member's result for a health check.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct CheckVote {
     pub member: MemberId,
-    /// The line that it observes.
+    /// The ISP line that the member observes, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     line: Option<LineCode>,
     pub state: CheckState,
-    /// Why it is not up; can be empty.
+    /// Why the member does not see the target up. May be empty.
     pub reason: Message,
 }
 
@@ -59,7 +59,7 @@ pub enum CheckState {
 }
 
 impl HealthMonitor {
-    /// Asks all members what they see. It needs no leader.
+    /// Asks all members for their current health check results. This works without a leader.
     pub async fn checks(&self) -> Vec<CheckView> {
         let mut members = MemberViews::default();
         members.poll(self).await;

@@ -1,5 +1,5 @@
-//! The leader's loop: it asks all members what they see, and stores what is up, for the voters and on each line,
-//! and who serves the lines.
+//! The leader's health loop. It collects the members' check results, and stores which targets are up (for the voters
+//! and on each line) and which sites serve the lines.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,16 +34,16 @@ struct AssignmentCache {
     snapshot: SteeringSnapshot,
     members: MemberViews,
     lines: LineJudge,
-    /// Whether the observers of lines could decide.
+    /// Whether the group's feature level allowed verdicts by line observers at the last decision.
     judges_lines: bool,
     /// Whether the votes in `members` change no verdict of `snapshot`.
     is_settled: bool,
     targets: BTreeMap<TargetId, (Target, Vec<Message>)>,
-    /// That of `targets`, once a silence has needed it.
+    /// How long each of the `targets` may be silent. It is computed only when a target first falls silent.
     patience: Option<Patience>,
-    /// When the passing of time alone can change a decision.
+    /// The earliest time at which a decision can change without any new input.
     again_ms: u64,
-    /// Whether the owners could name addresses that are left out.
+    /// Whether the group's feature level allowed leaving dead addresses out of records at the last decision.
     leaves_out: bool,
     advices: Advices,
 }
@@ -51,27 +51,29 @@ struct AssignmentCache {
 /// Documents to write, and their events.
 #[derive(Default)]
 pub(crate) struct Writes {
-    /// Key, revision on which the decision is based, and new value. Without a value, the document is deleted.
+    /// For each document: its key, the revision on which the decision is based, and the new value. `None` deletes the
+    /// document.
     pub(crate) documents: Vec<(String, Revision, Option<bytes::Bytes>)>,
     pub(crate) events: Vec<(EventKind, Message)>,
     /// The sites that get lines.
     pub(crate) moved_to: Vec<SiteCode>,
-    /// Whether a move waits for the next probes.
+    /// Whether a move of a line was postponed until the next probe results.
     pub(crate) is_postponed: bool,
 }
 
-/// Turns the observations of the members into verdicts and owners, for one term of this member as leader.
+/// Turns the members' observations into verdicts and assignments of lines to sites, for one term of this member as
+/// leader.
 pub struct Evaluator<'a> {
-    /// Asks the members.
+    /// Collects the members' observations.
     pub monitor: &'a HealthMonitor,
-    /// Shows the decisions.
+    /// The metrics that show the decisions.
     pub meter: &'a HealthMeter,
-    /// Their advice counts in decisions on lines.
+    /// The steering policies, whose advice goes into the assignment of lines.
     pub policies: &'a Policies,
 }
 
 impl Evaluator<'_> {
-    /// Decides again and again, as long as this member leads.
+    /// Evaluates health and assigns lines in a loop, as long as this member leads.
     pub async fn run(&self, term: CancellationToken, worker: Worker) {
         let pause = Duration::from_millis(self.monitor.options.judge_interval_ms);
         let least = self.monitor.options.min_decision_interval();
@@ -82,7 +84,8 @@ impl Evaluator<'_> {
                 worker.report(&self.evaluate(&mut cache).await);
                 sleep(least).await;
                 if cache.is_settled && cache.targets.is_empty() && cache.again_ms == u64::MAX {
-                    // Nothing is checked or due, so only the store can bring work. The monitor keeps the feed open.
+                    // Nothing is checked or due, so sleep until the store changes. This cannot fail, because the
+                    // monitor keeps the snapshot channel open.
                     let _ = snapshots.changed().await;
                 }
                 let _ = timeout(pause - least, self.monitor.target_changed.notified()).await;
@@ -153,7 +156,7 @@ impl Evaluator<'_> {
         Ok(())
     }
 
-    /// Stores verdicts that were decided on `before`. Returns a snapshot that has them.
+    /// Stores verdicts that were decided on the snapshot `before`. Returns a snapshot that includes them.
     async fn write_verdicts(
         &self,
         verdicts: Writes,

@@ -1,4 +1,4 @@
-//! Probes all targets from this member, and answers the leader.
+//! Probes all health check targets from this member, and reports the results to the leader.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -25,44 +25,45 @@ use crate::monitor::target_watch::{Failures, TargetWatch};
 use crate::monitor::troubles::KnownTroubles;
 use crate::monitor::vantage::Vantage;
 
-/// The question for what a member sees.
+/// The topic of the request for a member's health check results.
 pub(crate) const OBSERVATIONS: &str = "steering/sights";
-/// Makes the leader ask for observations now, because a target has turned up or down.
+/// The topic of the message that makes the leader collect observations at once, because a target has gone up or down.
 const TURNED: &str = "steering/turned";
-/// The question for the line that a member is on.
+/// The topic of the request for the ISP line that a member is on.
 pub(crate) const OWN_LINE: &str = "steering/line";
-/// The question that every live member answers.
+/// The topic of a ping, which every live member answers.
 const HERE: &str = "steering/here";
 
-/// The tasks that probe.
+/// The running probe tasks, one for each target.
 #[derive(Default)]
 struct Watches {
     tasks: JoinSet<()>,
-    /// What ends the task of each target. A probe under way still counts for its site.
+    /// The token that stops each target's task. A probe that is already running still counts for its site.
     ends: BTreeMap<TargetId, CancellationToken>,
-    /// By what is checked at which site, whether in IPv4, and how.
+    /// The failure counts, by purpose (what is checked at which site), whether the address is IPv4, and check. They
+    /// survive a change of the site's address.
     failures: HashMap<(Message, bool, Check), Failures>,
 }
 
-/// Checks the health of sites and services from this member, and asks the others what they see.
+/// Checks the health of sites and services from this member, and collects the results of the other members.
 pub struct HealthMonitor {
     pub(crate) store: SteeringStore,
     prober: Box<dyn Probes>,
     /// The options of this member.
     pub options: SteeringOptions,
-    /// What this member sees of all targets.
+    /// This member's current results for all health check targets.
     pub observations: Arc<OwnObservations>,
-    /// None if this member is on no line.
+    /// This member's state as an observer of an ISP line. `None` if it is on no line.
     vantage: Option<Vantage>,
     /// Wakes the evaluator, because a member sees a target in another state.
     pub(crate) target_changed: Notify,
-    /// What the evaluator has heard last, while this member leads.
+    /// The members' reports that the evaluator collected last. `None` unless this member leads.
     pub(crate) reports: Mutex<Option<MemberReports>>,
     pub(crate) troubles: KnownTroubles,
 }
 
 impl HealthMonitor {
-    /// A monitor that answers the other members from now on.
+    /// Creates the monitor, and registers its handlers for the other members' requests.
     pub fn new(
         store: &SteeringStore,
         prober: Box<dyn Probes>,
@@ -88,7 +89,7 @@ impl HealthMonitor {
         monitor
     }
 
-    /// Probes the targets, and calls the leader when one of them turns up or down. It never returns.
+    /// Probes the targets, and notifies the leader when a target goes up or down. It never returns.
     pub async fn run(self: &Arc<Self>) {
         tokio::join!(self.probe_all(), self.call_leader());
     }
@@ -98,7 +99,7 @@ impl HealthMonitor {
         self.target_changed.notify_one();
     }
 
-    /// What all members see. They are asked only if the evaluator has not done that yet.
+    /// The health check results of all members. They are polled only if the evaluator has no cached reports.
     pub async fn reports(&self) -> MemberReports {
         if let Some(known) = self.reports.lock().clone() {
             return known;
@@ -108,17 +109,18 @@ impl HealthMonitor {
         members.reports()
     }
 
-    /// As [`Probes::visitor`].
+    /// The prober that fetches web pages, if there is one. See [`Probes::visitor`].
     pub fn visitor(&self) -> Option<&Prober> {
         self.prober.visitor()
     }
 
-    /// Probes a target once, beside its routine, and with all the time that its check allows.
+    /// Probes a target once, outside its schedule, with the full timeout of its check.
     pub async fn try_now(&self, target: &Target) -> Result<Probed, ProbeFailure> {
         self.probe(target, target.pace().timeout(TargetState::Up)).await
     }
 
-    /// Why this member cannot run the check of a site, or of a service there, if the group has no verdict on it.
+    /// Why this member cannot run the check of a site, or of a service at that site. Reported only while the group has
+    /// no verdict on the target.
     pub fn obstacle(&self, site: &Site, service: Option<&Service>) -> Option<Message> {
         let snapshot = self.store.snapshot();
         checks_at(site, service, &snapshot.addresses_at([site])).iter().find_map(|target| {
@@ -128,14 +130,15 @@ impl HealthMonitor {
         })
     }
 
-    /// The same for a service at any of its sites.
+    /// Why this member cannot run a service's check at one of its sites, while the group has no verdict on that target.
     pub fn obstacle_of(&self, service: &Service, sites: &[Site]) -> Option<Message> {
         service.check.as_ref()?;
         let mut own = sites.iter().filter(|it| service.runs_at(&it.code));
         own.find_map(|site| self.obstacle(site, Some(service)))
     }
 
-    /// What this member's routine has last found at a target: when it was up, or why it is down. None without a verdict.
+    /// This member's last scheduled result for a target: `Ok` with the time it was last up, or `Err` with why it is
+    /// down. `None` if it is neither up nor down yet.
     pub fn last_result(&self, target: &TargetId) -> Option<Result<u64, Message>> {
         let seen = self.observations.of(target)?;
         match seen.state {
@@ -214,8 +217,8 @@ impl HealthMonitor {
         probing.run(&*self, &end).await;
     }
 
-    /// Calls the leader whenever a target turns up or down here. If a call is lost, the leader still asks at
-    /// its next interval.
+    /// Notifies the leader whenever this member sees a target go up or down. If the message is lost, the leader still
+    /// polls at its next interval.
     async fn call_leader(&self) {
         loop {
             self.observations.turned.notified().await;
@@ -251,13 +254,14 @@ impl TargetProber for HealthMonitor {
         Ok(Probed::after(took))
     }
 
-    /// All questions to a member share one connection, so a second one would be no further evidence.
+    /// Probes of a member never overlap: all requests to it share one connection, so a second probe would add no
+    /// evidence.
     fn may_overlap(&self, target: &Target) -> bool {
         matches!(target, Target::Server { check, .. } if self.prober.may_overlap(check))
     }
 }
 
-/// Addresses or codes as the text of an event lists them.
+/// Joins addresses or codes with commas, for the text of an event.
 pub(crate) fn joined(items: &[impl ToString]) -> String {
     let texts: Vec<String> = items.iter().map(ToString::to_string).collect();
     texts.join(", ")

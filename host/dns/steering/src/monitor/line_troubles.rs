@@ -15,8 +15,8 @@ use crate::monitor::matrix::{SiteChecks, services_by_site};
 /// How many checks or services a message names.
 const MAX_NAMED: usize = 3;
 
-/// The sites that a line cannot reach although the voters can, and the lines whose observers reach nothing. What is
-/// down for the voters has a trouble already.
+/// The troubles for sites that a line cannot reach although the voters can, and for lines whose observers reach
+/// nothing. Targets that are down for the voters already have their own trouble.
 pub(crate) fn line_troubles(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
     let snapshot = health_view.snapshot;
     let all = snapshot.line_verdicts.values();
@@ -81,7 +81,7 @@ fn down_since_ms(found: &LineVerdict) -> Option<u64> {
     found.in_force().filter(|it| !it.up).map(|it| it.since_ms)
 }
 
-/// What the clients of a line still get from a site that fails for them, and what to do.
+/// Describes whether the clients of a line are still sent to a site that they cannot reach, and what to do about it.
 fn stranded(
     health_view: &SnapshotHealth<'_>,
     line: &LineCode,
@@ -89,7 +89,7 @@ fn stranded(
     served: Option<&BTreeMap<&str, &LineCode>>,
 ) -> Message {
     let snapshot = health_view.snapshot;
-    // A service that has the line itself moves it, or has the trouble `service-unserved`.
+    // Skip services that have a record for this very line: they move it, or report the trouble `service-unserved`.
     let without_line = served.into_iter().flatten().filter(|(_, got)| **got != line);
     let failing = without_line.map(|(name, _)| *name).filter(|name| {
         let service = snapshot.services.get(*name).map(|it| &it.document);

@@ -14,25 +14,26 @@ use crate::monitor::evaluator::Writes;
 use crate::monitor::observations::Observations;
 use crate::monitor::reports::Observers;
 
-/// How long an observer may take to start again. Its line's verdicts linger for so long, and until it can have new
-/// ones.
+/// How long an observer may take to restart. Without enough votes, a line's verdicts stay for this long, plus the time
+/// that the observer needs for new results.
 pub(crate) const RESTART_MS: u64 = 5_000;
-/// Latencies alone are stored this often at most, and for so many targets at most: those that have waited longest.
+/// If only latencies have changed, they are stored at most this often, and only for the `LATENCIES_AT_ONCE` targets
+/// that have waited longest.
 const LATENCY_INTERVAL_MS: u64 = 10_000;
 const LATENCIES_AT_ONCE: usize = 200;
 
-/// What the leader remembers between its decisions for lines. A new leader begins without it.
+/// The state that the leader keeps between its decisions on line verdicts. A new leader starts with an empty state.
 #[derive(Default)]
 pub(crate) struct LineJudge {
-    /// Since when each verdict has lingered without enough votes.
+    /// Since when each line verdict has been kept without enough votes.
     lingering: HashMap<(TargetId, LineCode), u64>,
-    /// When latencies alone were last stored.
+    /// When a change of only latencies was last stored.
     latencies_stored_ms: Option<u64>,
-    /// When the passing of time alone can change a decision.
+    /// The earliest time at which a decision can change without new votes.
     again_ms: Option<u64>,
 }
 
-/// One decision on one target.
+/// The inputs for deciding the line verdicts of one target.
 struct Case<'a> {
     id: &'a TargetId,
     target: &'a Target,
@@ -43,13 +44,13 @@ struct Case<'a> {
 }
 
 impl LineJudge {
-    /// Whether the same votes can lead to another decision now.
+    /// Whether enough time has passed that the same votes can lead to another decision.
     pub(crate) fn is_due(&self, now_ms: u64) -> bool {
         self.again_ms.is_some_and(|at_ms| at_ms <= now_ms)
     }
 
-    /// The writes for what these votes change, if `needed` observers of a line must agree, and for targets that are
-    /// no longer checked.
+    /// Computes the writes for the line verdicts that these votes change, and deletes the verdicts of targets that are
+    /// not checked any more. `needed` observers of a line must agree.
     pub(crate) fn changes(
         &mut self,
         snapshot: &SteeringSnapshot,
@@ -145,7 +146,8 @@ impl LineJudge {
     }
 }
 
-/// The earliest time after `now_ms` at which a target has been up on a line for long enough.
+/// The earliest time after `now_ms` at which a recovered target has been up on a line for long enough to get the line
+/// back.
 pub(crate) fn next_return_ms(
     snapshot: &SteeringSnapshot,
     targets: &BTreeMap<TargetId, (Target, Vec<Message>)>,
@@ -189,7 +191,8 @@ impl Case<'_> {
         }
     }
 
-    /// The event for a change on a line. While the voters see the target down, theirs says enough.
+    /// The event for a changed verdict on a line. There is none while the voters see the target down, because their
+    /// event covers it.
     fn event(
         &self,
         line: &LineCode,

@@ -1,4 +1,5 @@
-//! The verdicts that follow if a site dies now: the evaluator's own decisions, on changed reports. Pure.
+//! Predicts the verdicts after the death of a site, by running the evaluator's own logic on modified member reports.
+//! Pure.
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -20,43 +21,44 @@ use crate::monitor::verdicts::changed_verdicts;
 
 type Targets = BTreeMap<TargetId, (Target, Vec<Message>)>;
 
-/// The death of a site.
+/// A hypothetical death of a site.
 pub struct SiteLoss<'a> {
     pub site: &'a Site,
-    /// The members that go with it.
+    /// The members that die with the site.
     pub lost: &'a BTreeSet<MemberId>,
-    /// The voters that answer afterwards.
+    /// The voters that still answer after the site has died.
     pub left: &'a BTreeSet<MemberId>,
-    /// Whether they are a majority. If not, they go by their own checks, as in survivor mode.
+    /// Whether the remaining voters are a majority. If not, they rely on their own checks, as in survivor mode.
     pub has_quorum: bool,
-    /// Those of the leader.
+    /// The leader's steering options.
     pub options: &'a SteeringOptions,
-    /// When. Milliseconds since 1970.
+    /// When the site dies. Milliseconds since 1970.
     pub now_ms: u64,
 }
 
-/// What the group knows after the death of a site.
+/// The predicted verdicts of the group after the death of a site.
 pub struct LossVerdicts {
-    /// The snapshot before any check has failed, without the latencies of lost observers. None if none is lost.
+    /// The snapshot before any check has failed, without the latencies of lost observers. `None` if no observer is
+    /// lost.
     pub undetected: Option<SteeringSnapshot>,
     /// The snapshot once the checks have failed.
     pub detected: SteeringSnapshot,
     /// The snapshot once the verdicts of lost observers have lapsed, too. None if no observer is lost.
     pub lapsed: Option<SteeringSnapshot>,
-    /// How much later that is, at most.
+    /// The longest time between the snapshots `detected` and `lapsed`.
     pub lapse_ms: u64,
     /// The checks that too few voters can run at some address of the site.
     outvoted: HashSet<Check>,
-    /// Whether the site has no check, and its member is lost.
+    /// Whether the site has no check and its member is lost, so that the member's silence marks it as down.
     misses_member: bool,
-    /// How long the site's uplink takes to count as down, if that decides.
+    /// How long it takes until the site's uplink counts as down, if the site's member survives and watches that uplink.
     uplink_ms: Option<u64>,
-    /// How long the leader takes to hear the votes.
+    /// How long the leader takes to collect the votes.
     voting_ms: u64,
 }
 
 impl LossVerdicts {
-    /// How long it takes at most until the site counts as down for a service, under a leader that stays.
+    /// The longest time until the site counts as down for a service, assuming that the leader does not change.
     pub fn detection_ms(&self, site: &Site, service: &Service) -> u64 {
         let checks = || site.check.iter().chain(service.check_at(&site.code));
         let patience_s = self.detected.patience_s(service);
@@ -64,7 +66,8 @@ impl LossVerdicts {
         let of_member =
             self.misses_member.then(|| Tally::detection_ms(&Pace::default(), patience_s));
         let decisive = checks().filter(|it| !self.outvoted.contains(it)).map(time);
-        // Otherwise observers decide, who need one more series of failures to rule out their own uplink.
+        // If the voters cannot decide any check, the line observers decide. They need one more series of failures to
+        // rule out their own uplink.
         let fastest = decisive
             .chain(of_member)
             .chain(self.uplink_ms)
@@ -75,14 +78,16 @@ impl LossVerdicts {
 }
 
 impl SiteLoss<'_> {
-    /// The verdicts afterwards, if the members see what `reports` say of everything else.
+    /// Predicts the verdicts after the site's death, assuming that the members' results for all other targets stay as
+    /// in `reports`.
     pub fn verdicts(&self, before: &SteeringSnapshot, reports: &MemberReports) -> LossVerdicts {
         let dead = self.dead_targets(before);
         let (mut after, mut reports) = (before.clone(), reports.clone());
         let is_observer = |it: &MemberReport| it.view.line().is_some();
         let loses_observer =
             reports.0.iter().any(|it| self.lost.contains(&it.id) && is_observer(it));
-        // Other targets can get another verdict only if they lose an observer, or the members disagree on them.
+        // Judge the other targets only if their verdicts can change: an observer is lost, or a member sees some target
+        // down.
         let mut seen = reports.0.iter().flat_map(|it| it.view.observations.values());
         let concerns_all = loses_observer || seen.any(|it| it.state == TargetState::Down);
         let all = concerns_all.then(|| before.purposes());
@@ -113,7 +118,7 @@ impl SiteLoss<'_> {
         };
         let detected = judge_at(after, self.now_ms);
         let grace_ms = judged.values().map(|it| RESTART_MS + it.0.first_verdict_ms()).max();
-        // The leader waits once for a member that has fallen silent.
+        // If members are lost, the leader waits once for their answers to time out.
         let waits_ms = u64::from(!self.lost.is_empty()) * ANSWER_WITHIN.as_millis() as u64;
         LossVerdicts {
             lapsed: grace_ms
@@ -145,7 +150,7 @@ impl SiteLoss<'_> {
         after
     }
 
-    /// The checks at the site, and its members.
+    /// The targets that die with the site: the servers that are checked there, and the lost members.
     fn dead_targets(&self, snapshot: &SteeringSnapshot) -> Targets {
         let services = snapshot.services.values().map(|it| &it.document);
         let mut dead = targets::all(&[self.site], services, &snapshot.addresses());
@@ -155,7 +160,8 @@ impl SiteLoss<'_> {
         dead
     }
 
-    /// Changes a member's report to what it says afterwards. One that cannot run a check now cannot then either.
+    /// Changes a member's report to what the member would report after the site's death. A check that it cannot run
+    /// stays without a result.
     fn see_down(&self, member: &mut MemberReport, dead: &Targets) {
         let view = &mut member.view;
         view.has_answered = match member.is_voter {
@@ -180,7 +186,8 @@ impl SiteLoss<'_> {
         }
     }
 
-    /// How long a member that outlives its uplinks takes to notice that. They are marked as down in `after`.
+    /// If the site's member survives the loss of its uplinks, marks them as down in `after` and returns how long the
+    /// member takes to notice.
     fn lose_uplinks(&self, after: &mut SteeringSnapshot) -> Option<u64> {
         let site = self.site;
         if self.lost.contains(&site.member?) {
@@ -198,7 +205,8 @@ impl SiteLoss<'_> {
     }
 }
 
-/// An observer that reaches no other site does not vote "down". That matters only where the voters leave a target up.
+/// Changes an observer's "down" votes to "isolated" if it reaches no other site. This matters only for the `outvoted`
+/// targets, which the voters leave up.
 fn doubt_uplink(
     observer: &mut MemberReport,
     snapshot: &SteeringSnapshot,
@@ -225,7 +233,8 @@ fn doubt_uplink(
     }
 }
 
-/// Applies the writes that are about these targets. The decisions take all others to be no longer checked.
+/// Applies to the snapshot only the writes for the `judged` targets. The other writes are spurious deletes, because the
+/// decision treats all other targets as unchecked.
 fn assume(snapshot: &mut SteeringSnapshot, writes: Writes, judged: &Targets) {
     for (key, _, value) in writes.documents {
         let id = key.rsplit('/').next().unwrap_or_default();

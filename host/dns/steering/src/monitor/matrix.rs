@@ -1,4 +1,4 @@
-//! The matrix of lines and sites: what the clients of each line reach, and how fast.
+//! The matrix of lines and sites: which sites the clients of each line can reach, and how fast.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,35 +16,35 @@ use serde::{Deserialize, Serialize};
 use crate::monitor::health_monitor::{HealthMonitor, OWN_LINE};
 use crate::monitor::peers;
 
-/// How many failing checks a cell names.
+/// The most failing checks that one cell of the line and site matrix lists.
 const MAX_FAILING: usize = 5;
 
-/// How the sites are for the clients of one line.
+/// The reachability and latency of all sites for the clients of one line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LineHealthView {
     /// The line.
     pub line: LineCode,
-    /// The members that are on this line, and answer now.
+    /// The members that observe this line and currently respond.
     pub observers: Vec<MemberId>,
     /// All sites, by code.
     pub sites: Vec<LineSiteView>,
 }
 
-/// How one site is for the clients of one line.
+/// The reachability and latency of one site for the clients of one line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LineSiteView {
     /// The site.
     pub site: SiteCode,
-    /// What its checks say, whether or not it is drained or forced.
+    /// Whether the site is reachable according to its checks, regardless of drains and forced states.
     pub state: Reachability,
-    /// Who decides that: the observers of this line or of one that it is nested in, or the voters.
+    /// Whose checks decide `state`: the observers of this line or of an enclosing line, or the voters.
     pub basis: LineBasis,
-    /// How long its checks take for the observers: the median, smoothed. Milliseconds.
+    /// The smoothed median time that the site's checks take for the line's observers. Milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latency_ms: Option<u32>,
     /// Up to five of the checks that fail.
     pub failing: Vec<String>,
-    /// How many services send the clients of this line there.
+    /// How many services send the clients of this line to this site.
     pub services: usize,
     /// The latencies of the last day, one for each ten minutes, oldest first. Only a line with observers has them.
     pub latencies: Vec<LatencyStep>,
@@ -52,16 +52,16 @@ pub struct LineSiteView {
     pub outages: Vec<LineOutage>,
 }
 
-/// The mean latency of ten minutes.
+/// The mean latency during one ten-minute interval.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LatencyStep {
-    /// When they began. Milliseconds since 1970.
+    /// When the interval began. Milliseconds since 1970.
     pub from_ms: u64,
-    /// Milliseconds.
+    /// The mean latency in milliseconds.
     pub latency_ms: u32,
 }
 
-/// The checks of each site, with those of its services.
+/// The health check targets of each site, including those of the services that run there.
 pub(crate) struct SiteChecks(BTreeMap<SiteCode, BTreeMap<TargetId, Target>>);
 
 impl SiteChecks {
@@ -80,7 +80,7 @@ impl SiteChecks {
         self.0.get(&site.code).into_iter().flatten()
     }
 
-    /// The present of one cell, without its services and its history.
+    /// The current state of a site on a line, without the number of services and the history.
     pub(crate) fn cell(
         &self,
         line: &LineCode,
@@ -137,7 +137,8 @@ pub(crate) fn observed_lines(snapshot: &SteeringSnapshot) -> BTreeSet<&LineCode>
     all.flat_map(|it| it.document.lines.keys()).collect()
 }
 
-/// The names of the services that send the clients of a line to each site, with the line whose record they get.
+/// For each site, the services that send the clients of `line` there, each with the line whose record those clients
+/// get.
 pub(crate) fn services_by_site<'a>(
     snapshot: &'a SteeringSnapshot,
     line: &LineCode,
@@ -155,7 +156,8 @@ pub(crate) fn services_by_site<'a>(
 }
 
 impl HealthMonitor {
-    /// The lines that have observers or records, as this member knows them. It needs no leader.
+    /// The health of all sites on each line that has observers or records, as this member knows it. This works without
+    /// a leader.
     ///
     /// # Errors
     /// If this member cannot read its store.
@@ -179,7 +181,7 @@ impl HealthMonitor {
                 let cell = checks.cell(&line, site, &health_view);
                 let history = histories.remove(&(line.clone(), site.code.clone()));
                 let LineHistory { mut latencies, outages } = history.unwrap_or_default();
-                // The present step gets its mean when it ends.
+                // The current interval has no mean until it ends, so show the latest latency for it.
                 let present = latencies.get_mut(&LineHistory::step_of(health_view.now_ms));
                 if let Some((stored, latency_ms)) = present.zip(cell.latency_ms) {
                     *stored = latency_ms;

@@ -64,7 +64,7 @@ impl MatrixMeter {
         }
     }
 
-    /// Removes all of them.
+    /// Removes the metrics of all lines.
     pub(crate) fn clear(&self) {
         self.count(&Observers::new());
         self.show(&BTreeMap::new());

@@ -1,4 +1,5 @@
-//! What this member's probes have measured of each target. No other member hears of it, and no decision depends on it.
+//! The response times and certificate expiry that this member's probes have measured for each target. They are not
+//! shared with other members, and no decision depends on them.
 
 use std::collections::HashMap;
 
@@ -20,7 +21,7 @@ pub(crate) struct Measured {
 pub(crate) struct Measurements(Mutex<HashMap<TargetId, Measured>>);
 
 impl Measurements {
-    /// `passed` is none for a probe that has failed.
+    /// Records the result of a probe. `passed` is `None` if the probe failed.
     pub(crate) fn record(&self, id: &TargetId, passed: Option<&Probed>, at_ms: u64) {
         let mut all = self.0.lock();
         let known = all.entry(id.clone()).or_default();

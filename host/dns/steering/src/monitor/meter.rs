@@ -17,7 +17,7 @@ pub struct HealthMeter {
 }
 
 impl HealthMeter {
-    /// Registers them.
+    /// Registers the metrics of sites and lines.
     pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
         let opts = |name: &str, help: &str| Opts::new(format!("portolan_dns_{name}"), help);
         let gauge = |name, help, labels| IntGaugeVec::new(opts(name, help), labels);
@@ -42,7 +42,7 @@ impl HealthMeter {
         Ok(meter)
     }
 
-    /// A line moved to another site.
+    /// Counts a move of a line to the site `to`.
     pub(crate) fn moved(&self, to: &str) {
         self.moves.with_label_values(&[to]).inc();
     }

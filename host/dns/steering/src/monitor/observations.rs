@@ -1,4 +1,4 @@
-//! The state of all targets, as members see them. The leader asks each member only for what has changed.
+//! The state of all health check targets, as each member sees them. The leader asks a member only for what has changed.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -18,30 +18,30 @@ use super::measurements::Measurements;
 pub(crate) struct TargetObservation {
     #[serde(rename = "sight")]
     pub(crate) state: TargetState,
-    /// Milliseconds since 1970, by that member's clock.
+    /// Since when the target has been in this state, by the observing member's clock. Milliseconds since 1970.
     pub(crate) since_ms: u64,
-    /// When it was last seen up, by the same clock. 0 if it never was.
+    /// When the member last saw the target up, by its own clock; 0 if never. Milliseconds since 1970.
     #[serde(default)]
     pub(crate) last_up_ms: u64,
-    /// Why it is not up.
+    /// Why the target is not up.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub(crate) reason: Message,
-    /// What the member says for its line. None if it is on none, or does not judge this target.
+    /// The member's vote as an observer of its line. `None` if it is on no line, or does not vote on this target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) vote: Option<LineVote>,
-    /// How long its probes take, smoothed. Only a member on a line reports it.
+    /// The smoothed duration of the target's probes. Only a member that observes a line reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) latency_ms: Option<u32>,
-    /// Set if it is down only for a short silence: the seconds for which it has not answered.
+    /// For how many seconds the target has not answered. Set only while the target is down because of a short silence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) silent_s: Option<u32>,
-    /// Whether an answer is overdue, or a silence has only just ended.
+    /// Whether the target's answer is overdue, or it has only just stopped being silent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_missed: bool,
 }
 
 impl TargetObservation {
-    /// What the leader must hear of when it changes.
+    /// The fields whose changes must be reported to the leader.
     fn news(&self) -> impl PartialEq {
         (
             self.state,
@@ -54,25 +54,26 @@ impl TargetObservation {
     }
 }
 
-/// All that one member sees. Cheap to clone.
+/// One member's observations of all targets. Cheap to clone.
 pub(crate) type Observations = OrdMap<TargetId, TargetObservation>;
 
-/// Observations in a member's answer.
+/// The observations in a member's report, by target.
 type Reported = BTreeMap<TargetId, TargetObservation>;
 
 /// A point in the history of one member's observations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Cursor {
-    /// Random. It changes when the member starts, and when it forgets a target.
+    /// A random number that changes when the member starts and when it forgets a target. A change forces a full report.
     epoch: u64,
     changes: u64,
 }
 
-/// A member's answer.
+/// A member's answer to a request for its observations.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum Report {
-    /// What has changed since the cursor of the question. If that is of another epoch, everything.
+    /// The observations that have changed since the request's cursor, or all of them if that cursor is from another
+    /// epoch.
     Changes {
         cursor: Cursor,
         changed: Reported,
@@ -80,22 +81,22 @@ pub(crate) enum Report {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         line: Option<LineCode>,
     },
-    /// Everything, between members of which one knows no cursors.
+    /// All observations. Used if one of the two members runs a release without cursors.
     All(Reported),
 }
 
-/// All that this member sees.
+/// This member's observations of all health check targets.
 pub struct OwnObservations {
     line: Option<LineCode>,
     log: Mutex<Log>,
     pub(crate) measurements: Measurements,
-    /// Notified when a target that was up or down has another state, or another vote.
+    /// Notified when a target that was up or down changes its state or its line vote.
     pub(crate) turned: Notify,
 }
 
 struct Log {
     cursor: Cursor,
-    /// Each with the number of the last change that the leader must hear of.
+    /// The observation of each target, with the sequence number of its last change that must be reported.
     targets: HashMap<TargetId, (u64, TargetObservation)>,
 }
 
@@ -106,7 +107,7 @@ impl Default for OwnObservations {
 }
 
 impl OwnObservations {
-    /// No observations yet, of a member on this line.
+    /// Creates an empty set of observations for a member on this line.
     pub(crate) fn on(line: Option<LineCode>) -> Self {
         let cursor = Cursor { epoch: rand::random(), changes: 0 };
         Self {
@@ -149,8 +150,8 @@ impl OwnObservations {
         match targets.get_mut(target) {
             Some((_, known)) if known.news() == now.news() => *known = now,
             known => {
-                // First results wait for the leader's next question. So those of many new targets are collected
-                // and stored together.
+                // Do not wake the leader for a first result. Its next poll then collects the results of many new
+                // targets, and stores them together.
                 let before = known.map(|(_, known)| (known.state, known.vote));
                 if before
                     .is_some_and(|it| it.0 != TargetState::Unknown && it != (now.state, now.vote))
@@ -186,7 +187,7 @@ impl MemberView {
         serde_json::to_vec(&self.cursor).unwrap_or_default()
     }
 
-    /// Takes in an answer, or its absence. Returns whether a vote may have changed.
+    /// Applies a member's report, or `None` if the member did not answer. Returns whether a vote may have changed.
     pub(crate) fn update(&mut self, report: Option<Report>) -> bool {
         let before = (self.cursor, self.has_answered);
         self.has_answered = report.is_some();
@@ -218,7 +219,8 @@ impl MemberView {
         self.line.as_ref()
     }
 
-    /// What the member sees. None if it did not answer the last question: its earlier answers are no votes.
+    /// The member's observations. `None` if it did not answer the last poll, because earlier answers do not count as
+    /// votes.
     pub(crate) fn observations(&self) -> Option<&Observations> {
         self.has_answered.then_some(&self.observations)
     }
@@ -245,7 +247,8 @@ mod tests {
         own.set(&TargetId(target.to_owned()), seen);
     }
 
-    /// How many observations were sent, whether a vote may have changed, and all states that are known afterwards.
+    /// Polls `own`. Returns how many observations were sent, whether a vote may have changed, and all states that are
+    /// known afterwards.
     fn ask(own: &OwnObservations, view: &mut MemberView) -> (usize, bool, Vec<TargetState>) {
         let text = serde_json::to_string(&own.report(&view.question())).unwrap();
         let has_changed = view.update(serde_json::from_str(&text).unwrap());
@@ -273,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_is_called_for_a_turn_and_not_for_a_first_result() {
+    fn leader_is_notified_of_a_state_change_but_not_of_a_first_result() {
         let own = OwnObservations::default();
         let calls = [Unknown, Up, Up, Down, Up].map(|state| {
             see(&own, "a", state);
@@ -283,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_says_its_line_until_it_restarts_without_one() {
+    fn member_reports_its_line_until_it_restarts_without_one() {
         let (line, mut view) = (LineCode::parse("CT").ok(), MemberView::default());
         ask(&OwnObservations::on(line.clone()), &mut view);
         assert_eq!(view.line(), line.as_ref());
@@ -291,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn members_without_cursors_ask_and_answer() {
+    fn poll_without_a_cursor_gets_a_full_report() {
         let (own, mut view) = (OwnObservations::default(), MemberView::default());
         see(&own, "a", Down);
         let text = serde_json::to_string(&own.report(b"")).unwrap();

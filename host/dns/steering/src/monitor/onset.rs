@@ -7,8 +7,8 @@ use portolan_types::Message;
 use crate::monitor::health_monitor::HealthMonitor;
 
 impl HealthMonitor {
-    /// When a member has last seen a site up, or a service there, and why it does not any more. Only the leader knows it.
-    /// The time is 0 if no member ever has.
+    /// When a member last saw a failing site (or a service at it) up, and why the check fails since. Only the leader
+    /// knows this. The time is 0 if no member ever saw it up.
     pub fn onset(
         &self,
         site: &Site,

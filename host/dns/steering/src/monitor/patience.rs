@@ -1,8 +1,10 @@
-//! Keeps names from moves that are not worth their cost. Pure.
+//! Avoids failovers that would cost more than the outage. A name's patience is how long it tolerates a silent server,
+//! and depends on its TTL. Pure.
 //!
-//! * A silence is no vote against a target until it has outlasted the patience of one of the names there.
-//! * A member that sees no server at all may have lost its own link, so its votes wait for the longest patience.
-//! * A line does not move while a verdict that would change the move is about to turn.
+//! * A silent target is not voted down until the silence has outlasted the patience of one of the names that depend on
+//!   it.
+//! * A member that reaches no server at all may have lost its own link, so its votes wait for the longest patience.
+//! * A line does not move while a verdict that would change the move is about to flip.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -15,7 +17,7 @@ use portolan_types::Message;
 use super::observations::TargetObservation;
 use super::reports::{MemberReport, MemberReports};
 
-/// The patience of the names that depend on each target, in seconds.
+/// For each target, the seconds of silence that the names which depend on it tolerate before they fail over.
 pub(super) struct Patience(HashMap<TargetId, BTreeSet<u32>>);
 
 impl Patience {
@@ -37,8 +39,9 @@ impl Patience {
         all
     }
 
-    /// The reports as they count. Each silence is cut to the longest patience that it has outlasted, or left out unless
-    /// a verdict `can_store` it.
+    /// Adjusts the reports for voting: a silence that has outlasted no name's patience counts as up. A longer silence
+    /// is rounded down to the longest patience that it has outlasted, and its length is omitted unless verdicts
+    /// `can_store` it.
     pub(super) fn apply(
         &self,
         mut reports: MemberReports,
@@ -75,7 +78,7 @@ impl Patience {
     }
 }
 
-/// Whether a member checks several addresses, and misses all of them.
+/// Whether a member checks several addresses and gets no answer from any, which suggests that its own link is down.
 fn is_blind(member: &MemberReport, targets: &BTreeMap<TargetId, (Target, Vec<Message>)>) -> bool {
     let mut addresses = BTreeSet::new();
     for (id, seen) in
@@ -95,7 +98,7 @@ fn is_blind(member: &MemberReport, targets: &BTreeMap<TargetId, (Target, Vec<Mes
     addresses.len() > 1
 }
 
-/// The snapshot as it will be if the last probes are confirmed. None if no verdict would turn.
+/// The snapshot as it will be if the latest probe results are confirmed. `None` if no verdict would flip.
 pub(super) fn foreseen(
     snapshot: &SteeringSnapshot,
     reports: &MemberReports,
@@ -121,7 +124,8 @@ pub(super) fn foreseen(
     foreseen
 }
 
-/// Takes back the moves from `before` to `after` that are not `foreseen`, too. Returns whether there were any.
+/// Undoes the line moves from `before` to `after` that `foreseen` does not also have. Returns whether any move was
+/// undone.
 pub(super) fn postpone(before: &Owners, after: &mut Owners, foreseen: &Owners) -> bool {
     let mut is_postponed = false;
     for (line, families) in before.lines.iter() {

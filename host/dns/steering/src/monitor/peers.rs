@@ -1,4 +1,4 @@
-//! Questions between members: JSON over [`portolan_consensus::Member::ask`].
+//! Requests between members, as JSON over [`portolan_consensus::Member::ask`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,8 @@ use serde::de::DeserializeOwned;
 /// How long another member may take to answer. Enough for the round trip to another city.
 pub(crate) const ANSWER_WITHIN: Duration = Duration::from_millis(1_000);
 
-/// Lets a part of steering answer a question of other members. Once the part is dropped, the answer is empty.
+/// Registers a handler that answers other members' requests on `topic` from `part`. Once `part` is dropped, the answer
+/// is empty.
 pub fn answer<P: Send + Sync + 'static, T: Serialize>(
     member: &Member,
     part: &Arc<P>,

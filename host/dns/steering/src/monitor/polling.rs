@@ -1,4 +1,4 @@
-//! Asks all members what they see, without letting a slow or silent one hold up a decision.
+//! Polls all members for their health check results, without letting a slow or silent member hold up a decision.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::monitor::observations::{MemberView, Report};
 use crate::monitor::peers;
 use crate::monitor::reports::{MemberReport, MemberReports};
 
-/// How long a round waits for a learner. A later answer counts in the next round.
+/// How long a poll waits for a learner. A later answer counts in the next poll.
 const LEARNER_WAIT: Duration = Duration::from_millis(200);
 
 /// What all members have reported.
@@ -24,9 +24,9 @@ pub(crate) struct MemberViews(BTreeMap<MemberId, Polled>);
 struct Polled {
     view: MemberView,
     is_voter: bool,
-    /// Whether the last question got no answer.
+    /// Whether the member did not answer the last poll.
     is_silent: bool,
-    /// The question that is under way.
+    /// The request to the member that is still in flight.
     asking: Option<AbortOnDropHandle<Option<Report>>>,
 }
 
@@ -78,7 +78,7 @@ impl Polled {
                 answer.ok().flatten()
             }))
         });
-        // The question has a time limit of its own.
+        // Waiting without a limit is safe here, because the request has its own timeout.
         let wait = match (self.is_silent, self.is_voter || self.view.is_blank()) {
             (true, _) => Duration::ZERO,
             (false, true) => Duration::MAX,

@@ -1,8 +1,8 @@
-//! Probes one target, again and again.
+//! The loop that repeatedly probes one target.
 //!
-//! A target that has gone silent makes each probe wait for its whole timeout. So the next probe begins as soon as one is
-//! overdue, on a connection of its own. Each keeps its whole timeout, and the first success ends all the others.
-//! During a silence, one more probe waits for as long as any name would, so that a slow server is told from a dead one.
+//! A silent target makes each probe wait for its whole timeout. So the next probe starts on its own connection as soon
+//! as the previous one is overdue. Each probe keeps its whole timeout, and the first success cancels the others. During
+//! a silence, one extra probe waits for as long as any name tolerates silence, to tell a slow server from a dead one.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::monitor::observations::{OwnObservations, TargetObservation};
 use crate::monitor::target_watch::{Failures, TargetWatch};
 use crate::monitor::vantage::Vantage;
 
-/// What reaches the targets.
+/// Sends probes to health check targets.
 pub(crate) trait TargetProber {
     /// Probes a target, with this timeout.
     fn probe(
@@ -27,11 +27,11 @@ pub(crate) trait TargetProber {
         timeout: Duration,
     ) -> impl Future<Output = Result<Probed, ProbeFailure>> + Send;
 
-    /// Whether a further probe of a target may begin now.
+    /// Whether another probe of a target may start while one is still running.
     fn may_overlap(&self, target: &Target) -> bool;
 }
 
-/// Where the results of one target go.
+/// The probe loop of one target, with the state that its results are recorded in.
 pub(crate) struct ProbeLoop<'a> {
     pub(crate) watch: TargetWatch<'a>,
     pub(crate) of_site: Failures,
@@ -40,7 +40,7 @@ pub(crate) struct ProbeLoop<'a> {
 }
 
 impl ProbeLoop<'_> {
-    /// Runs until `end`. A probe that is under way then still counts for its site.
+    /// Probes the target until `end` is cancelled. A probe that is running at that time still counts for its site.
     pub(crate) async fn run(self, prober: &impl TargetProber, end: &CancellationToken) {
         let Self { mut watch, of_site, observations, vantage } = self;
         let (id, target) = (watch.id, watch.target);
@@ -49,7 +49,8 @@ impl ProbeLoop<'_> {
         }
         let bell = vantage.map(|it| it.bell(id)).unwrap_or_default();
         let (mut under_way, mut late) = (FuturesUnordered::new(), FuturesUnordered::new());
-        // When the next probe begins, and how soon it may if the bell rings.
+        // `due` is when the next probe starts. `soonest` is the earliest start if another target requests a probe
+        // through `bell`.
         let (mut due, mut soonest) = (Instant::now(), Instant::now());
         loop {
             let (is_idle, has_room) = (under_way.is_empty(), under_way.len() < watch.at_once());

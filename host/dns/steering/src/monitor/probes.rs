@@ -10,7 +10,7 @@ use portolan_types::Message;
 /// Runs probes: over the network, or in a simulation.
 #[async_trait]
 pub trait Probes: Send + Sync {
-    /// As [`Prober::probe`].
+    /// Probes an address once. See [`Prober::probe`].
     async fn probe(
         &self,
         address: IpAddr,
@@ -18,17 +18,17 @@ pub trait Probes: Send + Sync {
         timeout: Duration,
     ) -> Result<Probed, ProbeFailure>;
 
-    /// What visits real servers. A simulation has none.
+    /// The prober that fetches pages from real servers. `None` in a simulation.
     fn visitor(&self) -> Option<&Prober> {
         None
     }
 
-    /// As [`Prober::obstacle`].
+    /// Why this member cannot run a check at an address, if it cannot. See [`Prober::obstacle`].
     fn obstacle(&self, _address: IpAddr, _check: &Check) -> Option<Message> {
         None
     }
 
-    /// As [`Prober::may_overlap`].
+    /// Whether another probe of this check may start while one is still running. See [`Prober::may_overlap`].
     fn may_overlap(&self, _check: &Check) -> bool {
         false
     }

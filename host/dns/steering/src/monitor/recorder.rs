@@ -1,4 +1,5 @@
-//! The leader's record of the matrix: a day's history in the store, and the present in the metrics.
+//! The leader records the health of each site on each line: a day's history in the store, and the current state in the
+//! metrics.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,17 +15,19 @@ use tokio::time::{sleep, timeout};
 use crate::monitor::evaluator::{Evaluator, Writes};
 use crate::monitor::matrix::{LineSiteView, SiteChecks, observed_lines};
 
-/// The least and the most time between two looks. Decisions in between bring the next one forward.
+/// The shortest time between two samples of line health. A new decision triggers a sample before `LONGEST_PAUSE` has
+/// passed.
 const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
 type Cell = (LineCode, SiteCode);
 
-/// What the leader remembers between two looks. A new leader loses only the means of the present step.
+/// The state that the leader keeps between two samples of line health. A new leader loses only the mean latencies of
+/// the current interval.
 #[derive(Default)]
 struct Recorder {
     snapshot: SteeringSnapshot,
-    /// Those of `snapshot`, once a line has needed them.
+    /// The check targets of the sites in `snapshot`. They are computed only when a line needs them.
     checks: Option<SiteChecks>,
     means: BTreeMap<Cell, StepMean>,
 }
@@ -39,7 +42,7 @@ pub(crate) async fn record_lines(evaluator: &Evaluator<'_>) {
             false
         });
         sleep(SHORTEST_PAUSE).await;
-        // The monitor keeps the feed open, so these waits cannot fail.
+        // These waits cannot fail, because the monitor keeps the snapshot channel open.
         if is_idle {
             let _ = snapshots.wait_for(|it| !it.line_verdicts.is_empty()).await;
         } else {
@@ -50,7 +53,7 @@ pub(crate) async fn record_lines(evaluator: &Evaluator<'_>) {
 }
 
 impl Recorder {
-    /// Records the present. Returns whether there are neither observers nor histories.
+    /// Records the current health of all lines. Returns `true` if there are neither observers nor stored histories.
     async fn look(&mut self, evaluator: &Evaluator<'_>) -> Result<bool, SteeringError> {
         let (store, now_ms) = (&evaluator.monitor.store, now_ms());
         let cells = self.cells(&store.snapshot(), now_ms);
@@ -87,7 +90,7 @@ impl Recorder {
         Ok(is_idle)
     }
 
-    /// The cells of the lines that have observers.
+    /// The current health of each site on each line that has observers.
     fn cells(&mut self, snapshot: &SteeringSnapshot, now_ms: u64) -> BTreeMap<Cell, LineSiteView> {
         let lines = observed_lines(snapshot);
         if !snapshot.has_same_targets(&self.snapshot) {
@@ -111,16 +114,16 @@ impl Recorder {
 /// The mean of a latency over one step of the history, weighted by time.
 #[derive(Default)]
 struct StepMean {
-    /// The last look, and the latency since then.
+    /// The time of the last sample. `latency_ms` has applied since then.
     looked_ms: u64,
     latency_ms: Option<u32>,
-    /// The sum of each latency times its duration, and that of the durations.
+    /// The sum of each latency times its duration. `measured_ms` is the sum of the durations.
     weighted: u64,
     measured_ms: u64,
 }
 
 impl StepMean {
-    /// Takes in the present latency. If a step has ended, returns its beginning and its mean.
+    /// Adds a latency sample. If an interval of the history has ended, returns its start time and its mean latency.
     fn add(&mut self, now_ms: u64, latency_ms: Option<u32>) -> Option<(u64, u32)> {
         let step_ms = LineHistory::step_of(self.looked_ms);
         if let Some(latency_ms) = self.latency_ms {

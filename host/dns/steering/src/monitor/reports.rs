@@ -7,7 +7,7 @@ use portolan_types::MemberId;
 
 use crate::monitor::observations::{MemberView, Observations};
 
-/// What all members see. Cheap to clone.
+/// The health check observations of all members. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct MemberReports(pub(crate) Vec<MemberReport>);
 
@@ -18,18 +18,18 @@ pub(crate) struct MemberReport {
     pub(crate) view: MemberView,
 }
 
-/// The members that answer and are on a line, by line.
+/// The observations of the responding members that observe a line, by line.
 pub(crate) type Observers<'a> = BTreeMap<&'a LineCode, Vec<&'a Observations>>;
 
 impl MemberReports {
-    /// Whether no observation has changed between the two.
+    /// Whether `other` has exactly the same observations.
     pub fn is_same(&self, other: &Self) -> bool {
         let mut pairs = self.0.iter().zip(&other.0);
         self.0.len() == other.0.len()
             && pairs.all(|(one, other)| one.view.observations.ptr_eq(&other.view.observations))
     }
 
-    /// Whether a member has a target down for a short silence.
+    /// Whether any member sees a target down only because of a short silence.
     pub(crate) fn has_silence(&self) -> bool {
         self.0.iter().flat_map(|it| it.view.observations.values()).any(|it| it.silent_s.is_some())
     }

@@ -1,5 +1,5 @@
-//! A group on virtual time, for tests. Its members count their probes and its leader decides with the daemon's code.
-//! Only the network and the store are left out. Its probes never overlap, which is the slowest case.
+//! A simulated group on virtual time, for tests. Its members count their probes, and its leader decides, with the
+//! daemon's code. Only the network and the store are left out. Its probes never overlap, which is the slowest case.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,11 +25,11 @@ use crate::policies::Advices;
 /// The result of a probe. A failure takes the whole timeout.
 pub type ProbeResult = Result<Probed, ProbeFailure>;
 
-/// The members of a group, and what it has stored.
+/// The members of a simulated group, and its stored state.
 pub struct SimulatedGroup<'a> {
-    /// What is stored. Its targets must not change.
+    /// The group's stored state. Its health check targets must not change.
     pub snapshot: SteeringSnapshot,
-    /// What the leader has heard last.
+    /// The reports that the leader collected last.
     pub reports: MemberReports,
     /// The members that neither probe nor answer.
     pub dead: BTreeSet<MemberId>,
@@ -37,26 +37,26 @@ pub struct SimulatedGroup<'a> {
     pub now_ms: u64,
     options: &'a SteeringOptions,
     targets: &'a BTreeMap<TargetId, (Target, Vec<Message>)>,
-    /// In the order of `reports`.
+    /// The members, in the same order as in `reports`.
     members: Vec<SimulatedMember<'a>>,
     judge: LineJudge,
-    /// The snapshot after the last decision on owners.
+    /// The snapshot after the last assignment of lines to sites.
     decided: SteeringSnapshot,
-    /// Stands for the virtual time 0.
+    /// The `Instant` that stands for virtual time 0.
     epoch: Instant,
 }
 
 struct SimulatedMember<'a> {
     observations: OwnObservations,
     vantage: Option<Vantage>,
-    /// Each with the result of the probe that is under way.
+    /// The state of each target, with its running probe and that probe's result.
     watches: Vec<(TargetWatch<'a>, Option<(Attempt, ProbeResult)>)>,
-    /// When the probe of each watch begins or ends next.
+    /// When each target's probe next starts or ends, with the target's index in `watches`.
     due: BTreeSet<(u64, usize)>,
 }
 
 impl<'a> SimulatedGroup<'a> {
-    /// A group without members. `targets` are those of the snapshot.
+    /// Creates a group without members. `targets` must be the snapshot's health check targets.
     pub fn new(
         snapshot: SteeringSnapshot,
         targets: &'a BTreeMap<TargetId, (Target, Vec<Message>)>,
@@ -114,7 +114,7 @@ impl<'a> SimulatedGroup<'a> {
         }
     }
 
-    /// Lets time pass in which no vote changes.
+    /// Advances the time without probing, so that no vote changes.
     pub fn skip(&mut self, time_ms: u64) {
         self.now_ms += time_ms;
         for member in &mut self.members {

@@ -14,9 +14,9 @@ use crate::monitor::HealthMonitor;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SiteReport {
     pub state: SiteState,
-    /// When the site was last heard from. This is now for this member's own sites, until their uplink dies, and
-    /// otherwise the last time that this member saw it up. If this member has never seen it up, it is the time of
-    /// the group's verdict: since when it is up or down. None if nothing checks the site. Milliseconds since 1970.
+    /// When the site was last heard from, in milliseconds since 1970. For this member's own sites it is the current
+    /// time, until their uplink dies. For other sites it is when this member last saw the site up, or, if it never has,
+    /// when the group's verdict began. `None` if nothing checks the site.
     pub heard_ms: Option<u64>,
 }
 

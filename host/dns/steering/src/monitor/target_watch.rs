@@ -18,8 +18,8 @@ use crate::monitor::vantage::Vantage;
 /// How many probes of one target may be under way together.
 const MOST_AT_ONCE: u32 = 3;
 
-/// The failures in a row of one check at all addresses of one site and family. It outlasts the addresses, so a site whose
-/// addresses change faster than they fail is found down all the same.
+/// The number of consecutive failures of one check across all addresses of one site and family. The count survives
+/// address changes, so a site is found down even if its addresses change faster than each can fail.
 #[derive(Clone, Default)]
 pub(crate) struct Failures(Arc<AtomicU32>);
 
@@ -43,12 +43,13 @@ pub(crate) struct Attempt {
     pub(crate) timeout: Duration,
     began: Instant,
     pub(crate) overdue_at: Instant,
-    /// What was known of the other sites when it began, if the vote needs that.
+    /// Whether other sites were reachable when this probe began. Set only if the line vote needs it.
     elsewhere: Option<Elsewhere>,
 }
 
 impl Attempt {
-    /// Whether the probe has had its whole timeout. After a slow answer, that is sooner than it is overdue.
+    /// Whether the probe's whole timeout has passed. If the last answer was slow, this can happen before the probe
+    /// counts as overdue.
     pub(crate) fn has_expired(&self, now: Instant) -> bool {
         now >= self.began + self.timeout
     }
@@ -66,7 +67,7 @@ pub(crate) struct TargetWatch<'a> {
     silence: Silence,
     /// Whether the target answers, but after the timeout.
     is_slow: bool,
-    /// When the target, which was down, was last silent.
+    /// When a probe last timed out while the target was down.
     silent_at: Option<Instant>,
 }
 
@@ -86,7 +87,8 @@ impl<'a> TargetWatch<'a> {
         }
     }
 
-    /// What is to be reported of a new address before its first probe: down, if its site is.
+    /// The observation to report for a new address before its first probe: down, if the site's other addresses have
+    /// failed enough. Otherwise `None`.
     pub(crate) fn inherit(&mut self, of_site: &Failures, now_ms: u64) -> Option<TargetObservation> {
         of_site.are_enough(&self.pace).then(|| {
             self.tally.presume_down(now_ms);
@@ -119,7 +121,7 @@ impl<'a> TargetWatch<'a> {
         self.tally.state() == TargetState::Up
     }
 
-    /// How many probes may be under way together. Only failures that would move a line are in a hurry.
+    /// How many probes may run at the same time. They overlap only while further failures would move a line.
     pub(crate) fn at_once(&self) -> usize {
         let is_urgent = self.is_up()
             || self.silence.is_running() && self.silent_at.is_some()
@@ -127,12 +129,12 @@ impl<'a> TargetWatch<'a> {
         if is_urgent { self.pace.down_after.clamp(1, MOST_AT_ONCE) as usize } else { 1 }
     }
 
-    /// Whether a name may still wait for an answer that comes after the timeout.
+    /// Whether the target's silence is still short enough that an answer after the timeout could prevent a failover.
     pub(crate) fn awaits_late_answer(&self) -> bool {
         self.silence.is_running()
     }
 
-    /// Records the end of a probe that had the longest patience for its timeout.
+    /// Records the result of the extra probe with a long timeout, which tells a slow server from a dead one.
     pub(crate) fn record_late(&mut self, is_good: bool, ended: Instant) {
         self.is_slow = is_good;
         if is_good {
@@ -140,7 +142,7 @@ impl<'a> TargetWatch<'a> {
         }
     }
 
-    /// A probe that begins now. One that `overlaps` follows another that is overdue.
+    /// Starts a probe. `overlaps` says that an earlier probe is overdue and still running.
     pub(crate) fn begin(&self, vantage: Option<&Vantage>, now: Instant, overlaps: bool) -> Attempt {
         let in_doubt = vantage.filter(|_| overlaps || self.on_line.needs_elsewhere());
         Attempt {
@@ -151,7 +153,8 @@ impl<'a> TargetWatch<'a> {
         }
     }
 
-    /// Records the result of a probe, and when it ended by both clocks.
+    /// Records the result of a probe, and returns the new observation. `at_ms` and `ended` are its end by the wall
+    /// clock and the monotonic clock.
     pub(crate) fn record(
         &mut self,
         (attempt, result): (Attempt, &Result<Probed, ProbeFailure>),
@@ -173,7 +176,8 @@ impl<'a> TargetWatch<'a> {
         if state == TargetState::Down && matches!(result, Err(ProbeFailure::Silent(_))) {
             self.silent_at = Some(ended);
         }
-        // If this member's own link was at fault, the other targets need two probes to show that.
+        // Remember a silence for two probe rounds: if this member's own link was at fault, the other targets need two
+        // probes to show that.
         let round = Duration::from_millis(self.pace.interval_ms(TargetState::Down))
             + self.pace.timeout(TargetState::Down);
         self.silent_at.take_if(|at| ended > *at + 2 * round);

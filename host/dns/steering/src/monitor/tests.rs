@@ -1,4 +1,4 @@
-//! From the votes of observers to owners, troubles and the matrix, on a snapshot in memory.
+//! Tests from the observers' votes through to line assignment, troubles and the matrix, on a snapshot in memory.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ fn put(snapshot: &mut SteeringSnapshot, key: &str, value: Option<bytes::Bytes>) 
     snapshot.apply(key, record.as_ref());
 }
 
-/// Three sites and two services, which the voters see up.
+/// A snapshot with three sites and two services, which the voters see up.
 pub(crate) fn snapshot() -> SteeringSnapshot {
     let mut snapshot = SteeringSnapshot::default();
     let documents = json!({
@@ -76,7 +76,7 @@ impl Leader {
         leader
     }
 
-    /// The observer of a line votes on the targets whose descriptions end in `at`.
+    /// Makes the observer of a line vote on the targets whose descriptions end in `at`, and decides a second later.
     fn sees(&mut self, code: &str, at: &str, vote: LineVote, latency_ms: u32) -> usize {
         let is_up = vote == LineVote::Up;
         for (id, (target, _)) in self.snapshot.purposes() {
@@ -97,7 +97,7 @@ impl Leader {
         self.decide_after(1)
     }
 
-    /// Decides as the evaluator does, so many seconds later. Returns how many verdicts were written.
+    /// Advances the time by `seconds`, and decides as the evaluator does. Returns how many verdicts were written.
     fn decide_after(&mut self, seconds: u64) -> usize {
         self.now_ms += seconds * 1_000;
         let observers = self.observers.iter().map(|(line, it)| (line, vec![it]));
@@ -119,7 +119,7 @@ impl Leader {
         self.events.extend(writes.events.into_iter().map(|it| it.1.to_string()));
     }
 
-    /// The owners of CT, CT-gd, CU and default.
+    /// The sites that serve the lines CT, CT-gd, CU and default.
     fn owners(&self) -> [&str; 4] {
         let owners = &self.snapshot.owners["www"].document;
         ["CT", "CT-gd", "CU", "default"]
@@ -143,7 +143,7 @@ impl Leader {
 const SH: &str = "192.0.2.1";
 
 #[test]
-fn a_line_leaves_alone_with_its_provinces_and_returns_when_the_site_is_stable() {
+fn failed_line_moves_with_its_provinces_and_returns_when_stable() {
     let mut leader = Leader::new();
     leader.sees("CT", SH, LineVote::Down, 0);
     assert_eq!(leader.owners(), ["bj", "bj", "sh", "sh"]);
@@ -176,7 +176,7 @@ fn a_line_whose_observers_reach_a_site_stays_when_the_voters_do_not() {
 }
 
 #[test]
-fn a_new_leader_goes_on_and_the_voters_decide_once_the_observer_stays_silent() {
+fn new_leader_keeps_line_verdicts_until_the_observer_stays_silent() {
     let mut leader = Leader::new();
     leader.sees("CT", SH, LineVote::Down, 0);
     leader.judge = LineJudge::default();
@@ -191,7 +191,7 @@ fn a_new_leader_goes_on_and_the_voters_decide_once_the_observer_stays_silent() {
 }
 
 #[test]
-fn what_cannot_move_is_a_trouble() {
+fn line_outage_that_cannot_be_routed_around_is_a_trouble() {
     let mut leader = Leader::new();
     leader.sees("CT", "", LineVote::Isolated, 0);
     leader.sees("CMCC", "tcp :80 at 192.0.2.1", LineVote::Down, 0);
@@ -222,7 +222,7 @@ fn latencies_are_stored_rarely_and_only_when_they_have_changed() {
     assert_eq!(latencies, [Some(120), Some(120), Some(30), None]);
 }
 
-/// Every later release must read these documents without a loss.
+/// Every later release must read the stored line verdicts and line histories without loss.
 #[test]
 fn every_stored_field_is_read_and_written_again() {
     fn assert_kept<D: Document>(document: Value) {

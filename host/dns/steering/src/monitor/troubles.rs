@@ -11,7 +11,7 @@ use portolan_types::{Joined as _, Message, ToMessage as _, Trouble, TroubleKind,
 use crate::monitor::addresses::unconfirmed;
 use crate::monitor::line_troubles::line_troubles;
 
-/// The sites and services that are down. Outages of an evacuated site are expected.
+/// The troubles for sites and services that are down. An evacuated site is left out, because its outages are expected.
 pub fn site_outages(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
     let (snapshot, addresses, now_ms) =
         (health_view.snapshot, health_view.addresses, health_view.now_ms);
@@ -42,7 +42,7 @@ pub fn site_outages(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
             add(TroubleKind::SiteDown, subject, message, since_ms);
         }
     }
-    // The list of all targets takes long to make.
+    // Return early if every verdict is up, because building the list of all targets is slow.
     if snapshot.verdicts.values().all(|it| it.document.up) {
         return open;
     }
@@ -50,7 +50,7 @@ pub fn site_outages(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
     let mut down = BTreeMap::<Message, (Vec<Message>, u64)>::new();
     let services = snapshot.services.values().map(|it| &it.document);
     for (id, (target, purposes)) in targets::all(&in_service, services, addresses) {
-        // The check of the site itself has a trouble of its own.
+        // Skip the site's own check, which already has its own trouble.
         let services = purposes.into_iter().filter(|it| it.id() != Some("line-site"));
         if let Some(verdict) = snapshot.verdict(&id).filter(|verdict| !verdict.up) {
             for service in services {
@@ -71,8 +71,8 @@ pub fn site_outages(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
     open
 }
 
-/// The troubles that were found last. The status and the notifier ask every few seconds, and to look at thousands of
-/// services takes most of a second.
+/// A cache of the troubles of sites and services. The status and the notifier ask for them every few seconds, and
+/// evaluating thousands of services takes most of a second.
 #[derive(Default)]
 pub(crate) struct KnownTroubles(Mutex<Option<Arc<Finding>>>);
 

@@ -1,4 +1,5 @@
-//! What a member on a line knows about its own uplink: which other sites it reaches while one fails.
+//! Lets the observer of a line tell a dead site from a failure of its own uplink, by tracking which other sites it
+//! still reaches.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -14,13 +15,15 @@ use portolan_types::MemberId;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// How many peers are probed early for a probe that is overdue. One of them may be cut off, too.
+/// How many other targets are probed early when a probe is overdue. It is more than one, because such a target may be
+/// cut off too.
 const CALLED: usize = 3;
 
-/// Targets that answer for one another: if one is reached, the failure of another is not the observer's own.
+/// A group of comparable targets. If the observer reaches one of them, the failure of another is not caused by the
+/// observer's own uplink.
 type Peers = BTreeMap<TargetId, IpAddr>;
 
-/// This member as an observer of its line.
+/// This member's state as an observer of its ISP line: which targets it votes on, and which it reaches.
 #[derive(Default)]
 pub(crate) struct Vantage(Mutex<Known>);
 
@@ -31,13 +34,13 @@ struct Known {
     judged: HashMap<TargetId, (IpAddr, Vec<usize>)>,
     /// When the last probe of a target began, if it succeeded.
     reached: HashMap<TargetId, Instant>,
-    /// Has a target probed before its time.
+    /// For each target, a signal that triggers a probe ahead of schedule.
     bells: HashMap<TargetId, Arc<Notify>>,
 }
 
 impl Known {
-    /// The peers of a target that are reached, each with the start of its last probe. Only other addresses of its family
-    /// count: an uplink can lose IPv6 alone.
+    /// The comparable targets of `id` that are currently reached, each with the start of its last probe. Only other
+    /// addresses of the same family count, because an uplink can lose IPv6 alone.
     fn reached_peers(&self, id: &TargetId) -> impl Iterator<Item = (&TargetId, Instant)> {
         self.judged.get(id).into_iter().flat_map(move |(own, groups)| {
             let peers = groups.iter().flat_map(|index| &self.groups[*index]);
@@ -48,12 +51,12 @@ impl Known {
 }
 
 impl Vantage {
-    /// Takes in the targets of a snapshot.
+    /// Rebuilds the groups of comparable targets from a snapshot.
     ///
-    /// A service is compared with itself at other sites, so that a check that this member cannot pass anywhere, for
-    /// want of a certificate say, moves nothing. A site's own check is compared with all checks, except those of last
-    /// resorts: an observer that reaches nothing else must not send its line there. The member's own site
-    /// is left out altogether: it is reached without the uplink, and may be unreachable from behind its router.
+    /// A service's check is compared with the same check at other sites, so a check that this member cannot pass
+    /// anywhere (for lack of a certificate, say) moves no line. A site's own check is compared with all checks except
+    /// those of last-resort sites: an observer that reaches nothing else must not send its line there. The member's own
+    /// site is left out: it is reached without the uplink, and may be unreachable from behind its router.
     pub(crate) fn follow(&self, snapshot: &SteeringSnapshot, own: MemberId) {
         let addresses = snapshot.addresses();
         let sites = snapshot.sites.values().map(|it| &it.document);
@@ -100,18 +103,19 @@ impl Vantage {
         votes
     }
 
-    /// Whether a target's peers are reached.
+    /// Whether this member currently reaches a target that is comparable to `id`, which shows that its uplink works.
     pub(crate) fn elsewhere(&self, id: &TargetId) -> Elsewhere {
         let newest = self.0.lock().reached_peers(id).map(|(_, at)| at).max();
         newest.map_or(Elsewhere::Unreached, Elsewhere::Reached)
     }
 
-    /// Rings when another target needs a probe of this one.
+    /// The signal that asks for an early probe of this target, when the vote on another target depends on it.
     pub(crate) fn bell(&self, id: &TargetId) -> Arc<Notify> {
         Arc::clone(self.0.lock().bells.entry(id.clone()).or_default())
     }
 
-    /// Has some peers of a target probed now, so that its vote need not wait for their interval.
+    /// Triggers early probes of some targets that are comparable to `id`, so that the vote on `id` need not wait for
+    /// their interval.
     pub(crate) fn call_peers(&self, id: &TargetId) {
         let known = self.0.lock();
         let mut peers = Vec::from_iter(known.reached_peers(id));
@@ -128,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_same_check_at_another_remote_address_of_the_family_shows_that_the_uplink_works() {
+    fn only_the_same_check_at_another_remote_site_confirms_the_uplink() {
         let (snapshot, vantage) = (snapshot(), Vantage::default());
         vantage.follow(&snapshot, 3);
         let id = |target: &str| id_of(&snapshot, target);

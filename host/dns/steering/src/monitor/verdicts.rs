@@ -12,10 +12,12 @@ use crate::monitor::evaluator::Writes;
 use crate::monitor::observations::{MemberView, Observations, TargetObservation};
 use crate::monitor::reports::MemberReports;
 
-/// How many purposes of a target an event names. Thousands of services can share one, and the journal is one value.
+/// The most sites and services that an event about one target names. Thousands of services can share a target, and the
+/// whole journal is one stored value.
 pub(super) const NAMED_PURPOSES: usize = 20;
 
-/// The writes for the verdicts that these votes change, and for those on targets that are no longer checked.
+/// Computes the writes for the verdicts that these votes change, and deletes the verdicts of targets that are not
+/// checked any more.
 pub(crate) fn changed_verdicts(
     snapshot: &SteeringSnapshot,
     targets: &BTreeMap<TargetId, (Target, Vec<Message>)>,
@@ -53,7 +55,8 @@ pub(crate) fn changed_verdicts(
     writes
 }
 
-/// The silence that a majority of the voters reports, or [`u32::MAX`] if no patience applies.
+/// For how many seconds a majority of the voters has found the target silent. [`u32::MAX`] if it is down in a way that
+/// no name tolerates.
 fn silence(id: &TargetId, reports: &MemberReports) -> u32 {
     let mut all = Vec::from_iter(reports.voters().map(|voter| {
         let down = voter
@@ -66,7 +69,7 @@ fn silence(id: &TargetId, reports: &MemberReports) -> u32 {
     all.iter().rev().nth(all.len() / 2).copied().unwrap_or(0)
 }
 
-/// Notes in a verdict how long its target has been silent. None if the verdict stays as it is.
+/// Records in a verdict how long its target has been silent. Returns `None` if the stored verdict does not change.
 fn with_silence(
     before: Option<&Verdict>,
     turned: Option<Verdict>,
@@ -83,7 +86,8 @@ fn with_silence(
     }
 }
 
-/// The first verdict on a target needs evidence, whether it is up or down.
+/// Returns the new verdict if the votes change it. A target without a verdict gets one, up or down, only when there are
+/// enough votes.
 fn next_verdict(before: Option<&Verdict>, at_ms: u64, votes: &Votes) -> Option<Verdict> {
     match before {
         Some(before) => before.judge(at_ms, votes),
@@ -95,8 +99,8 @@ fn next_verdict(before: Option<&Verdict>, at_ms: u64, votes: &Votes) -> Option<V
     }
 }
 
-/// Whether a target counts as up although all who can check it see it down. They are too few to take it down,
-/// but it must not keep a dead site up either. So it is unknown, and follows the site's other addresses.
+/// Whether a target counts as up although all voters that can check it see it down. They are too few to mark it down,
+/// but it must not keep a dead site up. So its verdict is deleted, and it follows the site's other addresses.
 fn is_unfounded(verdict: &Verdict, votes: &Votes) -> bool {
     verdict.up && votes.up == 0 && votes.down > 0 && votes.unable > 0
 }

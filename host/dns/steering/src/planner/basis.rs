@@ -15,18 +15,18 @@ pub(crate) struct Basis {
     pub(super) binding: (String, Revision),
     pub(super) desired: HashMap<DomainName, Revision>,
     pub(super) services: HashMap<DomainName, Revision>,
-    /// The services, and the owners of their lines.
+    /// The keys and revisions of the service and line owner documents, by name.
     pub(super) others: HashMap<DomainName, Vec<(String, Revision)>>,
 }
 
 impl Basis {
-    /// Adds the guard that every transaction needs.
+    /// Adds a guard on the binding's revision, which every transaction of a plan needs.
     pub(crate) fn guard_binding(&self, txn: Txn) -> Txn {
         let (key, revision) = &self.binding;
         txn.guard(Space::Steering, key.as_str(), *revision)
     }
 
-    /// Adds the guards for what concerns a name.
+    /// Adds guards on all documents that the plan for a name is based on.
     pub(crate) fn guard(&self, txn: Txn, name: &DomainName) -> Txn {
         let guard = |txn: Txn, prefix: &str, read: &HashMap<DomainName, Revision>| {
             let key = keys::at_name(prefix, &self.zone, name);

@@ -14,16 +14,16 @@ pub struct NodesUnknown(pub Message);
 /// A node of a shard that a service points to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlacedNode {
-    /// The index of its shard.
+    /// The index of the node's shard.
     pub shard: usize,
-    /// Its host and port.
+    /// The node's host and port.
     pub addr: String,
     pub site: Option<String>,
-    /// Whether it is the master.
+    /// Whether the node is its shard's master.
     pub is_master: bool,
-    /// Whether it is a replica that is up and within its lag.
+    /// Whether the node is a replica that is up and within the replication lag limit.
     pub is_readable: bool,
-    /// Whether it is out of service.
+    /// Whether the node is drained, and so out of service.
     pub is_drained: bool,
 }
 
@@ -33,17 +33,17 @@ pub trait Clusters: Send + Sync {
     /// The addresses of the nodes that a service follows.
     async fn nodes(&self, target: &ClusterTarget) -> Result<Vec<IpAddr>, NodesUnknown>;
 
-    /// Returns when the host name of such a node may point elsewhere, which the store does not show.
+    /// Completes when the host name of a followed node may resolve to another address, which the store does not show.
     async fn hosts_moved(&self) {
         std::future::pending().await
     }
 
-    /// All nodes of those shards, whatever their role. Empty if they are not known.
+    /// All nodes of the shards that a service follows, whatever their role. Empty if they are not known.
     async fn placement(&self, _target: &ClusterTarget) -> Vec<PlacedNode> {
         Vec::new()
     }
 
-    /// Whether a change of this key in the clusters' space of the store can change those nodes.
+    /// Whether a change of this key in the clusters' space of the store can change the nodes that `target` follows.
     fn depends_on(&self, _target: &ClusterTarget, _key: &str) -> bool {
         true
     }
@@ -53,13 +53,13 @@ pub trait Clusters: Send + Sync {
         Err(NodesUnknown(message!("dns-there-is-no-resource", "there is no resource {resource}")))
     }
 
-    /// All its instances, as the nodes of one shard. Empty if they are not known.
+    /// All instances of a site resource, presented as the nodes of one shard. Empty if they are not known.
     async fn instances(&self, _resource: &str) -> Vec<PlacedNode> {
         Vec::new()
     }
 }
 
-/// Where the state of each site resource is kept, under its name, in the space `system`.
+/// The key prefix of the states of site resources in the store's space `system`. The resource's name follows.
 pub const RESOURCE_STATES: &str = "sites/resource-states/";
 
 impl dyn Clusters {
@@ -82,7 +82,7 @@ impl dyn Clusters {
     }
 }
 
-/// For a daemon without clusters.
+/// The implementation of `Clusters` for a daemon that manages no clusters.
 #[derive(Debug, Clone, Copy)]
 pub struct NoClusters;
 

@@ -1,4 +1,5 @@
-//! The last step of a plan: fits the desired record sets to what was read, and compares the two.
+//! The last step of planning: adapts the desired record sets to the provider and its existing records, and compares the
+//! two.
 
 use std::collections::BTreeMap;
 
@@ -25,22 +26,22 @@ pub(super) struct Comparer<'a> {
     pub(super) services: &'a [Served],
     pub(super) snapshot: &'a SteeringSnapshot,
     pub(super) learnt: &'a Learnt,
-    /// The record sets that must not change, because a site may hold them without the group.
+    /// The record sets that must not change, because a site may hold their lines in survivor mode.
     pub(super) pinned: &'a BTreeMap<RecordKey, Message>,
 }
 
-/// A plan, and the record sets that it was made from. All have the provider's keys.
+/// A plan, and the record sets that it was made from. All keys use the provider's own line codes.
 pub(super) struct Compared {
     pub(super) plan: Plan,
     pub(super) attributes: Vec<NameWrite<AttributesAt>>,
     pub(super) desired: Vec<Desired>,
     pub(super) kept: BTreeMap<RecordKey, Message>,
-    /// The nested lines that the provider's codes stand for.
+    /// Maps the provider's own line codes to the nested lines that they stand for.
     pub(super) nested_lines: BTreeMap<LineCode, LineCode>,
 }
 
 impl Comparer<'_> {
-    /// Makes the plan. `observed` is changed only for the time of the comparison.
+    /// Makes the plan. `observed` is modified during the comparison, and restored afterwards.
     pub(super) async fn compare(
         self,
         mut composed: Composed,
@@ -69,7 +70,8 @@ impl Comparer<'_> {
         kept.extend(self.pinned.clone());
         let translation = line_map.translate(&mut desired, &mut kept, &mut observed.sets);
         left_alone.extend(fit_attributes(&mut desired, &caps.attributes));
-        // A name whose records are paused is still in use.
+        // Collect the names before paused records are left out, because a name whose records are paused is still in
+        // use.
         let names = desired.iter().map(|it| &it.key).chain(kept.keys()).map(|it| it.name.clone());
         let in_use = (!caps.attributes.is_empty()).then(|| names.collect());
         leave_out_paused(&mut desired, &caps.features, observed);
@@ -87,8 +89,8 @@ impl Comparer<'_> {
             .map_err(|error| provider.failed("normalize", error))?;
         let refused_texts =
             leave_out_refused_texts(provider, zone, caps, &mut desired, &mut normalized).await;
-        // A set that needs no write keeps its desired TTL, even one that the provider would raise in a write. Behind a
-        // proxy, the TTL is the provider's business.
+        // Do not rewrite a set only because the provider would raise its TTL in a write. The TTL of a proxied set is
+        // the provider's choice, so ignore it too.
         for desired in &desired {
             if let Some(Ok(normal)) = normalized.get_mut(&desired.key)
                 && let Some(existing) = observed.sets.get(&desired.key)

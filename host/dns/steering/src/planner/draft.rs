@@ -21,19 +21,19 @@ use super::learnt::Learnt;
 use super::{OwnershipIndex, Planner, service_names};
 use crate::connections::{CopyBinding, ProviderCalls};
 
-/// A part of a zone at one provider, as the store has it. The caller adds what was read at the provider, changes
-/// what it likes, and gets the plan that a round would make of that.
+/// An editable copy of the stored state of a part of a zone at one provider. The caller adds the records read from the
+/// provider, makes changes, and gets the plan that the reconciler would make.
 pub struct ZoneDraft {
     /// The zone, and the slot of its provider.
     pub copy: ZoneCopy,
-    /// The binding.
+    /// The provider binding that has this copy of the zone.
     pub held: CopyBinding,
     /// The record sets at the provider. Empty until the caller has read them.
     pub observed: Observation,
     /// The desired record sets that operators have set.
     pub records: BTreeMap<RecordKey, Desired>,
     pub services: Vec<Served>,
-    /// The sites.
+    /// The snapshot with the sites and their detected addresses.
     pub snapshot: Arc<SteeringSnapshot>,
     provider: ProviderCalls,
     caps: Caps,
@@ -45,7 +45,7 @@ pub struct ZoneDraft {
 }
 
 impl Planner {
-    /// Loads a part of a zone. The binding need not serve the zone yet.
+    /// Loads a part of a zone from the store as a draft. The provider need not serve the zone yet.
     pub async fn draft(
         &self,
         copy: ZoneCopy,
@@ -93,8 +93,8 @@ impl ZoneDraft {
         &self.line_map
     }
 
-    /// The key under which an existing set is desired, or would be. A new one has the nested line, which other
-    /// providers know, too.
+    /// The key under which an existing record set is desired, or would be. For a set that is not desired yet, it uses
+    /// the nested line code, which other providers understand too.
     pub fn desired_key(&self, set: &RecordSet) -> RecordKey {
         match self.records.contains_key(&set.key) {
             true => set.key.clone(),
@@ -102,19 +102,19 @@ impl ZoneDraft {
         }
     }
 
-    /// The existing set for a desired key.
+    /// The record set at the provider that corresponds to a desired key.
     fn existing(&self, key: &RecordKey) -> Option<&RecordSet> {
         let sets = &self.observed.sets;
         sets.get(key).or_else(|| sets.get(&self.line_map.own_key(key)?))
     }
 
-    /// Whether an existing set is owned.
+    /// Whether Portolan owns this existing record set.
     pub fn owns(&self, set: &RecordSet) -> bool {
         let owned = self.index.owned.get(&set.key);
         owned.is_some_and(|owned| owned.recognises(&set.data))
     }
 
-    /// The ownership after the existing sets for these desired keys are taken over.
+    /// The ownership that results from adopting the existing record sets for these desired keys.
     pub fn owning<'a>(&self, keys: impl Iterator<Item = &'a RecordKey>) -> Ownership {
         let mut owned = self.index.owned.clone();
         let existing = keys.filter_map(|key| self.existing(key));
@@ -125,7 +125,8 @@ impl ZoneDraft {
         owned
     }
 
-    /// The plan, if `added` were desired beside or in place of [`Self::records`], and `owned` were owned.
+    /// Makes the plan as if `added` were desired in addition to, or in place of, [`Self::records`], and the ownership
+    /// were `owned`.
     pub async fn plan(
         &mut self,
         added: Vec<Desired>,
@@ -148,8 +149,8 @@ impl ZoneDraft {
         Ok(compared.await?.plan)
     }
 
-    /// Has `txn` store what `owned` says about a name. It fails if the desired or the owned sets there have changed
-    /// since the draft was loaded.
+    /// Adds a write of a name's ownership in `owned` to `txn`. The transaction fails if the name's desired or owned
+    /// sets have changed since the draft was loaded.
     pub fn store_ownership(&self, txn: Txn, name: &DomainName, owned: &Ownership) -> Txn {
         let write = NameWrite {
             name: name.clone(),

@@ -1,4 +1,5 @@
-//! Carries the attributes of records into a plan, and finds what the plan teaches about them and about TTLs.
+//! Remembers the provider attributes and effective TTLs of records, and gives the attributes to the records that a plan
+//! creates.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -14,7 +15,7 @@ use portolan_types::now_ms;
 /// The attributes of a deleted name are kept for as long as the deletion can be reverted.
 const KEPT_MS: u64 = 90 * 86_400_000;
 
-/// What earlier rounds have learnt in a part of a zone.
+/// The record attributes and effective TTLs that earlier reconcile rounds have stored for a part of a zone.
 pub(super) struct Learnt {
     attributes: NameDocuments<AttributesAt>,
     ttls: NameDocuments<ClientTtls>,
@@ -32,7 +33,8 @@ impl Learnt {
         })
     }
 
-    /// Gives the records that will be created their attributes. Returns what has to be stored before any is deleted.
+    /// Gives the remembered attributes to the records that will be created. Returns the attribute documents that must
+    /// be stored before any record is deleted.
     pub(super) fn carry(
         &self,
         desired: &mut [Desired],
@@ -69,7 +71,8 @@ impl Learnt {
             .collect()
     }
 
-    /// The writes for the names whose clients get another TTL at the plan's provider than is known.
+    /// Computes the writes for the service names whose effective TTL at the plan's provider differs from the stored
+    /// one.
     pub(super) fn client_ttls(
         &self,
         services: &[Served],

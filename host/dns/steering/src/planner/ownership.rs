@@ -1,4 +1,4 @@
-//! Which record sets of a zone are owned, and what the store says about that.
+//! Which record sets of a zone Portolan owns, and the revisions of the ownership documents.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -17,12 +17,12 @@ use portolan_types::Revision;
 pub(crate) struct OwnershipIndex {
     pub(crate) owned: Ownership,
     written: HashMap<DomainName, Revision>,
-    /// The names that an earlier binding has written, and this one has not.
+    /// The names whose ownership was last written through an earlier binding, and not yet through this one.
     inherited: BTreeSet<DomainName>,
 }
 
 impl OwnershipIndex {
-    /// What is owned in a part of a zone at one provider, as this member has it.
+    /// Loads the ownership of a part of a zone at one provider from this member's local store.
     pub(super) async fn load(
         store: &SteeringStore,
         copy: &ZoneCopy,
@@ -38,12 +38,14 @@ impl OwnershipIndex {
         Ok(Self { owned, written, inherited })
     }
 
-    /// Treats all names as another writer's. In a watched zone, a deletion would otherwise wait for the takeover.
+    /// Marks all owned names as inherited, so that their sets are released instead of deleted. In a watched zone, a
+    /// deletion would otherwise stay pending until the zone is managed.
     pub(super) fn inherit_all(&mut self) {
         self.inherited.extend(self.owned.keys().map(|key| key.name.clone()));
     }
 
-    /// The inherited sets that a service or a record still declares. A pause or a dead server may ask for their deletion.
+    /// The inherited record sets that a service or a fixed record still declares. A plan may delete these, because of a
+    /// pause or a dead server.
     pub(super) fn still_declared(
         &self,
         desired: &[Desired],
@@ -55,8 +57,8 @@ impl OwnershipIndex {
         steered.filter(|it| it.leads_to_servers()).chain(fixed).cloned().collect()
     }
 
-    /// Gives up the inherited sets that a plan would delete without a replacement. Whoever removed the earlier binding was told
-    /// that its records stay as they are, and clients may have come to depend on them.
+    /// Releases the inherited record sets that a plan would delete without a replacement. The operator who removed the
+    /// earlier binding was told that its records stay, and clients may depend on them.
     pub(super) fn spare_inherited(&self, plan: &mut Plan, declared: &BTreeSet<RecordKey>) {
         let inherited = plan.actions.iter().filter(|it| self.inherited.contains(&it.key.name));
         let staying = inherited.filter(|it| it.kind != ActionKind::Delete);
@@ -75,12 +77,12 @@ impl OwnershipIndex {
         }
     }
 
-    /// The revision at which the document of a name was read.
+    /// The revision at which the ownership document of a name was read.
     pub(super) fn revision(&self, name: &DomainName) -> Revision {
         self.written.get(name).copied().unwrap_or(Revision::ZERO)
     }
 
-    /// The documents to write for these names.
+    /// The writes that store the current ownership of these names.
     pub(crate) fn writes_at(
         &self,
         names: &BTreeSet<DomainName>,
@@ -94,7 +96,7 @@ impl OwnershipIndex {
         names.iter().map(write).collect()
     }
 
-    /// Notes that these documents were written.
+    /// Records the revision at which these ownership documents were written.
     pub(crate) fn record_written(&mut self, writes: &[NameWrite<OwnedSets>], revision: Revision) {
         for write in writes {
             let revision = match write.after {

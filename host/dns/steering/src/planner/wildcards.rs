@@ -1,4 +1,5 @@
-//! Finds the names of a round that need a CNAME to stay with their wildcard service.
+//! Finds the CNAMEs that keep names covered by a wildcard service. A name without records is no longer matched by the
+//! wildcard once a name below it exists.
 
 use std::collections::BTreeSet;
 
@@ -11,14 +12,15 @@ use portolan_steering_store::{
     keys,
 };
 
-/// Whether a wildcard service stands somewhere above a name.
+/// Whether a service has a wildcard name that lies above this name.
 pub(crate) fn is_below_wildcard(store: &SteeringStore, zone: &ZoneName, name: &DomainName) -> bool {
     let mut keys =
         wildcards_above(name, zone).map(|it| keys::at_name(ServicesAt::PREFIX, zone, &it));
     keys.any(|key| store.member.peek(Space::Steering, &key).is_some())
 }
 
-/// `records` and `services` are those of the scope.
+/// The CNAMEs that keep empty names in `scope` covered by a wildcard service. `records` and `services` must be the
+/// documents of that scope.
 pub(super) async fn cnames(
     store: &SteeringStore,
     zone: &ZoneName,

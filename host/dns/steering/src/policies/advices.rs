@@ -1,4 +1,4 @@
-//! The last words of all policies.
+//! The latest advice from the steering policy of each service.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ impl Advices {
         self.0.get(service).map_or(&Advice::Pending, Arc::as_ref)
     }
 
-    /// Whether these are the very same as `other`, which proves that no advice has changed.
+    /// Whether `other` is the same shared value (pointer equality), which proves that no advice has changed.
     pub fn is(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }

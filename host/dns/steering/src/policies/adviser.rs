@@ -20,20 +20,20 @@ use crate::policies::input::Input;
 use crate::policies::lookup::{Policies, settings};
 use crate::policies::status::{self, Outcome};
 
-/// How often inputs are made anew although the store is the same: hold times end, figures expire, sites become stable,
-/// and plugins come and go.
+/// How often policy inputs are rebuilt even if the store has not changed: hold times end, figures expire, sites become
+/// stable, and plugins come and go.
 const TICK: Duration = Duration::from_secs(1);
-/// The least time between two passes, so that a burst of changes makes one input.
+/// The minimum time between two passes over the policies, so that a burst of changes leads to one call.
 const PAUSE: Duration = Duration::from_millis(100);
-/// When a call is repeated whose failure may have had another cause than its input.
+/// The delay before a policy call is retried, if its failure may have been temporary.
 const RETRY: Duration = Duration::from_secs(30);
 /// A plugin that is still being compiled or fetched after this time counts as failed.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// Calls of one plugin at the same time. A policy that hangs for many services must leave the sandbox's slots and
-/// threads to the providers, which a failover needs.
+/// The most concurrent calls of one policy plugin. A policy that hangs for many services must leave the sandbox's slots
+/// and threads to the DNS providers, which a failover needs.
 const CALLS_PER_PLUGIN: usize = 2;
 
-/// All that a proposal depends on.
+/// All inputs of a policy call. The policy is called again when they change.
 #[derive(PartialEq)]
 struct Question {
     plugin: String,
@@ -45,11 +45,11 @@ struct Question {
 struct Answer {
     advice: Arc<Advice>,
     outcome: Outcome,
-    /// When the same question is asked again.
+    /// When to repeat the call with the same input, after a failure that may be temporary.
     retry: Option<Instant>,
 }
 
-/// The calls for one service. There is one at a time.
+/// The state of the policy calls for one service. Only one call runs at a time.
 #[derive(Default)]
 struct Consultation {
     asked: Option<Question>,
@@ -57,11 +57,11 @@ struct Consultation {
     answer: Option<Answer>,
 }
 
-/// Keeps the advices current, for one term of this member as leader.
+/// Keeps the advice of all steering policies current, for one term of this member as leader.
 pub(crate) struct Adviser {
     policies: Policies,
     services: BTreeMap<String, Consultation>,
-    /// By plugin.
+    /// Limits the concurrent calls of each plugin, by plugin name.
     slots: BTreeMap<String, Arc<Semaphore>>,
     answered: Arc<Notify>,
 }
@@ -76,7 +76,7 @@ impl Adviser {
         }
     }
 
-    /// Never returns.
+    /// Calls the policies whenever their input changes. Never returns.
     pub(crate) async fn run(mut self, worker: Worker) {
         let mut snapshots = self.policies.store.snapshots.subscribe();
         loop {
@@ -142,7 +142,7 @@ impl Adviser {
         }
     }
 
-    /// Starts a call, unless the same question has its answer.
+    /// Starts a call of a service's policy, unless the input is unchanged and no retry is due.
     fn ask(&mut self, name: &str, policy: &ServicePolicy, mut input: Input) {
         let consultation = self.services.entry(name.to_owned()).or_default();
         if let Some(asked) = &consultation.asked {
@@ -200,7 +200,8 @@ async fn call(
     }
 }
 
-/// Whether the same call could succeed later. A policy is pure, so what it has done itself it would do again.
+/// Whether the same policy call could succeed later. A policy is a pure function, so an error that it caused itself
+/// would recur.
 fn may_pass(error: &CallError) -> bool {
     matches!(
         error,

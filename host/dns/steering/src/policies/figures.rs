@@ -1,5 +1,6 @@
-//! The demand and the load that operators report. They are no part of the service's document, so a report is one small
-//! write that checks nothing anew, calls no provider, and stays out of the history of changes.
+//! The demand and load figures that operators report for steering policies. They are stored apart from the service, so
+//! a report is one small write that does not revalidate the service, calls no provider, and stays out of the change
+//! history.
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::until_settled;
@@ -13,14 +14,15 @@ use portolan_types::{Revision, message, now_ms};
 
 use crate::policies::lookup::Policies;
 
-/// The figures of a service that count at a time.
+/// The reported figures of a service that have not expired at `now_ms`.
 pub fn figures(stored: &SteeringSnapshot, service: &Service, now_ms: u64) -> Figures {
     let all = stored.figures.get(service.name.as_str());
     all.map(|it| it.document.at(now_ms)).unwrap_or_default()
 }
 
 impl Policies {
-    /// Stores reported figures, and returns all that count now. `revision` is the one that the service must have.
+    /// Stores reported figures, and returns all figures of the service that are in effect. `revision` is the revision
+    /// that the service must have.
     ///
     /// # Errors
     /// If there is no such service, or it lacks a line or a site of the report.
@@ -63,7 +65,7 @@ impl Policies {
                     true => delete_if(key, read),
                     false => put_if(key, read, &after),
                 };
-                // Or a service that is deleted now would leave figures behind.
+                // Guard the service, or a concurrent delete of it would leave these figures behind.
                 let txn = txn.guard(Space::Steering, keys::service(&name), stored.modified);
                 store.commit(txn).await?;
             }

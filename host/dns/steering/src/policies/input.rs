@@ -1,4 +1,4 @@
-//! What a policy is given for a service, and what its proposal means. Pure.
+//! Builds the input of a service's steering policy, and converts the policy's proposal into advice. Pure.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +13,10 @@ use portolan_types::now_ms;
 
 use crate::policies::figures::figures;
 
-/// Latencies are multiples of this, and a change of up to this much is jitter. Milliseconds.
+/// Latencies for a policy are rounded to multiples of this, and a change of up to this much is ignored as jitter.
+/// Milliseconds.
 const LATENCY_STEP_MS: u32 = 5;
-/// A change of up to the latency divided by this is jitter, too.
+/// A latency change of up to 1/`LATENCY_PARTS` of the old latency is ignored as jitter.
 const LATENCY_PARTS: u32 = 5;
 
 /// The input of a policy for one service.
@@ -24,7 +25,7 @@ pub(crate) struct Input {
     offers: BTreeMap<LineCode, Offer>,
 }
 
-/// The input for one service at this moment.
+/// Builds the current policy input for one service.
 pub(crate) fn present(stored: &SteeringSnapshot, service: &str) -> Option<Input> {
     let (service, addresses) = (&stored.services.get(service)?.document, stored.addresses());
     let health = SnapshotHealth::new(stored, &addresses, now_ms());
@@ -68,8 +69,8 @@ impl Input {
         Self { snapshot, offers }
     }
 
-    /// Takes the latencies of the input before, unless they have changed by more than jitter. Rounding alone would
-    /// not do: a latency at the edge of a step would change all the time.
+    /// Keeps the latencies of the previous input, unless they have changed by more than jitter. Rounding alone is not
+    /// enough: a latency at the edge of a step would flip all the time.
     pub(crate) fn steady(&mut self, before: &Snapshot) {
         let lines = BTreeMap::from_iter(before.lines.iter().map(|it| (&it.code, it)));
         for line in &mut self.snapshot.lines {
@@ -87,7 +88,7 @@ impl Input {
         }
     }
 
-    /// The advice in a proposal that the sandbox has checked against this input.
+    /// Converts a policy's proposal into advice. The sandbox must have validated the proposal against this input.
     pub(crate) fn advice(&self, proposal: &Proposal) -> Advice {
         let assigned =
             BTreeMap::from_iter(proposal.assignments.iter().map(|it| (it.line.as_str(), it)));
@@ -140,7 +141,8 @@ fn shares(shares: &Shares) -> Vec<wit::Share> {
     shares.iter().map(share).collect()
 }
 
-/// FNV-1a. The hashers of the standard library may change with a release, and lines would move with them.
+/// Hashes a service's name with FNV-1a. The standard library's hashers may change between Rust releases, which would
+/// move lines.
 fn seed(name: &str) -> u64 {
     let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
     name.bytes().fold(0xcbf2_9ce4_8422_2325, step)
@@ -168,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn jitter_is_no_change_and_a_drift_is() {
+    fn latency_jitter_is_ignored_but_a_drift_changes_the_input() {
         let given = |latencies_ms: &[u32]| {
             let (mut last, mut given) = (measured(latencies_ms[0]).snapshot, Vec::new());
             for latency_ms in latencies_ms {

@@ -20,21 +20,21 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::policies::advices::Advices;
 use crate::policies::adviser::Adviser;
 
-/// How long a request waits for a plugin that is being compiled. Its client waits longer.
+/// How long an API request waits for a policy plugin that is being compiled. This is shorter than the client's timeout.
 const REQUEST_PATIENCE: Duration = Duration::from_secs(8);
 
-/// The steering policies on this member. Clones share all but a version that is tried.
+/// The steering policies on this member. Clones share all state except a plugin version that is being tried.
 #[derive(Clone)]
 pub struct Policies {
     pub(crate) store: SteeringStore,
     plugins: Arc<OnceLock<Plugins>>,
-    /// A version that is checked in place of the one that runs.
+    /// A plugin version that validation uses in place of the active one.
     tried: Option<Plugin>,
     pub(crate) advices: watch::Sender<Advices>,
 }
 
 impl Policies {
-    /// No plugin is found until [`use_plugins`](Self::use_plugins).
+    /// Creates the policies. No plugin is found until [`use_plugins`](Self::use_plugins) is called.
     pub fn new(store: &SteeringStore) -> Self {
         Self {
             store: store.clone(),
@@ -44,41 +44,41 @@ impl Policies {
         }
     }
 
-    /// The same, read and written through another handle.
+    /// Returns a copy that reads and writes the store through another member handle.
     #[must_use]
     pub(crate) fn through(&self, member: &Member) -> Self {
         Self { store: self.store.through(member), ..self.clone() }
     }
 
-    /// Says where policies come from. Only the first call counts.
+    /// Sets the plugins in which policies are looked up. Only the first call has an effect.
     pub fn use_plugins(&self, plugins: Plugins) {
         self.plugins.get_or_init(|| plugins);
     }
 
-    /// Has [`check`](Self::check) use this version of its plugin, as a desired state that installs it needs.
+    /// Makes [`check`](Self::check) use this version of its plugin, for a desired state that installs that version.
     pub fn use_version(&mut self, version: Plugin) {
         self.tried = Some(version);
     }
 
-    /// What the policies have last said to this member, while it leads.
+    /// The latest advice of all policies. Empty unless this member leads.
     pub fn advices(&self) -> Advices {
         self.advices.borrow().clone()
     }
 
     /// Calls the policies whenever their input changes, until `term` ends.
     pub async fn lead(&self, term: CancellationToken, worker: Worker) {
-        // A task of its own, so that making the inputs of many services takes no time from a failover.
+        // Use a separate task, so that building the inputs of many services does not delay a failover.
         let mut task = AbortOnDropHandle::new(tokio::spawn(Adviser::new(self.clone()).run(worker)));
         if term.run_until_cancelled(&mut task).await.is_none() {
             task.abort();
-            // It must have ended, or it could leave an advice for the next term.
+            // Wait until the task has ended, or it could publish advice that survives into the next term.
             drop(task.await);
         }
         self.advices.send_replace(Advices::default());
     }
 
-    /// Has the policy of a service check its settings, unless the service had the same `before`. So a plugin that is
-    /// missing prevents no other change.
+    /// Has a service's policy plugin validate its settings, unless plugin and settings are the same as in `before`. So
+    /// a missing plugin does not block other changes of the service.
     ///
     /// # Errors
     /// The field that is wrong, or that the plugin cannot be asked now.
@@ -102,7 +102,7 @@ impl Policies {
         policy.validate(&settings(wanted)).await.map_err(refusal)
     }
 
-    /// The services that have a policy, each with it.
+    /// The policy of each service that has one.
     ///
     /// # Errors
     /// If the store cannot be read.
@@ -112,8 +112,8 @@ impl Policies {
         Ok(services.filter_map(|it| Some((it.name, it.policy?))).collect())
     }
 
-    /// Tries a version of a plugin for all services that use the plugin: with their settings, and with their present
-    /// input. Returns those that do not work with it, and why.
+    /// Tries a version of a policy plugin for all services that use it, with their settings and current input. Returns
+    /// the services that fail, each with the reason.
     ///
     /// # Errors
     /// If the store cannot be read.
@@ -133,7 +133,7 @@ impl Policies {
                 tried = policy.steer(&input.snapshot, &settings).await.map(drop);
             }
             match tried {
-                // The version before may lack the same figures.
+                // An unusable input does not count against the new version: the old version may lack the same figures.
                 Ok(()) | Err(CallError::Policy { error: PolicyError::Unusable(_), .. }) => {}
                 Err(error) => drop(broken.insert(name, error.to_message())),
             }
@@ -146,7 +146,8 @@ impl Policies {
         Some(self.plugins.get()?.get(plugin)?.digest().to_owned())
     }
 
-    /// A plugin as the policy of a service. It waits so long for one that is being compiled or fetched.
+    /// Looks up a plugin as the steering policy of a service. Waits up to `patience` for a plugin that is being
+    /// compiled or fetched.
     pub(crate) async fn find(
         &self,
         plugin: &str,
@@ -173,7 +174,7 @@ pub(crate) fn settings(policy: &ServicePolicy) -> Value {
     policy.settings.clone().into()
 }
 
-/// What the operator who has named a policy is told of its failure to validate.
+/// Converts a policy's validation failure into the error for the operator's request.
 fn refusal(error: CallError) -> SteeringError {
     match error {
         CallError::Binding { error: BindingError::Settings { path, reason }, .. } => {

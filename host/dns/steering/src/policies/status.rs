@@ -1,4 +1,4 @@
-//! The failures and warnings of policies. The leader stores them, so that every member can tell them.
+//! The failures and warnings of steering policies. The leader stores them, so that every member can report them.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use portolan_steering_store::{
 };
 use portolan_types::{Message, Trouble, TroubleKind, message, now_ms};
 
-/// The warnings of a call, or why it has failed.
+/// The warnings of a policy call, or why the call failed.
 pub(crate) type Outcome = Result<Vec<Message>, Message>;
 
-/// The failure or the warnings of a service's policy. None if there is nothing to tell.
+/// The failure or the warnings of a service's policy. `None` if there are none.
 pub fn status<'s>(stored: &'s SteeringSnapshot, service: &Service) -> Option<&'s PolicyStatus> {
     service.policy.as_ref()?;
     Some(&stored.policy_statuses.get(service.name.as_str())?.document)
@@ -32,8 +32,8 @@ pub fn troubles(stored: &SteeringSnapshot) -> Vec<Trouble> {
     stored.policy_statuses.keys().filter_map(trouble).collect()
 }
 
-/// Stores what the last calls tell, and deletes the statuses of services without a policy. A service without an outcome
-/// keeps its status, so a trouble outlasts a change of the leader.
+/// Stores the outcomes of the last policy calls, and deletes the statuses of services without a policy. A service
+/// without an outcome keeps its status, so a trouble survives a change of leader.
 pub(crate) async fn store_all(
     store: &SteeringStore,
     stored: &SteeringSnapshot,
@@ -88,7 +88,7 @@ async fn store_one(
     unless_overtaken(store.events().commit(txn, event.as_slice()).await)
 }
 
-/// A write that was based on an old snapshot is no failure: the new snapshot starts another pass.
+/// Ignores a write that lost a race: it was based on an old snapshot, and the new snapshot starts another pass.
 fn unless_overtaken<T>(written: Result<T, SteeringError>) -> Result<(), SteeringError> {
     match written {
         Err(error) if !error.is_lost_race() => Err(error),

@@ -10,9 +10,9 @@ use portolan_steering_store::Scope;
 use portolan_types::{Message, message};
 use tokio::time::Instant;
 
-/// So many repairs of one set are no accident.
+/// After this many repairs, a record set counts as contested by another writer.
 const REPAIRS: u32 = 3;
-/// The count starts again after this long without a repair.
+/// The repair count of a record set is reset after this long without a repair.
 const FORGOTTEN: Duration = Duration::from_secs(3_600);
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
@@ -23,13 +23,13 @@ pub(crate) struct ContestedSets(BTreeMap<RecordKey, Repairs>);
 struct Repairs {
     count: u32,
     last: Instant,
-    /// The pause after the last repair.
+    /// How long the next repair of the set is delayed after the last one.
     pause: Duration,
-    /// After so long without a repair, the other writer seems to have stopped.
+    /// After this long without a repair, the other writer is assumed to have stopped.
     quiet: Duration,
-    /// What the last repair has written.
+    /// The data that the last repair wrote.
     ours: Option<RecordData>,
-    /// Whether one of the repairs has read back as written.
+    /// Whether any repair was later read back from the provider as it was written.
     has_held: bool,
 }
 
@@ -61,7 +61,7 @@ impl ContestedSets {
         self.0.get(key).filter(|it| now < it.last + FORGOTTEN)
     }
 
-    /// Notes the repairs that a plan does not repeat, because they have read back as written.
+    /// Marks the repaired sets that a plan leaves unchanged, because they were read back as written.
     pub(crate) fn record_read(&mut self, plan: &Plan) {
         for action in plan.actions.iter().filter(|it| it.kind == ActionKind::None) {
             if let Some(repairs) = self.0.get_mut(&action.key)
@@ -72,8 +72,9 @@ impl ContestedSets {
         }
     }
 
-    /// Whether a change is one repair too many to be an accident. A provider may keep a TTL or a text in another form, but it
-    /// does so at once, and it invents no server.
+    /// Whether this repair proves that another writer is changing the set. A provider that merely normalises a TTL or a
+    /// text does so at once and adds no server, so an earlier repair must have held, or the set must point to a foreign
+    /// server.
     pub(crate) fn proves_rival(&self, action: &Action, now: Instant) -> bool {
         let sets = action.before.as_ref().zip(action.after.as_ref());
         let leads_elsewhere = action.key.leads_to_servers()
@@ -84,7 +85,8 @@ impl ContestedSets {
         action.drift && repairs.is_some_and(|it| it.count + 1 >= REPAIRS)
     }
 
-    /// Why a change waits. Only the repetition of a repair does, and only while clients get some answer.
+    /// Returns a reason if this change must wait. Only a repeated repair is delayed, and only while the set still gives
+    /// clients some answer.
     pub(crate) fn delay(&self, action: &Action, now: Instant) -> Option<Message> {
         action.before.as_ref().filter(|set| set.data.values.iter().any(|it| it.enabled))?;
         let repairs =
@@ -92,7 +94,7 @@ impl ContestedSets {
         (repairs.ours.as_ref() == action.after.as_ref().map(|it| &it.data)).then(reason)
     }
 
-    /// The contested sets in a part of the zone, whoever has written last.
+    /// The contested record sets in a part of the zone, even those that currently have Portolan's data.
     pub(crate) fn troubles(&mut self, scope: &Scope, now: Instant) -> Vec<(RecordKey, Message)> {
         self.0.retain(|_, it| now < it.last + FORGOTTEN);
         let open = scope

@@ -1,4 +1,4 @@
-//! The gauges of zones. Their only label is the zone, so they sum up its copies.
+//! The per-zone metrics. Their only label is the zone, so they sum up the zone's copies at all providers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use portolan_steering_store::ZoneCopy;
 
 use crate::meter::Meter;
 
-/// What the rounds of each copy have found, for one term of this member as leader.
+/// The latest results of reconciling each zone copy, for one term of this member as leader.
 pub(super) struct ZoneGauges {
     meter: Arc<Meter>,
     copies: Mutex<BTreeMap<ZoneCopy, Figures>>,
@@ -18,7 +18,7 @@ pub(super) struct ZoneGauges {
 struct Figures {
     changes: usize,
     refused: usize,
-    /// When the copy last was in sync. Milliseconds since 1970.
+    /// When the copy was last in sync. Milliseconds since 1970.
     good_ms: Option<u64>,
 }
 
@@ -27,7 +27,7 @@ impl ZoneGauges {
         Arc::new(Self { meter: Arc::clone(meter), copies: Mutex::default() })
     }
 
-    /// From now on the zone is in sync only if this copy is.
+    /// Registers a zone copy. From then on, the zone counts as in sync only if this copy is.
     pub(super) fn add(&self, copy: &ZoneCopy) {
         self.copies.lock().insert(copy.clone(), Figures::default());
     }

@@ -17,7 +17,7 @@ use super::Reconciler;
 use crate::catalogue::RefusalView;
 use crate::planner::ended_abnormally;
 
-/// How many zones are planned before the caller has taken the first of them.
+/// How many zones are planned ahead of the caller that reads the plans.
 const AHEAD: usize = 128;
 
 /// The plan of one zone at one provider, as `GET /api/v1/dns/plan` shows it.
@@ -26,7 +26,7 @@ const AHEAD: usize = 128;
 pub struct PlanView {
     /// The zone.
     pub zone: ZoneName,
-    /// The binding that serves it.
+    /// The provider that the plan is for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub provider: Option<BindingName>,
     /// Why there is no plan for this zone.
@@ -36,7 +36,7 @@ pub struct PlanView {
     pub actions: Vec<ActionView>,
     /// The record sets that are refused.
     pub refused: Vec<RefusalView>,
-    /// The record sets that would differ from what was asked for.
+    /// Warnings about record sets that would differ from what was requested.
     pub warnings: Vec<RefusalView>,
     /// The number of unmanaged record sets in the zone.
     pub unmanaged: usize,
@@ -49,15 +49,15 @@ pub struct ActionView {
     pub action: ActionKind,
     /// The record set.
     pub key: RecordKey,
-    /// Its data now.
+    /// The record set's current data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<RecordData>,
-    /// Its data afterwards.
+    /// The record set's data after the action.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<RecordData>,
-    /// Why.
+    /// Why the action is planned.
     pub reason: Message,
-    /// Why the leader's last try has failed.
+    /// Why the leader's last attempt at this change failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Box<ChangeError>>,
 }
@@ -65,17 +65,16 @@ pub struct ActionView {
 /// Why a change has failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ChangeError {
-    /// The provider's words.
+    /// The provider's error message.
     pub message: Message,
-    /// When it was rejected, unless the cause passes by itself. Milliseconds since 1970.
+    /// When the provider rejected the change. Absent for a temporary error. Milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rejected_ms: Option<u64>,
 }
 
 impl Reconciler {
-    /// The plan for one zone or for all, at one provider or at each, in the order of the zones' names. It reads and
-    /// decides, but changes nothing. Any member can do this. Zones are read in parallel, each binding's at its own rate,
-    /// and only a little ahead of the caller.
+    /// Streams the plans of one zone or all zones, at one provider or at each, sorted by zone. It changes nothing, and
+    /// works on any member. Zones are read in parallel, at each provider's rate, and only a little ahead of the caller.
     pub async fn plans(
         self: &Arc<Self>,
         zone: Option<&str>,
@@ -89,7 +88,7 @@ impl Reconciler {
             None => copies.select(&self.store.desired_zones(Stale).await?, provider.as_ref()),
         };
         match (&zone, &copies[..]) {
-            // If only one plan is asked for, its error is that of the request.
+            // If only one plan is requested, its error fails the whole request.
             (Some(_), [only]) => {
                 let survey = self.planner.survey(&only.copy, Scope::Zone, Stale);
                 let plan = survey.await?.plan;
@@ -100,7 +99,7 @@ impl Reconciler {
         }
         let (reconciler, span) = (Arc::clone(self), Span::current());
         let plans = stream::iter(copies).map(move |active| {
-            // A task of its own: it uses another core, and frees its slot however slowly the caller reads.
+            // Spawn a task, so that planning uses another core and frees its slot however slowly the caller reads.
             let plan = Arc::clone(&reconciler).plan_of(active.clone());
             let task = AbortOnDropHandle::new(tokio::spawn(plan.instrument(span.clone())));
             // A problem in one zone, or at one provider, does not hide the plans of the others.
@@ -112,7 +111,7 @@ impl Reconciler {
         Ok(plans.buffered(AHEAD).boxed())
     }
 
-    /// All [`plans`](Self::plans) at once, at all providers.
+    /// Collects the [`plans`](Self::plans) of one zone or all zones, at all providers.
     pub async fn plan(
         self: &Arc<Self>,
         zone: Option<&str>,
@@ -120,7 +119,7 @@ impl Reconciler {
         Ok(self.plans(zone, None).await?.collect().await)
     }
 
-    /// The plan of a zone, as soon as there is a slot in its binding's queue.
+    /// Waits for a slot in the provider's queue, and then plans a zone.
     async fn plan_of(self: Arc<Self>, active: ActiveCopy) -> Result<PlanView, SteeringError> {
         let (binding, _) = self.connections.queue_of(&active.copy).await?;
         let queue = self.connections.queue(&binding);
@@ -130,7 +129,7 @@ impl Reconciler {
         self.with_errors(&active, plan).await
     }
 
-    /// The view of a plan, in which the changes that have failed say why.
+    /// Builds the view of a plan, and adds the last error to each change that has failed.
     async fn with_errors(
         &self,
         active: &ActiveCopy,
@@ -177,7 +176,7 @@ impl From<Plan> for PlanView {
             error: None,
         });
         let view = |refusal: Refusal| RefusalView { key: refusal.key, reason: refusal.reason };
-        // Collected in place, they would keep the room of the much larger actions.
+        // `collect` reuses the allocation of the much larger `Action`s, so shrink it.
         let mut actions: Vec<ActionView> = actions.collect();
         actions.shrink_to_fit();
         Self {

@@ -1,8 +1,8 @@
-//! One round of a zone: read it, decide, store the intent, make the changes, store the outcome.
+//! One reconcile round of a zone: read the zone, plan, store the intent, make the changes, store the outcome.
 //!
-//! This order makes it safe. The intent is stored before the provider hears of a change, guarded by
-//! everything that the decision is based on. Right before each call, this member confirms that it still
-//! leads. Whatever the outcome of the call, the next round knows which record sets are owned.
+//! The order of the steps makes a round safe. The intent is stored before a change is sent to the provider, guarded by
+//! every document that the plan is based on. Right before each call, this member confirms that it still leads. Whatever
+//! the outcome of the call, the next round knows which record sets are owned.
 
 mod outcome;
 mod part;
@@ -28,14 +28,14 @@ use super::gauges::ZoneGauges;
 use super::zone_memory::ZoneMemory;
 use crate::connections::{Postponed, Ticket, backoff, concerns_all};
 
-/// How often a round reads the zone again because the zone or its documents have changed meanwhile.
+/// How many times a round reads the zone again because the zone or its documents have changed meanwhile.
 const REREADS: usize = 3;
 
-/// What follows a round.
+/// When and how the next reconcile round of a zone runs.
 pub(crate) struct NextRound {
     /// The time until the next round.
     pub(crate) after: Duration,
-    /// The priority of that round.
+    /// The priority of the next round.
     pub(crate) priority: Priority,
     /// Whether the work of this round still has to be done.
     pub(crate) is_unfinished: bool,
@@ -45,7 +45,7 @@ pub(crate) struct NextRound {
 enum EarlyEnd {
     /// More urgent work waits for the zone.
     GaveWay,
-    /// The binding is paused.
+    /// Calls to the provider are paused after failures.
     Postponed(Postponed),
     Failed(SteeringError),
 }
@@ -56,7 +56,7 @@ impl From<SteeringError> for EarlyEnd {
     }
 }
 
-/// One round of one zone, at one of its providers.
+/// One reconcile round of one zone, at one of its providers.
 pub(super) struct Round<'a> {
     pub(super) reconciler: &'a Reconciler,
     pub(super) gauges: &'a ZoneGauges,
@@ -89,7 +89,7 @@ impl Round<'_> {
                 }
                 let waits = [verify_in, memory.next_try(Instant::now())];
                 let retry = waits.into_iter().flatten().min();
-                // Under a quota a regular read may come much later than it is due, so a retry does not rely on one.
+                // Under a quota, a regular read may run much later than it is due, so always schedule the retry itself.
                 let binding = memory.status.provider.as_ref();
                 let is_paced = binding.is_some_and(|it| connections.is_paced(it));
                 let retry = retry.filter(|retry| is_paced || *retry < interval);
@@ -101,7 +101,7 @@ impl Round<'_> {
                 memory.status.error = Some(postponed.reason);
                 postponed.until.saturating_duration_since(Instant::now())
             }
-            // Work in progress, not a failure. The next round starts when the plugin is ready.
+            // A plugin that is being compiled is not a failure. The next round starts when the plugin is ready.
             Err(EarlyEnd::Failed(SteeringError::Compiling { plugin, .. })) => {
                 memory.status.state = ZoneState::Unknown;
                 memory.status.error = Some(message!(
@@ -150,14 +150,14 @@ impl Round<'_> {
         let _slot = slot.ok_or(EarlyEnd::GaveWay)?.map_err(EarlyEnd::Postponed)?;
         let mut parts = Pipeline::new(self, scope);
         let mut verify_in: Option<Duration> = None;
-        // The steps are boxed, because thousands of rounds may wait for a slot.
+        // Box the futures of the steps to keep a waiting round small, because thousands of rounds may wait for a slot.
         while let Some((mut scope, mut changed)) = Box::pin(parts.next(memory)).await {
             let mut rereads = 0;
             loop {
                 let concluded = async { self.conclude(&scope, changed?, memory).await };
                 let concluded = Box::pin(concluded).await;
                 let follow_up = match concluded {
-                    // Somebody else wrote, so decide again.
+                    // A document that the plan depends on has changed, so plan again.
                     Err(SteeringError::Store(Error::GuardFailed { .. })) if rereads < REREADS => {
                         FollowUp { again: Some(scope), ..FollowUp::default() }
                     }
@@ -176,7 +176,7 @@ impl Round<'_> {
                 };
                 verify_in = verify_in.into_iter().chain(follow_up.verify_in).min();
                 if follow_up.paused {
-                    // The changes that were throttled are made when the pause is over.
+                    // Schedule another round, which makes the throttled changes once the pause is over.
                     verify_in = verify_in.or(Some(backoff(&self.reconciler.options, 1)));
                 }
                 if follow_up.paused || self.term.is_cancelled() {

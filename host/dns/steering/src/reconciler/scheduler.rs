@@ -1,4 +1,4 @@
-//! Decides when each copy of a zone has its next round, and starts it, as long as this member leads.
+//! Decides when each copy of a zone has its next reconcile round, and starts it, as long as this member leads.
 
 mod failovers;
 mod task;
@@ -39,12 +39,13 @@ use crate::planner::{NodesUnknown, RESOURCE_STATES, is_below_wildcard};
 const WIND_UP: Duration = Duration::from_secs(5);
 /// The pause before the next try after the store has failed.
 const RETRY: Duration = Duration::from_secs(1);
-/// After the owners of so many services have changed at once, more are waited for: until a gap, and for a limited time.
+/// If the line owners of this many services change at once, the scheduler waits for more changes: until a gap of
+/// `BURST_GAP`, and for at most `LONGEST_BURST`.
 const MANY_OWNERS: usize = 200;
 const BURST_GAP: Duration = Duration::from_millis(25);
 const LONGEST_BURST: Duration = Duration::from_millis(400);
 
-/// A zone's memory, and what follows its round.
+/// The result of a reconcile round: the zone's memory, and when its next round is due.
 type Finished = (Box<ZoneMemory>, NextRound);
 
 /// The zone and the name of a service's records.
@@ -54,24 +55,24 @@ fn location_of(key: &str, record: &Record) -> Option<(ZoneName, DomainName)> {
     Some((service.zone, name))
 }
 
-/// The zones and their rounds, for one term of this member as leader.
+/// Schedules the reconcile rounds of all zones, for one term of this member as leader.
 pub(crate) struct Scheduler {
     reconciler: Arc<Reconciler>,
     term: CancellationToken,
     worker: Worker,
     gauges: Arc<ZoneGauges>,
-    /// The bindings of each zone, as of the last change that was noticed.
+    /// The providers of each zone, as of the last store change that the scheduler has processed.
     copies: CopyIndex,
     tasks: BTreeMap<ZoneCopy, ZoneTask>,
-    /// The copies without a running round, by the time of their next one.
+    /// The zone copies without a running round, ordered by the time of their next round.
     waiting: BTreeSet<(Instant, ZoneCopy)>,
     running: JoinSet<Finished>,
-    /// The copy of each running round.
+    /// The zone copy and the abort handle of each running round, by task id.
     rounds: HashMap<Id, (ZoneCopy, AbortHandle)>,
     /// The cluster nodes that each service followed last.
     followed: BTreeMap<ServiceName, Result<Vec<IpAddr>, NodesUnknown>>,
     failovers: FailoverDetector,
-    /// The traced write whose change is being noticed.
+    /// The tracing context of the store write that is being processed.
     cause: Option<Cause>,
 }
 
@@ -148,7 +149,7 @@ impl Scheduler {
                             self.reconciler.connections.forget_pauses();
                             self.all_due();
                         }
-                        // No more changes will be reported. The store and the clock still trigger rounds.
+                        // Plugin changes are not reported any more. The store and the clock still trigger rounds.
                         Err(_) => more_plugins = false,
                     },
                     doubted = self.reconciler.inboxes.doubted() => {
@@ -169,7 +170,8 @@ impl Scheduler {
         split_old_documents(&self.reconciler.store).await?;
         let revision = self.find_zones().await?;
         self.failovers = FailoverDetector::load(&self.reconciler.store.member).await?;
-        // The last leader may have stored a move, and died before it reached the provider.
+        // Reconcile recently moved services first: the previous leader may have stored a move and died before it
+        // reached the provider.
         for service in self.failovers.recent(now_ms()) {
             self.service_due(&service, Priority::Change);
         }
@@ -184,7 +186,7 @@ impl Scheduler {
         let (mut zones, revision) = store.names(keys::ZONES, consistency).await?;
         zones.extend(store.names(keys::ZONE_SERVICES, consistency).await?.0);
         self.copies = store.copies(Consistency::Stale).await?;
-        // Bindings may have left during a gap in the changes.
+        // End the tasks of providers that left their zones while changes were not being watched.
         for copy in Vec::from_iter(self.tasks.keys().cloned()) {
             if !self.copies.of(&copy.zone).iter().any(|it| it.copy == copy) {
                 self.end_task(&copy);
@@ -205,14 +207,15 @@ impl Scheduler {
         Ok(revision)
     }
 
-    /// Notices a change, and those that come with it. The owners of thousands of services are stored in one transaction
-    /// after the other, and the later ones would wait for a round that began with the first.
+    /// Processes a store change and those that follow in the same burst. The line owners of thousands of services are
+    /// stored in consecutive transactions, and the later ones would otherwise wait for a round that began with the
+    /// first.
     async fn notice_burst(&mut self, first: Event, watch: &mut Watch) {
         let (mut event, mut owners, until) = (first, 0, Instant::now() + LONGEST_BURST);
         loop {
             self.notice(&event).await;
             owners += usize::from(event.key.starts_with(keys::OWNERS));
-            // The caller gets an error of the watch at its next call.
+            // A watch error can be ignored here, because the caller gets it at its next call.
             let next = match owners {
                 _ if Instant::now() >= until => None,
                 ..MANY_OWNERS => watch.try_next().ok().flatten(),
@@ -229,7 +232,7 @@ impl Scheduler {
         let zone = |prefix| ZoneName::parse(key.strip_prefix(prefix)?).ok();
         let document = |prefix| keys::parse_zone_and_name(prefix, key);
         if let Some(zone) = zone(keys::ZONES).or_else(|| zone(keys::ZONE_SERVICES)) {
-            // For a known zone, the documents of its names show what has changed.
+            // Only a new zone is due as a whole. For a known zone, the per-name documents show what has changed.
             if !self.is_known(&zone) {
                 self.due(&zone, Priority::Change);
             }
@@ -253,14 +256,15 @@ impl Scheduler {
                 self.failovers.owners_changed(name, event, &self.reconciler.store.snapshot());
             self.service_due(name, priority);
         } else if let Some(service) = key.strip_prefix(keys::SERVICES) {
-            // It may have another target now, whose next nodes can be the last ones of the old target.
+            // Forget the nodes that the service followed. It may have a new target, whose next nodes could equal the
+            // old target's and so go unnoticed.
             self.followed.retain(|name, _| name.as_str() != service);
             let record = event.record.as_ref();
             if let Some((zone, name)) = record.and_then(|record| location_of(key, record)) {
                 self.name_due(&zone, &name, Priority::Change);
             }
         } else if key.starts_with(keys::SITES) || key.starts_with(keys::DETECTED_ADDRESSES) {
-            // Rounds take the addresses of sites from the snapshot, which follows the store by itself.
+            // Wait until the snapshot has this change, because rounds take the addresses of sites from the snapshot.
             let known = self.reconciler.store.snapshots.at(event.revision);
             self.term.run_until_cancelled(known).await;
             let is_routine = self.failovers.is_order(event) || self.failovers.is_new_answer(event);
@@ -276,12 +280,12 @@ impl Scheduler {
         self.cause = None;
     }
 
-    /// Whether the copies of a zone have tasks.
+    /// Whether the scheduler has a task for any copy of the zone.
     fn is_known(&self, zone: &ZoneName) -> bool {
         ZoneCopy::all(zone).any(|copy| self.tasks.contains_key(&copy))
     }
 
-    /// A binding has joined a zone, or left it.
+    /// Updates the tasks of a zone after a provider has joined or left it.
     fn bindings_changed(&mut self, zone: &ZoneName, event: &Event) {
         let (is_known, before) = (self.is_known(zone), self.copies.of(zone));
         let record = event.record.as_ref();
@@ -298,7 +302,7 @@ impl Scheduler {
         }
     }
 
-    /// Forgets a copy whose binding has left, and cuts off its round, which may be waiting for a dead provider.
+    /// Forgets a zone copy whose provider has left, and aborts its round, which may be waiting for a dead provider.
     fn end_task(&mut self, copy: &ZoneCopy) {
         if let Some(task) = self.tasks.remove(copy) {
             self.waiting.remove(&(task.due, copy.clone()));
@@ -311,7 +315,7 @@ impl Scheduler {
         self.reconciler.inboxes.reset(copy);
     }
 
-    /// An operator asked for a round now, so nothing waits any longer.
+    /// Handles an operator's request to reconcile at once: ends all backoffs, and makes the zones due.
     fn apply_now(&mut self, zone: &str, provider: Option<&BindingName>) {
         self.reconciler.connections.forget_pauses();
         let zones: BTreeSet<&ZoneName> = self.tasks.keys().map(|copy| &copy.zone).collect();
@@ -323,14 +327,15 @@ impl Scheduler {
         }
     }
 
-    /// A cluster or a resource has changed. Services that follow other nodes now are due.
+    /// After a change of a cluster or a site resource, schedules a failover for each service whose nodes have changed.
     async fn follow_clusters(&mut self, key: Option<&str>) {
         for service in self.moved_clusters(key).await {
             self.service_due(service.as_str(), Priority::Failover);
         }
     }
 
-    /// The services that follow other nodes than at the last call: among all, or those that depend on a `changed` key.
+    /// The services whose followed nodes have changed since the last call. With a `changed` key, only the services that
+    /// depend on that key are checked.
     async fn moved_clusters(&mut self, changed: Option<&str>) -> Vec<ServiceName> {
         let (snapshot, mut moved) = (self.reconciler.store.snapshot(), Vec::new());
         let services = snapshot.services.values().map(|it| &it.document);
@@ -355,7 +360,7 @@ impl Scheduler {
         moved
     }
 
-    /// The records of a service have changed.
+    /// Schedules a round for a service's name, because its records have changed.
     fn service_due(&mut self, name: &str, priority: Priority) {
         let snapshot = self.reconciler.store.snapshot();
         let service = snapshot.services.get(name).map(|it| &it.document);
@@ -381,7 +386,7 @@ impl Scheduler {
         }
     }
 
-    /// The task of a copy, due now.
+    /// Returns the task of a zone copy, creating it if necessary, and makes it due at once.
     fn task(&mut self, copy: ZoneCopy) -> &mut ZoneTask {
         let now = Instant::now();
         let task = self.tasks.entry(copy.clone()).or_insert_with(|| {
@@ -397,7 +402,7 @@ impl Scheduler {
         task
     }
 
-    /// Something has changed that may concern every zone. They are read within the share of regular reads.
+    /// Makes every zone due, after a change that may affect them all. They are read with the priority of regular reads.
     fn all_due(&mut self) {
         for copy in Vec::from_iter(self.tasks.keys().cloned()) {
             self.task(copy).zone_changed(Priority::Regular);
@@ -436,7 +441,7 @@ impl Scheduler {
         }
     }
 
-    /// The time at which the next idle copy is due. Far in the future if there is none.
+    /// The time at which the next idle zone copy is due. Far in the future if there is none.
     fn next_due(&self) -> Instant {
         let far = Instant::now() + Duration::from_secs(3_600);
         self.waiting.first().map_or(far, |(due, _)| *due)

@@ -41,13 +41,14 @@ impl ZoneStatuses {
         Ok(statuses)
     }
 
-    /// Whether a zone has a provider, or a service that needs one. The records of any other zone were left as they are on purpose.
+    /// Whether a zone has a provider, or a service that needs one. Any other zone was left alone on purpose, so its
+    /// status is not reported.
     pub(crate) fn is_managed(&self, zone: &ZoneName, copies: &CopyIndex) -> bool {
         copies.of(zone).iter().any(|it| it.binding.is_some())
             || self.store.snapshot().services.values().any(|it| it.document.zone == *zone)
     }
 
-    /// The status of a copy, as far as this member knows it.
+    /// The status of a zone at one provider, as far as this member knows it.
     pub(crate) async fn of(&self, active: &ActiveCopy) -> Result<ZoneStatus, SteeringError> {
         let live = self.live.lock().get(&active.copy).cloned();
         let known = match live {
@@ -73,7 +74,7 @@ impl ZoneStatuses {
         self.live.lock().values().cloned().collect()
     }
 
-    /// The record sets in trouble in a copy, as far as this member knows.
+    /// The record sets that are in trouble at one provider of a zone, as far as this member knows.
     pub(crate) async fn troubles_of(
         &self,
         active: &ActiveCopy,
@@ -104,7 +105,7 @@ impl ZoneStatuses {
         Ok(())
     }
 
-    /// Forgets the live status of a copy whose binding has left.
+    /// Forgets the live status of a zone copy whose provider has left.
     pub(crate) fn forget(&self, copy: &ZoneCopy) {
         self.live.lock().remove(copy);
     }
@@ -115,13 +116,13 @@ impl ZoneStatuses {
     }
 }
 
-/// One status for each zone, from those of [`ZoneStatuses::each`].
+/// Combines the per-provider statuses from [`ZoneStatuses::each`] into one status for each zone.
 pub(crate) fn by_zone(each: &[ZoneStatus]) -> Vec<ZoneStatus> {
     let zones = each.chunk_by(|one, other| one.zone == other.zone);
     zones.filter_map(ZoneStatus::of_copies).collect()
 }
 
-/// The troubles that follow from the status of a copy. If its zone has several, they name its provider.
+/// The troubles that follow from a zone's status at one provider. They name the provider if the zone has several.
 pub(crate) fn zone_troubles(status: &ZoneStatus, copies: &CopyIndex) -> Vec<Trouble> {
     let Some(active) = copies.of(&status.zone).into_iter().find(|it| status.is_of(it)) else {
         return Vec::new();

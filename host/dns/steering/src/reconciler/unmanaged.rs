@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_dns::{Observation, RecordData, RecordKey, RecordSet};
 
-/// After this many writes in a row it is no coincidence.
+/// After this many writes in a row with side effects on other record sets, the provider is held responsible.
 const NO_COINCIDENCE: u32 = 3;
 
-/// The memory of one zone. It can be lost at any time.
+/// Detects changes in one zone that Portolan did not ask for. It is kept only in memory, and may be lost at any time.
 #[derive(Default)]
 pub(crate) struct UnmanagedChanges {
     written: Option<LastWrite>,
@@ -26,7 +26,7 @@ struct LastWrite {
 }
 
 impl UnmanagedChanges {
-    /// Notes that changes of the record sets in `asked` were sent, when the zone was like `before`.
+    /// Records that changes of the record sets in `asked` were sent, and that the zone was in the state `before`.
     pub(crate) fn record_write(
         &mut self,
         before: Observation,
@@ -42,8 +42,8 @@ impl UnmanagedChanges {
         }
     }
 
-    /// The record sets that have changed since the last write although nobody here asked for it. Reported
-    /// once per write.
+    /// Returns the record sets that have changed since the last write although Portolan did not ask for it. Each write
+    /// is compared only once.
     pub(crate) fn compare(&mut self, now: &Observation) -> Vec<RecordKey> {
         let Some(LastWrite { before, asked }) = self.written.take() else {
             return vec![];
@@ -63,7 +63,7 @@ impl UnmanagedChanges {
         changed.into_iter().cloned().collect()
     }
 
-    /// After how many writes in a row something else has changed, if that is no coincidence.
+    /// The number of consecutive writes after which other record sets changed, if it is too high for a coincidence.
     pub(crate) fn is_no_coincidence(&self) -> Option<u32> {
         (self.in_a_row >= NO_COINCIDENCE).then_some(self.in_a_row)
     }
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_asked_for_before_the_next_look_is_managed() {
+    fn only_sets_that_were_not_written_count_as_unmanaged_changes() {
         let (before, after) =
             (zone(&[("a", 1), ("b", 1), ("c", 1)]), zone(&[("a", 2), ("b", 2), ("c", 2)]));
         let key = |name: &str| zone(&[(name, 1)]).sets.into_keys();

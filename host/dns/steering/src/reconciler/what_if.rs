@@ -8,7 +8,7 @@ use portolan_types::mode::seconds;
 use portolan_types::{Message, message};
 use tokio::time::Instant;
 
-/// How many record sets the events of one round name.
+/// The most record sets for which one round reports events in a watched zone.
 const NAMED: usize = 10;
 
 /// The changes that Portolan would have made, and that are still due.
@@ -24,7 +24,8 @@ struct Unmade {
 }
 
 impl WhatIf {
-    /// Takes in the plan for a part of the zone, and returns the texts of its events.
+    /// Compares the plan for a part of a watched zone with the earlier ones, and returns the texts of the resulting
+    /// events.
     pub(crate) fn compare(
         &mut self,
         scope: &Scope,

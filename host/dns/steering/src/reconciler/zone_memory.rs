@@ -18,16 +18,16 @@ use super::unmanaged::UnmanagedChanges;
 use super::what_if::WhatIf;
 use crate::connections::backoff;
 
-/// A change that was tried and is still due.
+/// The attempts at a change that is still due.
 struct Attempts {
     /// The data to be written. If it changes, the count starts again.
     target: Option<RecordData>,
     attempts: u32,
-    /// How many of them the provider said that it has made.
+    /// How many of the attempts the provider reported as successful.
     writes: u32,
     not_before: Instant,
     reason: Message,
-    /// When it was rejected, if the last try was. Milliseconds since 1970.
+    /// When the provider rejected the last attempt, if it did. Milliseconds since 1970.
     rejected_ms: Option<u64>,
 }
 
@@ -39,7 +39,7 @@ struct FullRead {
     is_remote: bool,
 }
 
-/// The memory of one zone.
+/// What the leader remembers about one zone copy between reconcile rounds.
 pub(crate) struct ZoneMemory {
     pub(crate) status: ZoneStatus,
     /// Failed rounds in a row.
@@ -47,7 +47,7 @@ pub(crate) struct ZoneMemory {
     /// An all-or-nothing provider has refused a batch. Until a round succeeds, changes are sent one by one,
     /// so that a bad one does not block the others.
     pub(crate) one_by_one: bool,
-    /// Changes in the zone that nobody here asked for.
+    /// Tracks changes in the zone that Portolan did not ask for.
     pub(crate) unmanaged: UnmanagedChanges,
     pub(crate) contested: ContestedSets,
     pub(crate) what_if: WhatIf,
@@ -59,7 +59,7 @@ pub(crate) struct ZoneMemory {
     refusals: BTreeMap<RecordKey, Message>,
 }
 
-/// The changes of a plan, sorted by whether they are made now.
+/// The changes of a plan, divided into those that are due and those that must wait.
 #[derive(Default)]
 pub(crate) struct SortedChanges {
     pub(crate) due: Vec<Action>,
@@ -67,14 +67,14 @@ pub(crate) struct SortedChanges {
     pub(crate) waiting: Vec<(RecordKey, Message)>,
 }
 
-/// In a zone with this many record sets, only the changed names are read if they are few.
+/// A zone with at least this many record sets counts as large: if few names have changed, only those are read.
 const LARGE: usize = 1_000;
-/// Reading one name costs about as much as reading this many record sets together. The first number applies
-/// if each read is a request, the second if not.
+/// Reading one name costs about as much as reading this many record sets in bulk. The first number is for a remote
+/// provider, the second for a local one.
 const SETS_PER_NAME: [usize; 2] = [100, 10];
 /// A failover reads up to this many names one by one, if the size of the zone is not known.
 const FEW_NAMES: usize = 4;
-/// Reading the whole of a large zone may take at most one part in this many of the time.
+/// Full reads of a large zone may take at most 1/`SHARE` of the time.
 const SHARE: u32 = 20;
 
 impl ZoneMemory {
@@ -106,8 +106,8 @@ impl ZoneMemory {
         }
     }
 
-    /// What to read now if something has changed at `names`. However many changes there are, the whole zone
-    /// is read from time to time.
+    /// What the next round reads after a change at `names`. Even with constant changes, the whole zone is read from
+    /// time to time.
     pub(crate) fn next(&self, names: BTreeSet<DomainName>, least: Duration) -> Scope {
         let is_overdue = |it: &FullRead| it.began.elapsed() > 2 * self.interval(least);
         match self.whole.as_ref().is_some_and(is_overdue) {
@@ -116,12 +116,14 @@ impl ZoneMemory {
         }
     }
 
-    /// What to read for a failover at `names`. It does not wait for the pages of a zone if it can help it.
+    /// What to read for a failover at `names`: only those names where possible, so that it does not wait for all pages
+    /// of the zone.
     pub(crate) fn for_failover(&self, names: BTreeSet<DomainName>) -> Scope {
         let few = match &self.whole {
             None => FEW_NAMES,
             Some(whole) if whole.is_remote => (whole.record_sets / SETS_PER_NAME[0]).max(1),
-            // However many they are: their parts are read on several cores.
+            // In a large local zone, read only the names however many there are, because their batches are read on
+            // several cores.
             Some(_) if self.large().is_some() && self.failures == 0 => names.len(),
             Some(_) => 0,
         };
@@ -131,8 +133,8 @@ impl ZoneMemory {
         }
     }
 
-    /// Notes how long a regular read had to wait beyond its time. The status is stored whenever it changes, so it
-    /// ignores small differences.
+    /// Updates the read interval in the status from how long a regular read had to wait. Small differences are ignored,
+    /// because every change of the status is stored.
     pub(crate) fn read_after(&mut self, least: Duration, waited: Duration) {
         let interval = self.interval(least) + Duration::from_secs(waited.as_secs());
         let ms = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
@@ -162,7 +164,7 @@ impl ZoneMemory {
         }
     }
 
-    /// Replaces the remaining changes of a part of the zone. Returns their number in the whole zone.
+    /// Replaces the pending changes in `scope` with `keys`. Returns the number of pending changes in the whole zone.
     pub(crate) fn left(&mut self, scope: &Scope, keys: impl Iterator<Item = RecordKey>) -> usize {
         for key in Vec::from_iter(scope.entries(&self.pending).map(|(key, ())| key.clone())) {
             self.pending.remove(&key);
@@ -191,7 +193,7 @@ impl ZoneMemory {
         }
     }
 
-    /// The record sets that changed together with the last write, although nobody here asked for it.
+    /// Returns the record sets that changed together with the last write, although Portolan did not ask for it.
     ///
     /// # Errors
     /// If this has happened too often to be a coincidence. Each further time, the pause until the next write
@@ -207,7 +209,7 @@ impl ZoneMemory {
         let zone = &self.status.zone;
         tracing::warn!(%zone, count = changed.len(), key = %first, "more has changed than was asked for");
         if let Some(times) = self.unmanaged.is_no_coincidence() {
-            // The backoff continues, although the rounds in between succeeded.
+            // Keep the backoff growing, although the rounds in between succeeded.
             self.failures = self.failures.max(times);
             return Err(SteeringError::Unavailable(message!(
                 "dns-times-row-more-changed-zone",
@@ -225,7 +227,7 @@ impl ZoneMemory {
         Ok(changed.into_iter().map(trouble).collect())
     }
 
-    /// Forgets changes that are no longer in the plan, and sorts the others by whether they are due. A
+    /// Divides a plan's changes into due and waiting ones, and forgets attempts that are not in the plan any more. A
     /// deletion waits as long as another change at its name does. A repair that `is_urgent` waits only after a failure.
     pub(crate) fn sort(
         &mut self,
@@ -281,7 +283,7 @@ impl ZoneMemory {
     /// because the provider stored something else or another writer changes it back. The first repetition
     /// follows at once, and later ones with growing pauses.
     pub(crate) fn made(&mut self, action: &Action, options: &SteeringOptions, now: Instant) {
-        // The store keeps what it is given.
+        // The local provider stores exactly what it is given, so there is nothing to track.
         if self.whole.as_ref().is_some_and(|it| !it.is_remote) {
             self.tried.remove(&action.key);
             return;
@@ -324,7 +326,7 @@ impl ZoneMemory {
         self.tried.get(key)?.rejected_ms
     }
 
-    /// Why a change that was just made will not last either, if it has been made too often for a coincidence.
+    /// Returns a reason if a change was written so often without lasting that this write will not last either.
     pub(crate) fn why_in_vain(&self, key: &RecordKey) -> Option<&Message> {
         let tried = self.tried.get(key).filter(|it| it.writes > 2)?;
         Some(&tried.reason)

@@ -1,4 +1,4 @@
-//! The state of survivor mode on this member, zone by zone, and its clock.
+//! The state of survivor mode on this member for each zone, and the clock that survivor mode uses.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,17 +7,18 @@ use nix::time::{ClockId, clock_gettime};
 use portolan_survivor::{LineKey, Quorum, SurvivorStatus};
 use portolan_types::Message;
 
-/// The state of one zone on this member.
+/// The state of survivor mode in one zone on this member.
 #[derive(Debug, Clone)]
 pub(crate) struct LocalState {
     /// The time of this state, by [`monotonic_ms`].
     pub(crate) at_ms: u64,
-    /// How long it is valid. Milliseconds.
+    /// How long this state stays valid after `at_ms`. Milliseconds.
     pub(crate) for_ms: u64,
     pub(crate) site: String,
     pub(crate) interval_ms: u64,
     pub(crate) quorum: Quorum,
-    /// The lines with which this member has nothing to do.
+    /// The lines that the group may move as far as this member is concerned: it has a quorum, and no claim, write in
+    /// flight or unreported move.
     pub(crate) free: BTreeSet<LineKey>,
     /// The lines that nobody claims in the zone, according to this member's reads.
     pub(crate) clear: BTreeSet<LineKey>,
@@ -26,7 +27,7 @@ pub(crate) struct LocalState {
     pub(crate) left_out: Vec<String>,
 }
 
-/// The time since this machine was started. It runs on while the machine sleeps. Milliseconds.
+/// The time since this machine booted, including time spent suspended. Milliseconds.
 pub(crate) fn monotonic_ms() -> u64 {
     // Every Linux since 2.6.39 has this clock.
     let Ok(time) = clock_gettime(ClockId::CLOCK_BOOTTIME) else {

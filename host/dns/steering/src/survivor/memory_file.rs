@@ -1,5 +1,5 @@
-//! What survivor mode needs after a restart. It is in a small file of this member, because there is no quorum
-//! to store it.
+//! The state that survivor mode needs after a restart. It is kept in a small local file, because without a quorum the
+//! store cannot be written.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -8,21 +8,22 @@ use portolan_consensus::files::write_atomically;
 use portolan_dns::ZoneName;
 use portolan_survivor::Memory;
 
-/// The file's folder in the data directory.
+/// The folder in the data directory that holds the survivor state files.
 const FOLDER: &str = "survivor";
 
-/// The file of one zone.
+/// The file with the survivor state of one zone.
 #[derive(Debug, Clone)]
 pub(super) struct MemoryFile(PathBuf);
 
 impl MemoryFile {
     pub(super) fn of(data: &Path, zone: &ZoneName) -> Self {
-        // The only character in a zone's name that a file name cannot have (RFC 2317).
+        // Escape `/`, the only character in a zone's name (RFC 2317) that a file name cannot have.
         let name = zone.as_str().replace('/', "%2F");
         Self(data.join(FOLDER).join(format!("{name}.json")))
     }
 
-    /// Reads what was written last. A file that cannot be read counts as lost, and the zone replaces it.
+    /// Reads the state that was written last. An unreadable file counts as lost; the state is then recovered from the
+    /// zone.
     pub(super) fn read(&self) -> Memory {
         let text = match fs::read(&self.0) {
             Ok(text) => text,
@@ -57,7 +58,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_was_written_last_is_found_again() {
+    async fn last_written_memory_is_read_back_and_damage_resets_it() {
         let data = tempfile::tempdir().unwrap();
         let zone = ZoneName::parse("0/25.2.0.192.in-addr.arpa").unwrap();
         let file = MemoryFile::of(data.path(), &zone);

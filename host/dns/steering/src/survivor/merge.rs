@@ -28,7 +28,7 @@ fn addresses(plan: &SurvivorPlan, line: &LineKey, site: &SiteName) -> Option<Rec
     })
 }
 
-/// The event for an action. None for what nobody needs to know, for example that a site had its own line.
+/// The text of the event for a survivor action. `None` for routine actions, such as a site releasing its own line.
 fn event_text(action: &SurvivorAction, plan: &SurvivorPlan) -> Option<Message> {
     let SurvivorAction { line, site, what, .. } = action;
     match what {
@@ -119,7 +119,7 @@ async fn try_to_merge(
     Ok(())
 }
 
-/// The entry in the zone's history for a change of a record.
+/// The entry in the zone's history for an action that changed a record. `None` for other actions.
 fn entry(by: MemberId, action: &SurvivorAction, plan: &SurvivorPlan) -> Option<HistoryEntry> {
     let SurvivorActionKind::Pointed { from } = &action.what else {
         return None;

@@ -1,4 +1,4 @@
-//! The health of sites by this member's own checks, for when the group makes no verdicts.
+//! The health of sites according to this member's own checks, for use while the group has no quorum to make verdicts.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -12,7 +12,7 @@ use portolan_survivor::{LineKey, OwnVerdict, SiteName};
 
 use super::SurvivorSupervisor;
 
-/// What this member sees now.
+/// The current health of sites according to this member's own checks.
 pub(super) struct OwnChecks<'a> {
     supervisor: &'a SurvivorSupervisor,
     snapshot: Arc<SteeringSnapshot>,
@@ -25,7 +25,7 @@ impl<'a> OwnChecks<'a> {
         Self { supervisor, addresses: snapshot.addresses(), snapshot }
     }
 
-    /// Whether a site can serve a line. What an operator forced stays forced.
+    /// Whether a site can serve a line. A state that an operator has forced overrides the checks.
     pub(super) fn verdict(&self, site: &SiteName, line: &LineKey) -> OwnVerdict {
         let Some((site, each)) = self.each_address(site, line) else {
             return OwnVerdict::Unknown;

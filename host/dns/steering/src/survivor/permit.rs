@@ -1,5 +1,5 @@
-//! What the leader asks before it moves a line in survivor mode: whether a site outside of the group holds
-//! it.
+//! Before the leader moves a line that is in survivor mode, it asks the members whether a site that is cut off from the
+//! group holds the line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,36 +17,36 @@ use super::local_state::monotonic_ms;
 use super::plans::SurvivorPlan;
 use crate::monitor::peers;
 
-/// The question for the state of a zone's lines.
+/// The topic of the request for the survivor state of a zone's lines.
 const LINES: &str = "steering/survivor-lines";
 
-/// What a member reports about a zone's lines.
+/// A member's report on which lines of a zone the group may move.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct FreeLines {
-    /// The lines that its site neither holds nor claims.
+    /// The lines that the member's site neither holds nor claims.
     free: BTreeSet<LineKey>,
-    /// The lines that nobody claims in the zone, according to its reads.
+    /// The lines that no site claims, according to the member's reads of the zone.
     clear: BTreeSet<LineKey>,
 }
 
 /// Which lines of a zone in survivor mode the group may move.
 #[derive(Debug, Default)]
 pub(crate) struct MovePermit {
-    /// Records that stay as they are, and why.
+    /// The record sets that must not change, each with the reason.
     pub(crate) pinned: BTreeMap<RecordKey, Message>,
-    /// When this expires and has to be asked again. Never if no line is in survivor mode.
+    /// When the permit expires and must be requested again. `None` if no line is in survivor mode.
     pub(crate) until: Option<Instant>,
 }
 
 impl MovePermit {
-    /// Whether it is still valid.
+    /// Whether the permit has not expired yet.
     pub(crate) fn is_valid(&self) -> bool {
         self.until.is_none_or(|until| Instant::now() < until)
     }
 }
 
 impl SurvivorSupervisor {
-    /// Registers this member's answer to the leader.
+    /// Registers the handler that tells the leader which lines are free to move.
     pub(super) fn answer_leader(self: &Arc<Self>) {
         peers::answer(&self.store.member, self, LINES, |supervisor, zone| {
             let zone = ZoneName::parse(str::from_utf8(zone).ok()?).ok()?;
@@ -54,7 +54,7 @@ impl SurvivorSupervisor {
         });
     }
 
-    /// What this member knows about a zone's lines. None if it knows nothing, or nothing recent.
+    /// This member's report on a zone's lines. `None` if it has no recent survivor state for the zone.
     fn free_lines(&self, zone: &ZoneName) -> Option<FreeLines> {
         let zones = self.zones.lock();
         let state = zones.get(zone)?;
@@ -85,8 +85,8 @@ impl SurvivorSupervisor {
     }
 }
 
-/// The lines that must not move. A line may move if no member that answers has anything to do with it, and if
-/// either all members answered or one has seen in the zone that nobody else claims it.
+/// The record sets of the lines that must not move. A line may move if every member that answered reports it as free,
+/// and if either all members answered or one has seen in the zone that no other site claims it.
 fn pinned(plan: &SurvivorPlan, reports: &[Option<FreeLines>]) -> BTreeMap<RecordKey, Message> {
     let answers = || reports.iter().flatten();
     let everyone = reports.iter().all(Option::is_some);
@@ -115,7 +115,7 @@ mod tests {
     use crate::survivor::tests::two_sites;
 
     #[test]
-    fn a_line_moves_when_all_say_that_they_have_nothing_to_do_with_it() {
+    fn line_may_move_only_if_every_answering_member_reports_it_free() {
         let plan = two_sites();
         let keys: BTreeSet<LineKey> = plan.rules.iter().map(|rule| rule.key.clone()).collect();
         let nobody = BTreeSet::new();

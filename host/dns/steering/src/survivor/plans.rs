@@ -13,23 +13,23 @@ use portolan_steering_store::SteeringSnapshot;
 use portolan_survivor::{LineKey, LineRule, SiteName};
 use portolan_types::{MemberId, Message, message};
 
-/// The plan of one zone.
+/// The survivor mode configuration of one zone: which sites may take over which lines without the group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SurvivorPlan {
-    /// The longest interval of its services. Milliseconds.
+    /// The longest survivor interval of the zone's services. Milliseconds.
     pub interval_ms: u64,
-    /// The revision of the last change to the configuration behind it.
+    /// The store revision of the last change to the configuration that this plan is derived from.
     pub(crate) revision: u64,
-    /// The highest sequence that the group has merged into its history.
+    /// The highest sequence number of any survivor action that the group has merged into its history.
     pub(crate) floor: u64,
     /// The lines that can move without the group.
     pub rules: Vec<LineRule>,
-    /// The member that writes for each site.
+    /// The member that writes to the zone on behalf of each site.
     pub(crate) members: BTreeMap<SiteName, MemberId>,
     pub(crate) codes: BTreeMap<SiteName, SiteCode>,
     pub(crate) records: BTreeMap<LineKey, RecordKey>,
     pub(crate) ttls: BTreeMap<LineKey, Ttl>,
-    /// The addresses of all sites, because records may point to one that does not take part.
+    /// The addresses of all sites, because a record may point to a site that does not take part in survivor mode.
     pub(crate) addresses: BTreeMap<(SiteName, Family), BTreeSet<String>>,
     /// Lines that cannot move without the group, and why.
     pub(crate) left_out: Vec<String>,
@@ -143,7 +143,8 @@ impl SurvivorPlan {
         rule.is_some_and(|rule| rule.home == *site)
     }
 
-    /// The site that has all of these addresses, and the fewest others. A record lacks those that are dead.
+    /// Finds the site that a record points to: the site that has all of its addresses, and the fewest others. A record
+    /// may lack the site's dead addresses.
     pub(crate) fn site_at(&self, family: Family, contents: &BTreeSet<String>) -> Option<&SiteName> {
         let known = self.addresses.iter().filter(|((_, of), addresses)| {
             *of == family && !contents.is_empty() && contents.is_subset(addresses)
@@ -153,7 +154,8 @@ impl SurvivorPlan {
     }
 }
 
-/// The home of a line and the sites that take it over, the best first.
+/// Builds the rule for a line from its sites in order of preference: the first is its home, and the others can take it
+/// over.
 fn rule(key: &LineKey, order: &[&Site]) -> Result<LineRule, Message> {
     let Some((home, others)) = order.split_first() else {
         return Err(message!("dns-no-site-serves", "no site serves it"));
@@ -177,7 +179,8 @@ fn rule(key: &LineKey, order: &[&Site]) -> Result<LineRule, Message> {
     Ok(LineRule { key: key.clone(), home, takers })
 }
 
-/// In lower case, because DNS ignores case. The codes of two sites differ in more than their case.
+/// A site's name in survivor mode: its code in lower case, because DNS ignores case. Two site codes never differ only
+/// in case.
 fn name(site: &Site) -> Option<SiteName> {
     SiteName::parse(&site.code.as_str().to_ascii_lowercase()).ok()
 }

@@ -1,4 +1,4 @@
-//! Whether the group has a quorum, judged by who answers.
+//! Detects whether the group has a quorum, from which members answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,17 +16,17 @@ use crate::monitor::peers;
 
 /// How often each member checks the group's quorum.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The question whether another member sees a quorum.
+/// The topic of the request that asks another member whether it sees a quorum.
 const GROUP: &str = "steering/group";
-/// The longest silence of a healthy leader. It covers many heartbeats in either profile.
+/// The longest time that a healthy leader may stay silent. It covers many heartbeats in both timing profiles.
 const SILENCE: Duration = Duration::from_secs(3);
 
-/// What a member finds out about the group by itself.
+/// What a member finds out by itself about the group's quorum.
 #[derive(Debug, Default)]
 struct QuorumEvidence {
-    /// Whether it reaches a leader that has a quorum at this moment.
+    /// Whether this member reaches a leader that has a quorum at this moment.
     is_ready: bool,
-    /// Whether it has recently heard from a leader.
+    /// Whether this member has recently heard from a leader.
     hears_leader: bool,
     leader: Option<MemberId>,
     /// The members that answer, and the quorum that they see.
@@ -36,19 +36,20 @@ struct QuorumEvidence {
 /// Finds out whether the group has a quorum, and shares the result with the other members.
 pub(super) struct QuorumWatch {
     member: Member,
-    /// The last result. None until a zone is in survivor mode here.
+    /// The result of the last quorum check. `None` until a zone is in survivor mode on this member.
     found: Mutex<Option<Quorum>>,
 }
 
 impl QuorumWatch {
-    /// A watch that answers the other members from now on.
+    /// Creates the watch, and registers its handler for the other members' requests.
     pub(super) fn new(member: &Member) -> Arc<Self> {
         let watch = Arc::new(Self { member: member.clone(), found: Mutex::default() });
         peers::answer(member, &watch, GROUP, |watch, _| *watch.found.lock());
         watch
     }
 
-    /// Keeps reporting the group's quorum. `members` are those of the sites in survivor mode.
+    /// Periodically checks the group's quorum, and publishes the result. `members` are the members of the sites in
+    /// survivor mode.
     pub(super) async fn run(
         self: Arc<Self>,
         members: BTreeSet<MemberId>,
@@ -90,8 +91,8 @@ impl QuorumWatch {
 }
 
 impl QuorumEvidence {
-    /// A leader that this member hears but cannot reach may have a quorum. Then it would be wrong to act
-    /// alone, unless the leader itself says that it has none.
+    /// Decides whether the group has a quorum. A leader that this member hears but cannot reach may have one, so the
+    /// quorum counts as lost only if that leader itself says so.
     fn quorum(&self, others: &BTreeSet<MemberId>) -> Quorum {
         let of_leader = self.leader.and_then(|leader| self.reached.get(&leader));
         let leader_has_none = of_leader == Some(&Some(Quorum::Lost));
@@ -121,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn who_reaches_a_leader_with_a_quorum_has_one_and_it_is_whole_with_everybody() {
+    fn quorum_is_whole_only_if_the_leader_and_all_members_answer() {
         let all = [(2, Some(Quorum::Whole)), (3, None)];
         assert_eq!(found(true, false, &all), Quorum::Whole);
         assert_eq!(found(true, true, &all[..1]), Quorum::Partial);
@@ -129,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_speaks_may_have_a_quorum_unless_it_says_no() {
+    fn heard_leader_is_assumed_to_have_a_quorum_unless_it_denies_it() {
         assert_eq!(found(false, true, &[]), Quorum::Partial, "it cannot be asked");
         assert_eq!(found(false, true, &[(2, Some(Quorum::Lost))]), Quorum::Lost);
         assert_eq!(found(false, true, &[(2, None)]), Quorum::Partial);

@@ -41,7 +41,7 @@ fn snapshot(sites: &[Value], service: Value) -> SteeringSnapshot {
     snapshot
 }
 
-/// Two sites, each with a line of its own.
+/// A survivor plan with two sites, each with a line of its own.
 pub(super) fn two_sites() -> SurvivorPlan {
     let sites = [site("SH", 1, Some(1), &["CT"]), site("bj", 2, Some(2), &["CU"])];
     plan(&snapshot(&sites, json!({}))).unwrap()
@@ -60,7 +60,7 @@ fn orders(plan: &SurvivorPlan) -> Vec<String> {
 }
 
 #[test]
-fn whose_line_it_is_comes_first_and_the_others_follow() {
+fn rule_lists_the_home_site_of_a_line_before_its_takers() {
     let plan = two_sites();
     let expected =
         ["shop: CT (ipv4) sh < bj", "shop: CU (ipv4) bj < sh", "shop: default (ipv4) sh < bj"];
@@ -75,7 +75,7 @@ fn whose_line_it_is_comes_first_and_the_others_follow() {
 }
 
 #[test]
-fn a_record_that_lacks_a_dead_address_is_still_its_sites() {
+fn record_without_a_dead_address_still_belongs_to_its_site() {
     let mut sh = site("sh", 1, Some(1), &["CT"]);
     sh["addresses"]["ipv4"] = json!(["203.0.113.1", "203.0.113.9"]);
     let plan = plan(&snapshot(&[sh, site("bj", 2, Some(2), &[])], json!({}))).unwrap();
@@ -86,7 +86,7 @@ fn a_record_that_lacks_a_dead_address_is_still_its_sites() {
 }
 
 #[test]
-fn a_site_without_a_member_has_no_part() {
+fn site_without_a_member_is_left_out_of_the_plan() {
     let sites = [
         site("sh", 1, Some(1), &["CT"]),
         site("bj", 2, Some(2), &[]),
@@ -99,7 +99,7 @@ fn a_site_without_a_member_has_no_part() {
 }
 
 #[test]
-fn a_site_that_is_drained_forced_down_or_not_asked_has_no_part() {
+fn drained_forced_down_or_unlisted_site_is_left_out_of_the_plan() {
     let with = |intent: &str| {
         let mut other = site("bj", 2, Some(2), &["CU"]);
         other["intent"] = json!(intent);
@@ -117,7 +117,7 @@ fn a_site_that_is_drained_forced_down_or_not_asked_has_no_part() {
 }
 
 #[test]
-fn where_nobody_can_take_over_nothing_is_done() {
+fn line_that_no_other_site_can_take_over_gets_no_rule() {
     let alone = snapshot(&[site("sh", 1, Some(1), &["CT"])], json!({}));
     let found = plan(&alone).unwrap();
     assert!(found.rules.is_empty());
@@ -126,7 +126,7 @@ fn where_nobody_can_take_over_nothing_is_done() {
     assert_eq!(plan(&without), None);
 }
 
-/// The action of a site that took the first line from the other.
+/// Builds the action of a site that took the plan's first line from the other site.
 fn took(plan: &SurvivorPlan, seq: u64, by_its_home: bool) -> SurvivorAction {
     let rule = &plan.rules[0];
     let (home, taker) = (rule.home.clone(), rule.takers[0].clone());
@@ -141,7 +141,7 @@ fn took(plan: &SurvivorPlan, seq: u64, by_its_home: bool) -> SurvivorAction {
 }
 
 #[tokio::test]
-async fn whichever_site_tells_first_each_change_begins_where_the_last_one_ended() {
+async fn merged_history_is_in_order_whichever_site_reports_first() {
     let plan = two_sites();
     let of_taker = [took(&plan, 1, false), took(&plan, 3, false)];
     let of_home = [took(&plan, 2, true), took(&plan, 4, true)];
@@ -167,7 +167,7 @@ async fn the_leader_and_a_site_that_write_the_history_at_once_lose_nothing() {
     for seq in 1..=CHANGES {
         let address = format!("192.0.2.{seq}");
         rig.want(&[("ftp A", &[&address])]).await;
-        // The leader has made its change, and is about to note it.
+        // Wait until the leader has made its change and is about to add it to the history.
         while rig.at("ftp A") != Some(data(300, &[&address])) {
             tokio::task::yield_now().await;
         }

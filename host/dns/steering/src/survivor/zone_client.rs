@@ -1,4 +1,5 @@
-//! Reads and writes a zone for survivor mode: only the values of the sites and the records of the lines.
+//! Reads and writes a zone for survivor mode. It touches only the sites' heartbeat TXT values and the records of the
+//! lines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,13 +26,13 @@ use super::own_checks::OwnChecks;
 use super::plans::SurvivorPlan;
 use crate::connections::{ProviderCalls, Ticket};
 
-/// The TTL of the records that hold values. Nobody resolves them, and every provider accepts this TTL.
-/// Seconds.
+/// The TTL of the TXT records with the sites' heartbeat values. Nobody resolves them, and every provider accepts this
+/// TTL. Seconds.
 const VALUE_TTL: u32 = 600;
-/// Up to this many names are read one by one. With more, the whole zone is read.
+/// Up to this many names are read one by one. With more names, the whole zone is read.
 const NAMES_ONE_BY_ONE: usize = 6;
 
-/// Reads and writes one zone.
+/// Reads and writes one zone at its provider for survivor mode.
 pub(super) struct ZoneClient {
     supervisor: Arc<SurvivorSupervisor>,
     zone: ZoneName,
@@ -42,7 +43,7 @@ pub(super) struct ZoneClient {
     sets: Mutex<BTreeMap<RecordKey, RecordSet>>,
 }
 
-/// What to read, and how to interpret it.
+/// The survivor plans that say which records of a zone to read, and how to interpret them.
 pub(super) struct CurrentPlans {
     pub(super) zone_plan: Arc<SurvivorPlan>,
     pub(super) plan: Arc<ProtocolPlan>,
@@ -58,15 +59,15 @@ impl ZoneClient {
         Self { supervisor, zone, me, deadline, sets: Mutex::default() }
     }
 
-    /// The zone's values and records. All of them are requested after this call.
+    /// Reads the sites' heartbeat values and the lines' records. Nothing comes from a cache: all are requested after
+    /// this call begins.
     pub(super) async fn read(&self, reading: &CurrentPlans) -> Result<ZoneReading, SteeringError> {
         let calls = self.connect().await?;
         let mut names: BTreeSet<DomainName> =
             reading.plan.sites().map(|site| reading.plan.value_name(site)).collect();
         let records = reading.zone_plan.records.values();
         names.extend(records.map(|record| record.name.clone()));
-        // A write that happens during the read removes its record set from here. The read must not bring it
-        // back.
+        // Clear the cached record sets first, so that a write during the read does not use a stale set.
         self.sets.lock().clear();
         let read = self.read_names(&calls, &names).await;
         let mut sets = read.map_err(|error| calls.failed("read", error))?;
@@ -105,7 +106,7 @@ impl ZoneClient {
         Ok(read?.sets)
     }
 
-    /// Makes `text` the only value of this member's site, or removes the value.
+    /// Makes `text` the only heartbeat value of this member's site. `None` removes the value.
     pub(super) async fn set_value(
         &self,
         name: &DomainName,
@@ -119,7 +120,7 @@ impl ZoneClient {
         let before = self.sets.lock().remove(&key);
         let before = match before {
             Some(before) => Some(before),
-            // The record set was written since it was read, so its handle has changed.
+            // The record set was written since the last read, so read it again to get its current handle.
             None => match self.read_name(&calls, name).await {
                 Ok(mut sets) => sets.remove(&key),
                 Err(error) => return self.not_done("read", &error),
@@ -134,7 +135,7 @@ impl ZoneClient {
         self.send(&calls, &[change], not_after_ms, || true).await
     }
 
-    /// Points lines to this member's site, if their records still point to the given site.
+    /// Points lines to this member's site, provided that each line's record still points to the site given in `lines`.
     pub(super) async fn point(
         &self,
         reading: &CurrentPlans,
@@ -168,7 +169,7 @@ impl ZoneClient {
         self.send(&calls, &changes, not_after_ms, alone).await
     }
 
-    /// A line's record set, with the addresses of this site. Dead ones are left out, unless all are dead.
+    /// Builds a line's record set with the addresses of this site. Dead addresses are left out, unless all are dead.
     fn pointed(
         &self,
         plan: &SurvivorPlan,
@@ -186,7 +187,7 @@ impl ZoneClient {
         Some(with_values(&before.key, Some(before), ttl, values))
     }
 
-    /// Sends changes, unless it is too late or `still` is no longer true.
+    /// Sends changes to the provider, unless `not_after_ms` has passed or `still` returns false.
     async fn send(
         &self,
         calls: &ProviderCalls,
@@ -237,7 +238,7 @@ impl ZoneClient {
     }
 }
 
-/// One answer for several changes. If they differ, the result is unknown.
+/// Combines the results of several changes into one. If they differ, the result is `Unknown`.
 fn together(answers: impl Iterator<Item = CallResult>) -> CallResult {
     let answers: Vec<CallResult> = answers.collect();
     match answers.first() {
@@ -256,7 +257,7 @@ fn value_key(name: &DomainName) -> RecordKey {
     }
 }
 
-/// In presentation format. Values have no character that needs escaping.
+/// Quotes a heartbeat value as the content of a TXT record. Such values contain no character that needs escaping.
 fn quoted(text: &str) -> String {
     let quoted = format!("\"{text}\"");
     canonical(&RecordType::txt(), &quoted).unwrap_or(quoted)
@@ -280,7 +281,7 @@ fn with_values(
     }
 }
 
-/// The zone, as the state machine needs it.
+/// Converts the record sets that were read into the state machine's view of the zone.
 fn zone_of(reading: &CurrentPlans, sets: &BTreeMap<RecordKey, RecordSet>) -> ZoneReading {
     let values = reading.plan.sites().map(|site| {
         let set = sets.get(&value_key(&reading.plan.value_name(site)));

@@ -21,10 +21,10 @@ use super::own_checks::OwnChecks;
 use super::plans::SurvivorPlan;
 use super::zone_client::{CurrentPlans, ZoneClient};
 
-/// The flight time is this fraction of an interval. After it, a call can no longer take effect
-/// ([`Timing::flight`]).
+/// The flight time is the survivor interval divided by this. After the flight time, a provider call can no longer take
+/// effect ([`Timing::flight`]).
 const FLIGHTS: u32 = 8;
-/// The pause before a plan that could not be made is tried again.
+/// The delay before retrying, if a zone's survivor plan could not be built.
 const RETRY: Duration = Duration::from_secs(5);
 
 /// Runs survivor mode for one zone.
@@ -33,18 +33,18 @@ pub(super) struct ZoneRunner {
     zone: ZoneName,
     me: SiteName,
     memory: MemoryFile,
-    /// By [`monotonic_ms`].
+    /// When the runner was created, by [`monotonic_ms`].
     started_ms: u64,
 }
 
-/// A state machine with everything that it needs.
+/// A zone's survivor state machine, with its provider client and its running calls.
 struct RunningMachine {
     machine: Survivor,
     client: Arc<ZoneClient>,
     reading: Arc<CurrentPlans>,
     verdicts: Verdicts,
     calls: JoinSet<Input>,
-    /// Whether the last memory could not be written. Then no order is carried out.
+    /// Whether the last write of the state file failed. While it is set, the machine's orders are not carried out.
     memory_unwritten: bool,
     trouble: Option<Message>,
 }
@@ -55,7 +55,7 @@ impl ZoneRunner {
         Self { supervisor, zone, me, memory, started_ms: monotonic_ms() }
     }
 
-    /// Runs until it is dropped.
+    /// Runs the zone's survivor state machine until the future is dropped.
     pub(super) async fn run(
         self,
         mut plans: watch::Receiver<Arc<SurvivorPlan>>,
@@ -97,7 +97,7 @@ impl ZoneRunner {
                 },
                 Some(done) = running.calls.join_next() => match done {
                     Ok(input) => input,
-                    // The call ended without an answer. The machine stops waiting for it by itself.
+                    // The call's task ended without a result. The state machine times the call out by itself.
                     Err(_) => Input::Tick,
                 },
                 _ = tick.tick() => Input::Tick,
@@ -163,7 +163,7 @@ impl ZoneRunner {
         plan.map(Arc::new).map_err(|error| error.to_message())
     }
 
-    /// Switches to another plan. Returns whether its interval has changed. If the new plan is invalid, the
+    /// Switches to a new survivor plan, and returns whether the interval has changed. If the new plan is invalid, the
     /// old one stays.
     async fn replan(&self, running: &mut RunningMachine, zone_plan: &Arc<SurvivorPlan>) -> bool {
         let before = running.reading.zone_plan.interval_ms;
@@ -201,7 +201,7 @@ impl ZoneRunner {
                     }
                     running.memory_unwritten = written.is_err();
                 }
-                // The machine treats this like a lost call.
+                // Drop the order while the state file cannot be written. The machine treats that like a lost call.
                 _ if running.memory_unwritten => {}
                 order => self.begin_call(running, order, quorum),
             }
@@ -283,7 +283,7 @@ impl ZoneRunner {
         self.publish(state);
     }
 
-    /// Shows why survivor mode has not started. A machine that never started claims nothing.
+    /// Publishes why survivor mode could not start. A state machine that never started claims no lines.
     fn publish_trouble(&self, plan: &SurvivorPlan, quorum: Quorum, trouble: Message) {
         tracing::warn!(zone = %self.zone, trouble = trouble.as_str(), "survivor mode cannot work");
         let former_life = flight(plan.interval_ms) * 5 / 4;

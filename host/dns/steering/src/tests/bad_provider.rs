@@ -1,5 +1,5 @@
-//! A provider that is down, throttles, truncates its answers, or refuses one record. Everything else
-//! converges, and nothing is written twice. The options are the daemon's defaults.
+//! Tests with a provider that is down, throttles, truncates its answers, or refuses one record. Everything else must
+//! converge, and nothing may be written twice. They use the daemon's default options.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,7 +30,8 @@ fn most_tries(seconds: u64) -> usize {
     1 + ends.take_while(|at| *at <= seconds * 1_000).count()
 }
 
-/// Sites `bj` and `sh` serve `www`, and `mail` is a record of the zone. All record sets exist.
+/// A test setup in which the sites `bj` and `sh` serve `www`, and `mail` is a fixed record. All record sets exist at
+/// the provider.
 struct Stage {
     rig: Rig,
     work: Work,
@@ -59,7 +60,7 @@ impl Stage {
         stage
     }
 
-    /// Waits until something holds, for as long as the longest pause and one more round.
+    /// Waits until a condition holds, for at most the longest backoff plus one round.
     async fn converges(&self, holds: impl Fn(&Self) -> bool) {
         let options = SteeringOptions::default();
         let within = Duration::from_millis(options.backoff_max_ms + options.interval_ms);
@@ -79,7 +80,7 @@ impl Stage {
         self.rig.at(at).is_some_and(|data| data.contents().into_iter().eq(contents.iter().copied()))
     }
 
-    /// Ten more rounds read the zone, find it in sync and change nothing.
+    /// Asserts that ten more rounds read the zone, find it in sync and change nothing.
     async fn ends_quietly(self) {
         let twin = &self.rig.twin;
         let (applies, writes, reads) = (twin.apply_calls(), self.writes(), twin.read_calls());
@@ -95,8 +96,8 @@ impl Stage {
 #[tokio::test]
 async fn an_outage_of_five_minutes_loses_nothing() {
     let stage = Stage::new().await;
-    // One more round may follow the first writes. If the outage met that one, the failover would be tried right
-    // after it, because a failover does not wait for the pause of its binding.
+    // Let the round that may follow the first writes finish. If the outage hit that round, the failover would be tried
+    // right after it, because a failover ignores the provider's backoff.
     stage.time.pass(2 * SECOND).await;
     let twin = &stage.rig.twin;
     let (stood, writes) = (twin.all(), stage.writes());
@@ -131,7 +132,7 @@ async fn an_outage_of_five_minutes_loses_nothing() {
 }
 
 #[tokio::test]
-async fn a_throttling_provider_is_not_called_before_it_wants_to_be() {
+async fn throttling_provider_is_not_called_before_its_retry_after() {
     let stage = Stage::new().await;
     let twin = &stage.rig.twin;
     let throttled = |retry_after| {
@@ -174,7 +175,7 @@ async fn a_throttling_provider_is_not_called_before_it_wants_to_be() {
 }
 
 #[tokio::test]
-async fn an_answer_that_is_cut_off_is_looked_up_and_nothing_is_repeated() {
+async fn cut_off_write_is_read_back_and_no_change_is_repeated() {
     let stage = Stage::new().await;
     let twin = &stage.rig.twin;
     let names = ["a A", "b A", "c A", "d A", "e A", "f A", "g A", "h A"];
@@ -196,7 +197,7 @@ async fn an_answer_that_is_cut_off_is_looked_up_and_nothing_is_repeated() {
         assert_eq!(stage.writes()[&key(name).to_string()], 1, "{name}");
     }
 
-    // The same with record sets that are updated and deleted.
+    // Cut-off answers must not repeat updates and deletes either.
     let before = stage.writes();
     twin.fail_apply(ApplyFault::CutAfter(1));
     twin.fail_apply(ApplyFault::CutAfter(1));

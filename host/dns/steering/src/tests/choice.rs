@@ -1,4 +1,4 @@
-//! A service that chooses among its sites in its own way, on a real store.
+//! Tests of a service with a primary, spares and a last resort, on a real store.
 
 use portolan_consensus::Feature;
 use portolan_consensus::documents::{decode, encode};
@@ -27,7 +27,7 @@ async fn gets(rig: &Rig, expected: &str) {
 }
 
 #[tokio::test]
-async fn a_line_waits_for_the_operator_and_ends_at_the_last_resort() {
+async fn line_waits_for_manual_fail_back_and_ends_at_the_last_resort() {
     let rig = with_sites().await;
     let _work = rig.work();
     eventually("level 2", || rig.member.has_feature(Feature::AddressHealth)).await;

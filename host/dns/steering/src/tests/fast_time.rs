@@ -1,4 +1,4 @@
-//! Lets minutes pass in moments.
+//! A test clock that makes minutes pass in moments.
 
 use std::time::Duration;
 
@@ -7,17 +7,17 @@ use serde_json::{Value, json};
 use tokio::task::yield_now;
 use tokio::time::{Instant, advance, pause, resume};
 
-/// How far time advances in one step. Shorter than anything that is measured with it.
+/// How far time advances in one step. It is shorter than any duration that the tests measure.
 pub(crate) const STEP: Duration = Duration::from_millis(100);
 
-/// How often the other tasks get their turn before the store is looked at. In each turn, all run until they wait.
+/// How many times the clock yields to other tasks before it checks the store. Each time, all tasks run until they wait.
 const TURNS: usize = 5;
 
 /// The clock of a test's runtime, advanced by the test.
 ///
-/// It is not simply paused. The store of a member is real and waits for a disk, which takes no time on a
-/// paused clock, so everything with a deadline would fail at once. Instead, time runs normally and also jumps
-/// ahead in steps. A step lasts until the store has written all that the step has caused.
+/// The clock is not simply paused: a member's store is real and waits for a disk, and a paused clock would skip ahead
+/// during that wait, so every deadline would expire at once. Instead, time runs normally and also jumps ahead in steps.
+/// A step lasts until the store has written all that the step has caused.
 pub(crate) struct FastTime(Member);
 
 impl FastTime {
@@ -26,7 +26,7 @@ impl FastTime {
         Self(member.clone())
     }
 
-    /// Lets time pass.
+    /// Advances the clock by `time`, in steps.
     pub(crate) async fn pass(&self, time: Duration) {
         let end = Instant::now() + time;
         while Instant::now() < end {
@@ -34,7 +34,7 @@ impl FastTime {
             advance(STEP).await;
             resume();
             while self.is_writing().await {
-                // Writes are applied in order, so this one waits for those that are under way.
+                // Writes are applied in order, so this dummy write waits for those that are under way.
                 let txn = Txn::new().put(Space::User, "a moment", "has passed");
                 self.0.txn(txn).await.unwrap();
             }
@@ -51,7 +51,7 @@ impl FastTime {
         index(&raft["last_applied"]["index"]) < index(&raft["last_log_index"])
     }
 
-    /// Lets time pass until something holds, up to a limit.
+    /// Advances the clock until a condition holds. Panics if that takes longer than `within`.
     pub(crate) async fn until(&self, what: &str, within: Duration, holds: impl Fn() -> bool) {
         let end = Instant::now() + within;
         while !holds() {

@@ -64,12 +64,12 @@ impl Rig {
         Self::start_with(Twin::new(&zone()), options()).await
     }
 
-    /// The same with another provider and other options.
+    /// Starts a rig with the given in-memory provider and options.
     pub(crate) async fn start_with(twin: Arc<Twin>, tuned: SteeringOptions) -> Self {
         Self::start_among(twin, tuned, |_| {}).await
     }
 
-    /// The same with other ports.
+    /// Starts a rig with the given provider and options, and lets `change` replace its ports.
     pub(crate) async fn start_among(
         twin: Arc<Twin>,
         tuned: SteeringOptions,
@@ -83,7 +83,7 @@ impl Rig {
         Self { twin, clusters, steering, member, registry, data }
     }
 
-    /// The same with a binding `main` that serves the zone.
+    /// Starts a rig with a provider binding `main` that serves `example.com`.
     pub(crate) async fn bound() -> Self {
         let rig = Self::start().await;
         rig.bind(&["example.com"]).await;
@@ -117,7 +117,7 @@ impl Rig {
         self.steering.catalogue.records.put("example.com", body, None, true).await.unwrap();
     }
 
-    /// Starts the worker.
+    /// Starts steering's background work.
     pub(crate) fn work(&self) -> Work {
         let stop = CancellationToken::new();
         let worker = tokio::spawn(Arc::clone(&self.steering).run(stop.clone()));
@@ -136,7 +136,8 @@ impl Rig {
         );
     }
 
-    /// The same, but failed changes are not tried again during the test.
+    /// Starts a new leader's steering on the same store, with a backoff so long that failed changes are not retried
+    /// during the test.
     pub(crate) fn succeed_and_never_retry(&mut self) {
         let never = SteeringOptions { backoff_min_ms: 60_000, ..options() };
         (self.steering, self.registry) =
@@ -161,7 +162,8 @@ impl Rig {
             } else if !seen.contains(&status.last_reconcile_ms) {
                 seen.push(status.last_reconcile_ms);
             }
-            // The first may belong to an earlier round, and the second may have started earlier.
+            // Wait for three different round times: the first may be from an earlier round, and the second round may
+            // have started before the zone was in sync.
             if seen.len() == 3 {
                 return status;
             }
@@ -170,7 +172,7 @@ impl Rig {
         }
     }
 
-    /// The data of a record set.
+    /// The data of a record set at the provider, such as `www A`.
     pub(crate) fn at(&self, text: &str) -> Option<RecordData> {
         self.twin.get(&key(text)).map(|set| set.data)
     }
@@ -186,7 +188,7 @@ impl Rig {
     }
 }
 
-/// Short intervals.
+/// Steering options with short intervals, for tests.
 fn options() -> SteeringOptions {
     SteeringOptions {
         interval_ms: 30,
@@ -197,14 +199,14 @@ fn options() -> SteeringOptions {
     }
 }
 
-/// In memory if possible, because the disk does not matter here.
+/// A temporary directory, in memory if possible, because these tests do not depend on a disk.
 fn temporary() -> TempDir {
     TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).unwrap()
 }
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Waits until something holds.
+/// Waits until a condition holds, and panics after a minute.
 pub(crate) async fn eventually(what: &str, holds: impl Fn() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !holds() {
@@ -213,7 +215,7 @@ pub(crate) async fn eventually(what: &str, holds: impl Fn() -> bool) {
     }
 }
 
-/// A verifier that does not get to its first look during a test.
+/// A verifier whose first check is so late that it never runs during a test.
 pub(crate) fn idle_verifier(twin: &Arc<Twin>) -> Verifier {
     let rarely =
         VerifyOptions { interval_ms: 86_400_000, grace_ms: 86_400_000, ..VerifyOptions::default() };
@@ -243,20 +245,20 @@ fn steering_on(
     (Steering::new(member.clone(), ports, options, &registry).unwrap(), registry)
 }
 
-/// A running worker.
+/// A handle to steering's running background work.
 pub(crate) struct Work {
     stop: CancellationToken,
     worker: JoinHandle<()>,
 }
 
 impl Work {
-    /// Stops it, as SIGTERM does.
+    /// Stops the work gracefully, as SIGTERM does.
     pub(crate) async fn stop(self) {
         self.stop.cancel();
         self.worker.await.unwrap();
     }
 
-    /// Kills it, as SIGKILL does, wherever it is.
+    /// Aborts the work wherever it is, as SIGKILL does.
     pub(crate) async fn kill(self) {
         self.worker.abort();
         assert!(self.worker.await.unwrap_err().is_cancelled());

@@ -1,5 +1,4 @@
-//! The fields for how a binding reaches its service, which feature level 2 brings. Every later release must read them
-//! without a loss.
+//! The provider connection settings of feature level 2. Every later release must read them without loss.
 
 use portolan_steering_store::Binding;
 

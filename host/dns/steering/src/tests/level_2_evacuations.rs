@@ -1,4 +1,5 @@
-//! What evacuations and followers store from feature level 2. Every later release must read it without a loss.
+//! The documents that feature level 2 stores for evacuations and for services that follow clusters. Every later release
+//! must read them without loss.
 
 use portolan_lines::{EvacuatedSite, MasterSites, Owners, Service, Site};
 use portolan_steering_store::ProviderDelay;

@@ -48,7 +48,7 @@ impl Server {
     }
 }
 
-/// Two sites: `bj` serves CU and `default`, `sh` serves CT. Each has a server that is checked.
+/// A test setup with two sites: `bj` serves CU and `default`, and `sh` serves CT. Each has a server that is checked.
 struct Stage {
     rig: Rig,
     bj: Server,
@@ -189,7 +189,7 @@ async fn operators_drain_force_and_resume() {
 }
 
 #[tokio::test]
-async fn what_is_somebody_elses_is_not_touched() {
+async fn unmanaged_record_is_not_overwritten_without_adopt() {
     let stage = Stage::new().await;
     let work = stage.rig.work();
     let foreign = set("www A CT", &["198.51.100.1"]);
@@ -233,7 +233,7 @@ async fn a_deleted_service_takes_its_records_along() {
 }
 
 #[tokio::test]
-async fn wrong_sites_and_services_are_refused_with_the_place() {
+async fn invalid_sites_and_services_are_refused_with_the_reason() {
     let stage = Stage::new().await;
     let steering = &stage.rig.steering;
     let service = |change: Value| {
@@ -265,11 +265,11 @@ async fn wrong_sites_and_services_are_refused_with_the_place() {
 }
 
 #[tokio::test]
-async fn lines_of_ones_own_are_listed_or_declared() {
+async fn custom_line_must_be_listed_by_a_provider_or_declared() {
     let stage = Stage::new().await;
     let steering = &stage.rig.steering;
     let lines = |line: &str| steering.catalogue.sites.patch("sh", json!({"lines": [line]}), None);
-    // The twin lists 10=33.
+    // The in-memory provider lists the line `10=33`.
     lines("10=33").await.unwrap();
     for (line, words) in [
         ("ct", "CT"),
@@ -303,7 +303,7 @@ async fn a_site_that_is_needed_is_not_deleted_by_mistake() {
     let error = patch(more).await.unwrap_err();
     assert!(error.to_string().contains("the code hk"), "{error}");
 
-    // The last site of services that run at all sites.
+    // The last remaining site cannot be deleted either while a service runs at all sites.
     patch(json!({"target": {"sites": "all"}})).await.unwrap();
     let refused = steering.catalogue.sites.delete("bj", None, false).await.unwrap_err();
     assert!(refused.to_string().contains("serves shop"), "{refused}");
@@ -327,7 +327,7 @@ async fn a_service_follows_the_nodes_of_a_cluster() {
     eventually("the record holds the master", || at("192.0.2.1")).await;
     stage.rig.in_sync().await;
 
-    // A failover, as the store reports it.
+    // Simulate a failover of the cluster's master, as the store would report it.
     clusters.are_at(&["192.0.2.2"]);
     let txn = Txn::new().put(Space::Shards, "cluster/ns/cart", "changed");
     stage.rig.member.txn(txn).await.unwrap();
@@ -396,7 +396,7 @@ async fn a_service_that_is_down_is_a_trouble_until_it_is_back() {
 }
 
 #[tokio::test]
-async fn a_patch_says_never_with_null() {
+async fn patching_fallback_to_null_stores_null_instead_of_the_default() {
     let stage = Stage::new().await;
     let steering = &stage.rig.steering;
     let never = json!({"fallback": null});
@@ -409,7 +409,7 @@ async fn a_patch_says_never_with_null() {
 }
 
 #[tokio::test]
-async fn a_view_without_a_site_follows_the_nearest_line_around_it() {
+async fn view_without_a_site_follows_the_nearest_enclosing_line() {
     let stage = Stage::new().await;
     let steering = &stage.rig.steering;
     let views = json!({"settings": {"views": {"CT": {}, "CT-gd": {}}}});
@@ -426,7 +426,7 @@ async fn a_view_without_a_site_follows_the_nearest_line_around_it() {
 }
 
 #[tokio::test]
-async fn a_default_line_that_no_site_lists_is_not_taken_from_others() {
+async fn unlisted_default_line_keeps_its_unmanaged_record() {
     let stage = Stage::new().await;
     stage.site("bj", BJ, json!(["CU"])).await;
     stage.rig.twin.put(set("www A", &["198.51.100.1"]));

@@ -1,4 +1,4 @@
-//! A provider that makes things up is noticed, and the harm stays limited.
+//! Tests that a provider which returns false data is detected, and that the harm stays limited.
 
 use portolan_dns::fixtures::{data, set};
 use portolan_dns::twin::{Lie, ReadFault};
@@ -9,7 +9,8 @@ use crate::reconciler::{RecordTroubleKind, ZoneState};
 const WWW: (&str, &[&str]) = ("www A", &["192.0.2.1"]);
 const FTP: (&str, &[&str]) = ("ftp A", &["192.0.2.2"]);
 
-/// A zone in sync, with an unmanaged record. Then the provider begins to lie, and another record is desired.
+/// Sets up a zone that is in sync and has an unmanaged record. Then the provider starts to lie, and another record is
+/// desired.
 async fn lied_to(lie: impl FnOnce(&Rig)) -> Rig {
     let rig = Rig::bound().await;
     rig.twin.put(set("aaa A", &["192.0.2.99"]));
@@ -22,7 +23,7 @@ async fn lied_to(lie: impl FnOnce(&Rig)) -> Rig {
     rig
 }
 
-/// Nothing is written if the provider's answer cannot be true, and the status says why.
+/// Asserts that nothing is written while the provider's answer cannot be true, and that the status gives `reason`.
 async fn is_refused(rig: &Rig, reason: &str) {
     let written = rig.twin.applied().len();
     let work = rig.work();
@@ -46,7 +47,7 @@ async fn is_refused(rig: &Rig, reason: &str) {
 }
 
 #[tokio::test]
-async fn sets_of_another_zone_are_not_taken_for_this_one() {
+async fn read_that_returns_sets_of_another_zone_is_refused() {
     let rig = lied_to(|rig| rig.twin.lie(Lie::ReadsAnotherZone)).await;
     is_refused(&rig, "as a part of it").await;
 }
@@ -74,13 +75,13 @@ async fn a_set_that_is_read_twice_is_not_believed() {
 }
 
 #[tokio::test]
-async fn a_cursor_that_comes_again_for_ever_ends() {
+async fn read_with_a_repeating_cursor_fails_instead_of_looping() {
     let rig = lied_to(|rig| rig.twin.lie(Lie::RepeatsCursor)).await;
     is_refused(&rig, "go in a circle").await;
 }
 
 #[tokio::test]
-async fn an_answer_about_another_set_than_asked_is_no_answer() {
+async fn normalize_answer_about_another_set_is_rejected() {
     let rig = lied_to(|rig| rig.twin.lie(Lie::NormalizesAnother)).await;
     let work = rig.work();
     let mut told = String::new();
@@ -99,7 +100,7 @@ async fn an_answer_about_another_set_than_asked_is_no_answer() {
 }
 
 #[tokio::test]
-async fn changes_that_were_not_made_are_found_out_and_tried_ever_more_seldom() {
+async fn falsely_confirmed_changes_are_detected_and_retried_with_backoff() {
     let rig = lied_to(|rig| rig.twin.lie(Lie::ChangesNothing)).await;
     let work = rig.work();
     let claimed = || {
@@ -124,7 +125,7 @@ async fn changes_that_were_not_made_are_found_out_and_tried_ever_more_seldom() {
 }
 
 #[tokio::test]
-async fn a_neighbour_that_is_changed_along_is_noticed() {
+async fn side_effect_on_another_record_set_is_reported() {
     let rig = lied_to(|rig| rig.twin.lie(Lie::ChangesAnother)).await;
     let work = rig.work();
     let noticed = async |rig: &Rig| {
@@ -140,7 +141,7 @@ async fn a_neighbour_that_is_changed_along_is_noticed() {
     let key = noticed(&rig).await;
     assert!(key.contains("aaa"), "{key}");
 
-    // One such change may be a colleague's. If it happens every time, the plugin does it.
+    // One such side effect may be another person's edit. If it happens at every write, the plugin is responsible.
     for number in 10..40 {
         rig.want(&[WWW, ("ftp A", &[&format!("192.0.2.{number}")])]).await;
         let desired = format!("192.0.2.{number}");

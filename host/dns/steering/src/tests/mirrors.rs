@@ -1,4 +1,4 @@
-//! One zone at several providers.
+//! Tests of one zone that is served by several providers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ use crate::reconciler::ZoneState;
 const SH: &str = "192.0.2.1";
 const BJ: &str = "192.0.2.2";
 
-/// The binding `main` is at the first vendor, and all others are at the second.
+/// Two in-memory vendors. The binding `main` connects to the first, and all other bindings to the second.
 pub(super) struct Vendors(pub(super) [Arc<Twin>; 2]);
 
 impl Providers for Vendors {
@@ -41,7 +41,8 @@ impl Providers for Vendors {
     }
 }
 
-/// The zone is delegated to the servers of both vendors. The first takes the leader for a client of the line CT.
+/// The zone is delegated to the name servers of both vendors. The first vendor's server treats the leader as a client
+/// on the line CT.
 #[async_trait]
 impl NameServers for Vendors {
     async fn resolve(
@@ -70,7 +71,8 @@ impl NameServers for Vendors {
     }
 }
 
-/// The service `shop` with CT at sh and `default` at bj, in a zone that `main` serves.
+/// A test setup with the service `shop`, whose line CT is at `sh` and `default` at `bj`, in a zone that the provider
+/// `main` serves.
 struct Stage {
     rig: Rig,
     second: Arc<Twin>,
@@ -129,7 +131,7 @@ impl Stage {
         patched.await.map(drop)
     }
 
-    /// Waits for the state at each provider, in the order of their slots.
+    /// Waits until the zone has these states at its providers, in the order of their slots.
     async fn states(&self, states: &[ZoneState]) {
         eventually(&format!("{states:?}"), || {
             let live = self.rig.steering.reconciler.statuses.live();
@@ -153,7 +155,7 @@ fn refused(result: Result<(), SteeringError>, words: &str) {
 }
 
 #[tokio::test]
-async fn a_provider_that_hangs_or_fails_holds_up_no_failover_at_the_other_and_is_named() {
+async fn failing_provider_is_named_and_does_not_delay_the_other() {
     let stage = Stage::new().await;
     let (rig, second) = (&stage.rig, &stage.second);
     stage.join("spare").await.unwrap();
@@ -203,7 +205,7 @@ async fn a_provider_that_hangs_or_fails_holds_up_no_failover_at_the_other_and_is
 }
 
 #[tokio::test]
-async fn a_move_and_the_way_back_lose_neither_records_nor_ownership() {
+async fn moving_a_zone_to_another_provider_and_back_keeps_ownership() {
     let stage = Stage::new().await;
     stage.rig.want(&[("mail A", &[SH]), ("old A", &[SH])]).await;
     let work = stage.rig.work();
@@ -234,7 +236,7 @@ async fn a_move_and_the_way_back_lose_neither_records_nor_ownership() {
     assert_eq!((status.refused, status.providers), (0, vec![]));
     assert_eq!((rig.twin.all().len(), rig.twin.applied().len()), (4, 4));
 
-    // The same account under another name, and then the first vendor again.
+    // Bind the same account under another name, and then add the first vendor again.
     stage.leave("next", true).await.unwrap();
     stage.join("renamed").await.unwrap();
     stage.join("main").await.unwrap();
@@ -255,7 +257,7 @@ async fn a_move_and_the_way_back_lose_neither_records_nor_ownership() {
 }
 
 #[tokio::test]
-async fn each_provider_gets_what_it_can_hold_and_is_verified_with_the_servers_of_both() {
+async fn each_provider_gets_the_records_it_supports_and_both_are_verified() {
     let stage = Stage::new().await;
     let (rig, second) = (&stage.rig, &stage.second);
     second.set_caps(|caps| {
@@ -298,7 +300,7 @@ async fn each_provider_gets_what_it_can_hold_and_is_verified_with_the_servers_of
 }
 
 #[tokio::test]
-async fn survivor_mode_and_a_fourth_provider_are_refused_whoever_comes_first() {
+async fn survivor_mode_excludes_a_second_provider_and_a_fourth_is_refused() {
     let stage = Stage::new().await;
     let survivor = || stage.shop(json!({"interval_ms": 20_000}));
     survivor().await.unwrap();

@@ -1,4 +1,4 @@
-//! Tests of several parts together.
+//! Tests that span several parts of DNS steering.
 
 mod bad_provider;
 mod choice;

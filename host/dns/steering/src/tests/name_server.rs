@@ -1,4 +1,4 @@
-//! A name server for the in-memory provider, with faults on demand. It is no model of a vendor's.
+//! A fake name server for the in-memory provider, with faults on demand. It does not model any vendor's server.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
@@ -13,25 +13,25 @@ use portolan_verify::{
     ZoneSetup,
 };
 
-/// The lines of its clients. The client at 198.18.0.N is on the line with the index N.
+/// The lines of the fake name server's clients. The client at 198.18.0.N is on the line with the index N.
 pub(crate) const LINES: [&str; 5] = ["default", "CT", "CU", "CMCC", "CT-gd"];
 
-/// The one host name outside of its zone that it resolves, and its addresses.
+/// The only host name outside the zone that the fake name server resolves, to `HOST_ADDRESSES`.
 pub(crate) const HOST: &str = "edge.cdn.test";
 pub(crate) const HOST_ADDRESSES: [IpAddr; 2] = [
     IpAddr::V4(Ipv4Addr::new(198, 51, 100, 1)),
     IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0xcd, 0, 0, 0, 0, 1)),
 ];
 
-/// What it serves.
+/// Which records the fake name server serves.
 #[derive(Default)]
 pub(crate) enum Serving {
-    /// What the provider has.
+    /// Serves the provider's current records.
     #[default]
     Current,
-    /// What the provider once had.
+    /// Serves these outdated records.
     Stale(Vec<RecordSet>),
-    /// Nothing.
+    /// Serves no records, like a zone that the vendor has paused.
     Paused,
 }
 
@@ -45,7 +45,8 @@ impl TwinServer {
         Arc::new(Self { twin: Arc::clone(twin), serving: Mutex::default() })
     }
 
-    /// What a client of a line gets, in order, after following a CNAME. None if the server refuses.
+    /// The sorted addresses that a client on a line gets, after following a CNAME. `None` if the server refuses the
+    /// query.
     pub(crate) fn answer(
         &self,
         name: &DomainName,
@@ -59,7 +60,7 @@ impl TwinServer {
         }
     }
 
-    /// From the nearest line that has addresses of the family, or a CNAME.
+    /// Answers from the nearest enclosing line that has addresses of the family, or a CNAME.
     fn reply(&self, name: &DomainName, family: Family, line: &str) -> Reply {
         let mut keys = LineCode::parse(line).unwrap().lineage().flat_map(|line| {
             let addresses = record_key(name, family, &line);

@@ -19,7 +19,7 @@ fn fails(result: Result<impl std::fmt::Debug, SteeringError>, kind: ErrorKind, w
 }
 
 #[tokio::test]
-async fn credentials_go_in_and_never_come_out() {
+async fn credentials_are_stored_but_never_returned() {
     let rig = Rig::start().await;
     let body = json!({
         "plugin": "twin", "settings": {"url": "http://127.0.0.1:8081"},
@@ -52,7 +52,7 @@ async fn credentials_go_in_and_never_come_out() {
     let shown = format!("{:?}", rig.twin.account().unwrap());
     assert!(!shown.contains("swordfish"), "{shown}");
 
-    // The JSON of an answer can be sent back, here with one credential changed and one removed.
+    // A response can be sent back as a request, here with one credential added and one removed.
     let mut body =
         serde_json::to_value(rig.steering.catalogue.bindings.get("main").await.unwrap()).unwrap();
     body["credentials"] = json!({"api-key": "set", "third": "codfish"});
@@ -73,7 +73,7 @@ async fn credentials_go_in_and_never_come_out() {
 }
 
 #[tokio::test]
-async fn a_credential_opens_only_where_it_was_sealed() {
+async fn credential_copied_to_another_provider_cannot_be_decrypted() {
     let rig = Rig::start().await;
     put(&rig, "one", json!({"plugin": "twin", "credentials": {"key": "swordfish"}})).await.unwrap();
     put(&rig, "two", json!({"plugin": "twin", "zones": ["example.com"]})).await.unwrap();
@@ -128,7 +128,7 @@ async fn wrong_bindings_are_refused_with_the_field() {
 }
 
 #[tokio::test]
-async fn a_binding_is_not_taken_from_under_its_records() {
+async fn provider_with_records_cannot_be_removed_without_force() {
     let rig = Rig::bound().await;
     rig.want(&[("www A", &["192.0.2.1"])]).await;
     fails(
@@ -138,7 +138,7 @@ async fn a_binding_is_not_taken_from_under_its_records() {
     );
     fails(put(&rig, "main", json!({"plugin": "twin"})).await, ErrorKind::Conflict, "example.com");
 
-    // No longer desired, but not deleted yet either: the records would be left behind.
+    // The records are not desired any more but not deleted yet, so removing the provider would leave them behind.
     let work = rig.work();
     rig.in_sync().await;
     work.stop().await;
@@ -196,7 +196,7 @@ async fn a_named_revision_must_be_the_current_one() {
 }
 
 #[tokio::test]
-async fn records_need_a_provider_and_a_word_for_none_at_all() {
+async fn records_need_a_provider_and_an_empty_list_needs_allow_empty() {
     let rig = Rig::bound().await;
     let none = json!({"records": []});
     let steering = &rig.steering;

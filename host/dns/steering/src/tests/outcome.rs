@@ -1,10 +1,11 @@
-//! Random edits, deaths, rejections, delays and quota limits, against all of steering on a real store.
+//! A randomised test of all of steering on a real store, with edits, site failures, rejections, delays and quota
+//! limits.
 //!
-//! Sites have addresses or a host name, and list nested lines too. Services make their own choices, and every other run
+//! Sites have addresses or a host name, and also list nested lines. Services have random settings, and every other run
 //! has the zone at two providers.
 //!
-//! The only oracle is the rule: for each service, line and family, clients get healthy addresses from the name server,
-//! or a trouble says what they get. Once all is repaired, there must be no trouble.
+//! The test checks one rule: for each service, line and family, clients get healthy addresses from the name server, or
+//! a trouble says what they get. Once everything is repaired, there must be no trouble.
 //!
 //! A seed fixes the events, not the threads' timing. `PORTOLAN_SEED=7` runs one, `PORTOLAN_SEEDS=200` that many.
 
@@ -41,12 +42,13 @@ use crate::monitor::Probes;
 const STEPS: usize = 16;
 const SITES: u8 = 4;
 const SERVICES: [&str; 2] = ["shop", "blog"];
-/// How many runs share the thread.
+/// How many seeds run concurrently on the test's thread.
 const AT_ONCE: usize = 8;
-/// The rule must hold this long without a break. Within it, the daemon has reacted to an event.
+/// How long the test's invariant must hold without a break. The daemon reacts to an event within this time.
 const QUIET: Duration = Duration::from_millis(700);
 const PATIENCE: Duration = Duration::from_secs(60);
-/// The kinds of trouble that say what clients get. `site-down` and `zone-failing` do not.
+/// The kinds of trouble that say what clients get, and so excuse an unhealthy answer. `site-down` and `zone-failing` do
+/// not.
 const EXPLAINING: [&str; 2] = ["wrong-answer", "service-unserved"];
 
 /// The addresses that do not respond.
@@ -66,13 +68,13 @@ impl Probes for Dead {
 struct Run {
     random: StdRng,
     rig: Rig,
-    /// Those that serve the zone.
+    /// The vendors that serve the zone.
     vendors: Vec<Vendor>,
     dead: Dead,
     /// The sites that exist, with their addresses.
     sites: BTreeMap<u8, Vec<IpAddr>>,
     drained: BTreeSet<u8>,
-    /// By service: the sites that serve it, which its last resort does not.
+    /// The sites that regularly serve each service, without its last resort.
     regular: BTreeMap<&'static str, Vec<u8>>,
     story: Vec<String>,
 }
@@ -132,7 +134,8 @@ impl Run {
         run
     }
 
-    /// A whole site has both families, and takes over any line. The last site may be a host name.
+    /// Creates or replaces a random site. With `is_whole`, the site has both families and takes over any line. The last
+    /// site may be a host name.
     async fn put_site(&mut self, site: u8, is_whole: bool) {
         let random = &mut self.random;
         let hosts = |random: &mut StdRng, least| random.random_range(least..=2);
@@ -200,7 +203,7 @@ impl Run {
         self.rig.steering.catalogue.sites.order(&code, order).await.unwrap();
     }
 
-    /// An operator does something, or an address dies or returns.
+    /// Applies a random event: an operator changes something, or an address dies or recovers.
     async fn change_sites(&mut self) {
         let site = self.random.random_range(0..SITES);
         let Some(addresses) = self.sites.get(&site).cloned() else {
@@ -234,7 +237,7 @@ impl Run {
                 services.fail_back(SERVICES[0], None, None).await.unwrap();
                 "returns".to_owned()
             }
-            // A CNAME cannot leave out one of its host's addresses.
+            // A CNAME cannot leave out one of its host's addresses, so all of them die together.
             _ if addresses == HOST_ADDRESSES => {
                 self.dead.0.lock().extend(addresses);
                 "dies".to_owned()
@@ -281,19 +284,19 @@ impl Run {
         })
     }
 
-    /// Each service at each vendor.
+    /// All pairs of a service and a vendor.
     fn names(&self) -> impl Iterator<Item = (&'static str, &Vendor)> {
         let vendors = self.vendors.iter();
         vendors.flat_map(|vendor| SERVICES.map(|service| (service, vendor)))
     }
 
-    /// The first unhealthy answer, or else the first trouble.
+    /// Describes the first unhealthy answer, or else the first trouble. `None` if all is well.
     fn left(&self, troubles: &[Trouble]) -> Option<String> {
         let unhealthy = self.names().find_map(|(service, vendor)| self.unhealthy(service, vendor));
         unhealthy.or_else(|| troubles.first().map(|it| format!("left: {}", it.message)))
     }
 
-    /// Waits until `broken` has found nothing for a while.
+    /// Waits until `broken` has reported nothing for `QUIET`. Fails after `patience`.
     async fn settles(
         &self,
         patience: Duration,

@@ -1,4 +1,4 @@
-//! The worker, with a real member and an in-memory provider.
+//! Tests of the reconciler, with a real member and an in-memory provider.
 
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ async fn records_are_created_updated_and_deleted() {
 }
 
 #[tokio::test]
-async fn drift_is_put_back_and_counted() {
+async fn drift_is_repaired_and_counted() {
     let rig = Rig::bound().await;
     let work = rig.work();
     rig.want(&[("www A", &["192.0.2.1"]), ("ftp A", &["192.0.2.2"])]).await;
@@ -77,7 +77,7 @@ async fn a_zone_in_sync_is_only_read() {
 }
 
 #[tokio::test]
-async fn a_ttl_below_the_providers_smallest_does_not_make_an_endless_difference() {
+async fn ttl_below_the_providers_minimum_is_written_only_once() {
     let rig = Rig::bound().await;
     let work = rig.work();
     let body = serde_json::json!({"records": [
@@ -91,7 +91,7 @@ async fn a_ttl_below_the_providers_smallest_does_not_make_an_endless_difference(
 }
 
 #[tokio::test]
-async fn what_is_foreign_stays_and_is_refused_until_adopted() {
+async fn existing_unmanaged_record_is_kept_and_refused_until_adopted() {
     let rig = Rig::bound().await;
     let foreign = set("www A", &["192.0.2.50"]);
     rig.twin.put(foreign.clone());
@@ -115,7 +115,7 @@ async fn what_is_foreign_stays_and_is_refused_until_adopted() {
 }
 
 #[tokio::test]
-async fn a_zone_that_is_not_read_to_its_end_loses_nothing() {
+async fn incomplete_read_of_a_zone_causes_no_changes() {
     for fault in
         [ReadFault::Refuse(ProviderError::Transient("connection reset".into())), ReadFault::Circle]
     {
@@ -178,7 +178,7 @@ async fn a_zone_waits_without_an_alarm_while_its_plugin_is_being_compiled() {
 }
 
 #[tokio::test]
-async fn a_lost_answer_is_looked_up_and_not_repeated() {
+async fn write_with_a_lost_answer_is_read_back_and_not_repeated() {
     let rig = Rig::bound().await;
     rig.twin.fail_apply(ApplyFault::LoseAnswer);
     rig.want(&[("www A", &["192.0.2.1"]), ("ftp A", &["192.0.2.2"])]).await;
@@ -211,7 +211,7 @@ async fn a_throttling_provider_is_left_alone_as_long_as_it_asks() {
     assert!(rig.twin.read_calls() <= reads + 1, "it is not read meanwhile either");
     rig.in_sync().await;
 
-    // The same when a single change is throttled.
+    // The provider is also left alone when only a single change is throttled.
     rig.twin.refuse_set(&key("ftp A"), throttled);
     let calls = rig.twin.apply_calls();
     rig.want(&[("www A", &["192.0.2.1"]), ("ftp A", &["192.0.2.2"])]).await;
@@ -223,7 +223,7 @@ async fn a_throttling_provider_is_left_alone_as_long_as_it_asks() {
 }
 
 #[tokio::test]
-async fn a_bad_record_holds_up_no_other_and_is_tried_ever_more_seldom() {
+async fn rejected_record_blocks_no_other_and_is_retried_with_backoff() {
     let rig = Rig::bound().await;
     rig.twin.refuse_set(&key("bad A"), ProviderError::Invalid("the vendor says no".into()));
     let work = rig.work();
@@ -247,7 +247,7 @@ async fn a_bad_record_holds_up_no_other_and_is_tried_ever_more_seldom() {
 }
 
 #[tokio::test]
-async fn an_all_or_nothing_provider_is_held_up_by_no_bad_record_either() {
+async fn rejected_record_blocks_no_other_at_an_all_or_nothing_provider() {
     let mut rig = Rig::bound().await;
     rig.succeed_and_never_retry();
     rig.twin.set_caps(|caps| caps.features.atomic_zone = true);
@@ -279,14 +279,14 @@ async fn nothing_is_deleted_at_a_name_whose_new_record_failed() {
 }
 
 #[tokio::test]
-async fn a_change_that_does_not_stay_is_not_repeated_for_ever() {
+async fn change_that_does_not_persist_is_not_repeated_endlessly() {
     let rig = Rig::bound().await;
     rig.twin.lie(Lie::ChangesNothing);
     let work = rig.work();
     rig.want(&[("www A", &["192.0.2.1"])]).await;
     eventually("thirty rounds", || rig.twin.read_calls() >= 30).await;
     assert!(rig.twin.apply_calls() <= 10, "{} tries", rig.twin.apply_calls());
-    // A round that tries again has no trouble to report.
+    // Poll for the trouble, because a round that retries the change may not report it.
     let reported = async {
         while !rig.status().await.troubles.iter().any(|it| it.reason.contains("does not stay")) {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -297,7 +297,7 @@ async fn a_change_that_does_not_stay_is_not_repeated_for_ever() {
 }
 
 #[tokio::test]
-async fn a_zone_that_changes_under_a_change_is_read_again() {
+async fn zone_that_changes_during_a_write_is_read_again() {
     let rig = Rig::bound().await;
     let work = rig.work();
     rig.want(&[("www A", &["192.0.2.1"])]).await;
@@ -312,7 +312,7 @@ async fn a_zone_that_changes_under_a_change_is_read_again() {
 }
 
 #[tokio::test]
-async fn a_leader_killed_in_the_middle_of_an_apply_leaves_nothing_that_is_not_ours() {
+async fn records_of_a_leader_killed_during_a_write_stay_owned() {
     for made in 0..=3 {
         let mut rig = Rig::bound().await;
         rig.twin.fail_apply(ApplyFault::HangAfter(made));
@@ -336,7 +336,7 @@ async fn a_leader_killed_in_the_middle_of_an_apply_leaves_nothing_that_is_not_ou
 }
 
 #[tokio::test]
-async fn what_somebody_else_made_while_we_were_dead_stays_theirs() {
+async fn record_created_by_others_after_a_leader_died_stays_unmanaged() {
     let mut rig = Rig::bound().await;
     rig.twin.fail_apply(ApplyFault::HangAfter(0));
     rig.want(&[("www A", &["192.0.2.1"])]).await;
@@ -354,7 +354,7 @@ async fn what_somebody_else_made_while_we_were_dead_stays_theirs() {
 }
 
 #[tokio::test]
-async fn a_binding_made_anew_owns_only_what_it_recognises() {
+async fn new_binding_owns_only_the_sets_that_are_unchanged() {
     let rig = Rig::bound().await;
     let work = rig.work();
     rig.want(&[("a A", &["192.0.2.1"]), ("b A", &["192.0.2.2"])]).await;

@@ -1,4 +1,5 @@
-//! Many zones: a plan reads each once, at its binding's rate, and a round without changes writes nothing.
+//! Tests with many zones: a plan reads each zone once, at its provider's rate, and a round without changes writes
+//! nothing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +22,7 @@ fn zones(count: usize) -> Vec<ZoneName> {
     (0..count).map(zone).collect()
 }
 
-/// This many hosts with an address each.
+/// Builds `count` desired A records for different hosts.
 fn hosts(count: usize) -> Vec<Value> {
     let record = |number: usize| {
         let address = format!("10.0.{}.{}", number / 256, number % 256);
@@ -30,7 +31,7 @@ fn hosts(count: usize) -> Vec<Value> {
     (0..count).map(record).collect()
 }
 
-/// A daemon with this many desired record sets in each of these zones, which are read in pages.
+/// Starts a rig with `sets` desired record sets in each of these zones. The provider returns `page` sets per page.
 async fn rig(zones: Vec<ZoneName>, sets: usize, page: usize, options: SteeringOptions) -> Rig {
     let twin = Twin::of(zones.clone(), page);
     let rig = Rig::start_with(twin, options).await;
@@ -86,7 +87,7 @@ async fn a_hundred_zones_are_read_once_each_for_a_plan_and_left_alone() {
 }
 
 #[tokio::test]
-async fn in_a_large_zone_a_change_costs_what_it_changes() {
+async fn change_in_a_large_zone_reads_only_the_changed_names() {
     const SETS: usize = 1_200;
     let options = SteeringOptions {
         interval_ms: 600_000,
@@ -112,7 +113,7 @@ async fn in_a_large_zone_a_change_costs_what_it_changes() {
 }
 
 #[tokio::test]
-async fn documents_of_an_older_format_are_cut_and_nothing_changes() {
+async fn old_format_documents_are_split_without_changing_records() {
     let rig = Rig::bound().await;
     let sets = [("www A", &["192.0.2.1"][..]), ("www TXT", &["a"]), ("b A", &["192.0.2.2"])];
     rig.want(&sets).await;
@@ -120,7 +121,7 @@ async fn documents_of_an_older_format_are_cut_and_nothing_changes() {
     eventually("all stands", || rig.twin.applied().len() == 3).await;
     work.stop().await;
 
-    // The same documents in the old format, with one document per zone.
+    // Rewrite the stored documents in the old format, with one document per zone.
     let steering = &rig.steering;
     let (scope, stale) = (Scope::Zone, Consistency::Stale);
     let zone = &zone();
@@ -178,7 +179,7 @@ async fn a_plan_keeps_to_the_rate_of_its_binding() {
     assert_eq!(called.len(), 20, "each zone is read and normalized");
     let spacing = Duration::from_secs(1) / CALLS_PER_SECOND;
     for (earlier, (_, at)) in (0..).zip(&called) {
-        // The first call may have been slightly late.
+        // Allow one clock step of slack, because the first call may have been slightly late.
         let since_first = *at - called[0].1 + STEP;
         assert!(since_first >= spacing * earlier, "{called:?}");
     }

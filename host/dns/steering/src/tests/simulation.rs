@@ -1,4 +1,4 @@
-//! Random failures of sites, with the in-memory provider: three, five and nine sites.
+//! A simulation of random site failures with the in-memory provider, for three, five and nine sites.
 //!
 //! One seed is one run. `PORTOLAN_SEED=7` runs that one alone, `PORTOLAN_SEEDS=1000` runs that many. The
 //! health of sites changes, leaders die between a change and its result, and calls of the provider fail, take
@@ -6,8 +6,8 @@
 //! read of the zone: a line has moved from one owner to at most one other since the last change of health, no
 //! record set that once existed is missing, and record sets of others are unchanged.
 //!
-//! The rule of the contract's reference implementation runs through the same simulation, to test the test: it
-//! must fail.
+//! To prove that the simulation can fail, it also runs the failover rule of the `/v1` contract's reference
+//! implementation, which must break the invariants.
 
 mod per_line;
 
@@ -31,16 +31,16 @@ use serde_json::json;
 const STEPS: u64 = 60;
 const LINES: [&str; 6] = ["default", "CT", "CU", "CMCC", "CNEdu", "OverSea"];
 
-/// Who decides on the owners of lines.
+/// Which rule assigns lines to sites in a simulation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Rule {
-    /// The group, by our rule.
+    /// The group decides, with Portolan's rule.
     Group,
-    /// Every live site by itself: it takes the lines of all dead sites.
+    /// Every live site decides by itself, and takes the lines of all dead sites.
     Reference,
 }
 
-/// The owners of each line since the last change of health, in order.
+/// The addresses that each line's record has had since the last change of health, in order.
 type Passed = BTreeMap<RecordKey, Vec<String>>;
 
 /// The health of the sites.
@@ -56,7 +56,7 @@ impl HealthView for Weather {
     }
 }
 
-/// One run: the state of the daemon, and the provider.
+/// The state of one simulation run: the daemon's state and the provider.
 struct Run {
     random: StdRng,
     sites: Vec<Site>,
@@ -70,7 +70,8 @@ struct Run {
     /// Record sets that once existed. They must not be missing again.
     stood: BTreeSet<RecordKey>,
     passed: Passed,
-    /// The owners of the last round, if it had nothing to change. Another one for them would be the same.
+    /// The line owners of the last round, if that round had nothing to change. Another round with the same owners can
+    /// be skipped.
     settled: Option<Owners>,
     now_ms: u64,
 }
@@ -157,7 +158,7 @@ impl Run {
         }
     }
 
-    /// Decides on the owners of the lines. Returns the result of each party that decides.
+    /// Assigns the lines to sites. Returns one assignment for each party that decides: the group, or every live site.
     fn decide_owners(&mut self) -> Vec<Owners> {
         match self.rule {
             Rule::Group => {
@@ -234,7 +235,7 @@ impl Run {
         let mut due: Vec<Action> = plan.changes().cloned().collect();
         self.settled = due.is_empty().then(|| owners.clone());
         if self.rule == Rule::Reference {
-            // This rule writes the lines that it claims, and deletes none.
+            // The reference rule only writes the lines that it claims, and deletes none.
             due.retain(|action| action.kind != ActionKind::Delete);
         }
         for action in &due {
@@ -252,7 +253,7 @@ impl Run {
         }
     }
 
-    /// The invariants at every read of the zone.
+    /// Checks the invariants that must hold at every read of the zone.
     fn check(&mut self) -> Result<(), String> {
         for foreign in &self.foreign {
             if self.twin.get(&foreign.key).as_ref() != Some(foreign) {
@@ -275,7 +276,7 @@ impl Run {
             if passed.last() != Some(&value.content) {
                 passed.push(value.content.clone());
             }
-            // The owner before, and the one after.
+            // At most two owners are allowed: the one before the change of health, and the one after.
             if passed.len() > 2 {
                 return Err(format!("{} has several owners: {passed:?}", set.key));
             }
@@ -284,7 +285,7 @@ impl Run {
         Ok(())
     }
 
-    /// After a change of health, each line's history starts with its present owner.
+    /// Resets each line's history of owners to its current owner, after a change of health.
     fn forget_what_passed(&mut self) {
         for passed in self.passed.values_mut() {
             passed.drain(..passed.len().saturating_sub(1));
@@ -292,7 +293,7 @@ impl Run {
     }
 }
 
-/// The seeds that the environment asks for, or so many.
+/// The seeds that `PORTOLAN_SEED` or `PORTOLAN_SEEDS` asks for, or else the first `usual` seeds.
 pub(super) fn seeds(usual: u64) -> Vec<u64> {
     let number = |name| std::env::var(name).ok()?.parse().ok();
     match number("PORTOLAN_SEED") {
@@ -322,7 +323,7 @@ async fn run(seed: u64, count: usize, rule: Rule) -> Result<(), String> {
             }
         }
     }
-    // All sites are up again, so every line must be at home.
+    // All sites are up again, so every line must be back at its own site.
     run.twin.heal();
     run.forget_what_passed();
     run.weather.0.values_mut().for_each(|health| *health = Health::Up);
@@ -356,7 +357,7 @@ async fn whatever_fails_a_line_has_one_owner_and_a_record() {
 }
 
 #[tokio::test]
-async fn the_rule_of_the_reference_fails_here() {
+async fn reference_rule_gives_a_line_several_owners() {
     for seed in 0..100 {
         for count in [3, 5, 9] {
             let broken = run(seed, count, Rule::Reference).await;

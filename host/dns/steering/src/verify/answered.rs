@@ -1,4 +1,5 @@
-//! Finds out when clients get the new answers after lines have moved. It asks no provider: a failover needs the quota.
+//! Finds out when clients get the new answers after lines have moved. It queries only name servers, because a failover
+//! needs the provider's quota.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,27 +15,27 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::Steering;
 
-/// So many names, spread over all and with the last one, stand for the others.
+/// How many of the moved names are queried. The sample is spread evenly, and includes the last name.
 const SAMPLE: usize = 20;
-/// The pause between two looks is this part of the time so far, within the bounds.
+/// The pause between two checks is the elapsed time divided by this, clamped to `PAUSES`.
 const PRECISION: u32 = 10;
 const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
-/// After this long, the names that are right do not wait for those that are wrong.
+/// After this long, a failover counts as answered even if some of its names still get wrong answers.
 const STRAGGLERS: Duration = Duration::from_secs(30);
 
-/// That clients get the desired answers.
+/// The finding that clients get the desired answers after a failover.
 #[derive(Debug, Clone, Default)]
 pub struct Answered {
-    /// Since when. Milliseconds since 1970. Where no name server can be asked, this is when the provider had the change
-    /// and its time to settle had passed.
+    /// Since when clients get the desired answers, in milliseconds since 1970. If no name server can be queried, it is
+    /// the time at which the provider had the change, plus its propagation time.
     pub at_ms: u64,
-    /// Whether name servers of every provider have said so.
+    /// Whether name servers of every provider have confirmed the new answers.
     pub is_confirmed: bool,
     /// The names that still get another answer.
     pub except: BTreeSet<DomainName>,
 }
 
-/// Names of a zone whose records follow from a revision of the store, which was noticed at a time.
+/// A sample of a zone's moved names, with the store revision of the move and the time at which it was noticed.
 struct Moved<'a> {
     sample: &'a BTreeSet<DomainName>,
     revision: Revision,
@@ -42,7 +43,8 @@ struct Moved<'a> {
 }
 
 impl Steering {
-    /// Waits until all providers of a zone answer these names of services as desired. `revision` is that of their owners.
+    /// Waits until all providers of a zone answer these service names as desired. `revision` is the store revision at
+    /// which their lines moved.
     pub async fn until_answered(
         &self,
         zone: &ZoneName,
@@ -87,7 +89,7 @@ impl Steering {
                 self.verifier.accept_unheld(copy, &servers, &mut expected).await?;
             }
             let (reports, turn) = self.verifier.verifier.verify(&servers, &expected, true).await;
-            // A server that is silent, such as one at the dead site, gives nobody an old answer.
+            // Ignore a silent server, such as one at the dead site: it gives no client an old answer.
             let (mut except, mut is_asked) = (BTreeSet::new(), false);
             for report in &reports {
                 let answers = report.lines.iter().flat_map(|line| &line.answered);
@@ -114,7 +116,7 @@ impl Steering {
         }
     }
 
-    /// Whether a round since the move has left nothing to do at a provider.
+    /// Whether a reconcile round since the move has brought the provider in sync.
     async fn has_sent(
         &self,
         active: &ActiveCopy,
@@ -122,7 +124,7 @@ impl Steering {
     ) -> Result<bool, SteeringError> {
         let status = self.reconciler.statuses.of(active).await?;
         if status.watched {
-            // Other changes may be pending for good.
+            // In a watched zone other changes may stay pending forever, so compare only the values of the moved names.
             let scope = Scope::Names(moved.sample.clone());
             let survey = self.reconciler.planner.survey(&active.copy, scope, Stale).await?;
             return Ok(survey.plan.changes().all(|it| {

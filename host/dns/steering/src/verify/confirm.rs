@@ -1,4 +1,5 @@
-//! Confirms that clients get what is desired now: the provider has it, and its name servers answer with it.
+//! Confirms that clients get the currently desired records: the provider has them, and its name servers answer with
+//! them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use super::ZoneVerifier;
 use super::inbox::{ZoneExpectations, expected};
 use crate::planner::Survey;
 
-/// The time between two looks at whether the zone's round has ended.
+/// How often to check whether the zone's reconcile round has ended.
 const ROUND_POLL: Duration = Duration::from_millis(20);
 /// The time before the provider, or a server, is asked again.
 const RETRY: Duration = Duration::from_millis(500);
@@ -25,9 +26,9 @@ pub fn holds_addresses(key: &RecordKey) -> bool {
 }
 
 impl ZoneVerifier {
-    /// Waits until a copy answers these names of services as desired, and returns how long clients may still get older
-    /// answers. Where no server can be asked, what is read from the provider counts. No attempt begins after `deadline`,
-    /// but the first. With `force`, record sets that are refused may stay.
+    /// Waits until a zone copy answers these service names as desired, and returns how long clients may still get older
+    /// answers. If no name server can be queried, the provider's records count. Only the first attempt may begin after
+    /// `deadline`. With `force`, refused record sets may stay as they are.
     ///
     /// # Errors
     /// [`SteeringError::Unavailable`] with what is still missing, or the provider's.
@@ -47,7 +48,8 @@ impl ZoneVerifier {
         Ok(if is_answered { ttl } else { ttl + survey.caps.settle })
     }
 
-    /// Plans anew from the store and the provider, so nothing that an earlier round has seen can pass for the present.
+    /// Waits until the provider has the desired records at `names`. Each attempt reads the store and the provider
+    /// afresh, so that no result of an earlier round is taken as current.
     async fn read_back(
         &self,
         copy: &ZoneCopy,
@@ -55,7 +57,7 @@ impl ZoneVerifier {
         force: bool,
         deadline: Instant,
     ) -> Result<Survey, SteeringError> {
-        // Each name costs a request, and the whole zone often no more.
+        // Read several names as a whole zone: each name costs a request, and the whole zone often costs only one.
         let scope = if names.len() == 1 { Scope::Names(names.clone()) } else { Scope::Zone };
         let is_in_work =
             |known: &ZoneExpectations| known.unread.keys().any(|it| names.contains(it));
@@ -72,7 +74,7 @@ impl ZoneVerifier {
         }
     }
 
-    /// Asks until no answer is wrong. Returns whether all could be verified.
+    /// Queries the name servers until no answer is wrong. Returns whether all answers could be verified.
     async fn until_answered(
         &self,
         survey: &Survey,
@@ -115,7 +117,7 @@ impl ZoneVerifier {
     }
 }
 
-/// The first record set at these names that the provider does not have as desired.
+/// Describes the first record set at these names that the provider does not have as desired.
 fn missing(survey: &Survey, names: &BTreeSet<DomainName>, force: bool) -> Option<Message> {
     let (plan, binding) = (&survey.plan, &survey.origin.binding);
     let open = plan.actions.iter().filter(|it| it.kind != ActionKind::None || it.is_waiting());

@@ -1,5 +1,5 @@
-//! Measures how long each provider takes from the start of a round until all name servers answer with its change. One
-//! change of a provider is followed at a time.
+//! Measures how long each provider takes from the start of a reconcile round until all name servers serve its change.
+//! Only one change per provider is measured at a time.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -20,14 +20,15 @@ use super::confirm::holds_addresses;
 use crate::connections::CopyBinding;
 use crate::planner::Survey;
 
-/// The shortest pause before a look is this part of `verify.grace_ms`.
+/// The shortest pause before a check of the name servers is `verify.grace_ms` divided by this.
 const GRACE_PARTS: u32 = 200;
-/// Looks are this part of the time so far apart. A delay that differs by no more is not stored again.
+/// The pause between two checks is the elapsed time divided by this. A new delay is stored only if it differs from the
+/// stored one by more than the same fraction.
 const PRECISION: u32 = 4;
-/// A change that takes longer is a wrong answer, which the zone's watch reports.
+/// The longest delay that is measured. A change that takes longer counts as a wrong answer, which verification reports.
 const LONGEST: Duration = Duration::from_secs(600);
 
-/// A change that a round has made.
+/// A change that a reconcile round has made, and whose propagation delay is to be measured.
 struct Sample {
     copy: ZoneCopy,
     is_local: bool,
@@ -36,16 +37,17 @@ struct Sample {
     began: Instant,
 }
 
-/// The changes that are measured.
+/// The changes whose propagation delay is being measured, at most one for each provider.
 #[derive(Default)]
 pub(super) struct Samples {
-    /// None while a task has it.
+    /// The sample of each provider. `None` while a task is measuring it.
     of_bindings: Mutex<HashMap<BindingName, Option<Sample>>>,
     added: Notify,
 }
 
 impl Samples {
-    /// Takes one of a round's changes at the `names` of services, unless its provider is being measured.
+    /// Picks one of a round's changes at the `names` of services for measuring, unless a change of that provider is
+    /// already being measured.
     pub(super) fn offer<'a>(
         &self,
         survey: &Survey,
@@ -53,7 +55,7 @@ impl Samples {
         names: &BTreeMap<DomainName, Expected>,
         made: impl Iterator<Item = &'a Action>,
     ) {
-        // Answers do not show another TTL or weight.
+        // Consider only changes of the contents, because verification does not see a changed TTL or weight.
         let contents = |set: &'a Option<RecordSet>| set.as_ref().map(|it| it.data.contents());
         let visible = made.filter(|it| {
             names.contains_key(&it.key.name)
@@ -61,7 +63,7 @@ impl Samples {
                 && it.after.is_some()
                 && contents(&it.before) != contents(&it.after)
         });
-        // Every server can be asked as a client of `default`.
+        // Prefer the line `default`, which can be queried at every name server.
         if let Some(Action { key, .. }) = visible.min_by_key(|it| !it.key.line.is_default()) {
             let sample = Sample {
                 copy: survey.copy.clone(),
@@ -80,7 +82,7 @@ impl Samples {
     }
 }
 
-/// Measures the samples that rounds offer. It never returns.
+/// Measures the propagation delay of the changes that reconcile rounds offer. It never returns.
 pub(crate) async fn measure_delays(parent: &Arc<ZoneVerifier>) {
     let (samples, mut tasks) = (&parent.inboxes.samples, JoinSet::new());
     loop {
@@ -123,7 +125,7 @@ impl Sample {
         Ok(())
     }
 
-    /// Whether no later change has replaced it.
+    /// Whether the sampled change is still desired, and has not been replaced by a later one.
     fn is_desired(&self, parent: &ZoneVerifier) -> bool {
         parent.inboxes.peek(&self.copy, |known| {
             known

@@ -1,4 +1,4 @@
-//! What the rounds of the leader know about the names of services, for their verification.
+//! Passes the expected answers for the names of services from the leader's reconcile rounds to verification.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -14,47 +14,47 @@ use tokio::time::Instant;
 use super::delays::Samples;
 use crate::planner::Survey;
 
-/// The inboxes of all copies of zones.
+/// The verification inboxes of all zone copies. Reconcile rounds fill them, and one watch task per copy reads them.
 #[derive(Default)]
 pub(crate) struct Inboxes {
     zones: Mutex<HashMap<ZoneCopy, Arc<Inbox>>>,
-    /// The inboxes that nobody watches yet.
+    /// The inboxes that have no watch task yet.
     unwatched: Mutex<Vec<(ZoneCopy, Arc<Inbox>)>>,
     added: Notify,
-    /// The names that get wrong answers although the provider showed the right ones.
+    /// The names that get wrong answers although the provider had the right records when it was last read.
     doubted: Mutex<Vec<(ZoneCopy, DomainName)>>,
     doubts: Notify,
     pub(super) samples: Samples,
 }
 
-/// The inbox of one copy.
+/// What reconcile rounds have passed to the verification of one zone copy.
 #[derive(Default)]
 pub(crate) struct Inbox {
     pub(super) known: Mutex<ZoneExpectations>,
     pub(super) updated: Notify,
 }
 
-/// What is known of a zone.
+/// The answers that the service names of a zone are expected to get, and how current that knowledge is.
 #[derive(Default)]
 pub(super) struct ZoneExpectations {
-    /// Whether a round has ended, well or not.
+    /// Whether any reconcile round has ended, successfully or not.
     pub(super) is_tried: bool,
-    /// Whether the last one has failed.
+    /// Whether the last reconcile round failed.
     pub(super) is_failing: bool,
-    /// Whether `names` are all of them.
+    /// Whether `names` has all service names of the zone.
     pub(super) is_whole: bool,
     pub(super) names: BTreeMap<DomainName, Expected>,
-    /// The names whose desired records may have changed since they were read, and when. Their round may be waiting
-    /// for the provider.
+    /// The names whose desired records may have changed since a round last read them, each with the time of the change.
+    /// Their round may be waiting for the provider.
     pub(super) unread: HashMap<DomainName, Instant>,
-    /// The names that the watch has not taken yet, each with whether it is urgent.
+    /// The changed names that the watch task has not scheduled yet, each with whether it is urgent.
     pub(super) changed: HashMap<DomainName, bool>,
-    /// The members that answer for the zone, unless its binding names other servers.
+    /// The members whose embedded DNS servers answer for the zone. Empty if its binding names other servers.
     pub(super) members: BTreeSet<MemberId>,
 }
 
 impl Inboxes {
-    /// The inbox of a copy. It is created when it is first needed.
+    /// Returns the inbox of a zone copy, and creates it when it is first needed.
     pub(super) fn of(&self, copy: &ZoneCopy) -> Arc<Inbox> {
         let mut zones = self.zones.lock();
         let inbox = zones.entry(copy.clone()).or_insert_with(|| {
@@ -66,7 +66,7 @@ impl Inboxes {
         Arc::clone(inbox)
     }
 
-    /// Reads what is known of a copy, without starting a watch for it.
+    /// Reads the expectations for a zone copy, without starting a watch task for it.
     pub(super) fn peek<T: Default>(
         &self,
         copy: &ZoneCopy,
@@ -76,18 +76,18 @@ impl Inboxes {
         inbox.map(|it| read(&it.known.lock())).unwrap_or_default()
     }
 
-    /// Waits for inboxes that nobody watches yet.
+    /// Waits for new inboxes that have no watch task yet, and returns them.
     pub(super) async fn unwatched(&self) -> Vec<(ZoneCopy, Arc<Inbox>)> {
         self.added.notified().await;
         std::mem::take(&mut self.unwatched.lock())
     }
 
-    /// Forgets a copy that no binding has any more.
+    /// Removes the inbox of a zone copy that no provider has any more.
     pub(super) fn remove(&self, copy: &ZoneCopy) {
         self.zones.lock().remove(copy);
     }
 
-    /// Forgets what rounds have read of a copy, and wakes its watch, if it has one.
+    /// Forgets what reconcile rounds have read of a zone copy, and wakes its watch task, if it has one.
     pub(crate) fn reset(&self, copy: &ZoneCopy) {
         if let Some(inbox) = self.zones.lock().get(copy) {
             *inbox.known.lock() = ZoneExpectations::default();
@@ -95,7 +95,7 @@ impl Inboxes {
         }
     }
 
-    /// Forgets all, because this member no longer leads.
+    /// Forgets all inboxes, because this member no longer leads.
     pub(crate) fn clear(&self) {
         self.zones.lock().clear();
         self.unwatched.lock().clear();
@@ -103,19 +103,19 @@ impl Inboxes {
         self.samples.clear();
     }
 
-    /// Asks for a round at a name: somebody may have changed it at the provider.
+    /// Requests a reconcile round for a name, because someone may have changed it at the provider.
     pub(super) fn doubt(&self, copy: &ZoneCopy, name: &DomainName) {
         self.doubted.lock().push((copy.clone(), name.clone()));
         self.doubts.notify_one();
     }
 
-    /// Waits for names that need a round.
+    /// Waits for names for which verification has requested a reconcile round.
     pub(crate) async fn doubted(&self) -> Vec<(ZoneCopy, DomainName)> {
         self.doubts.notified().await;
         std::mem::take(&mut self.doubted.lock())
     }
 
-    /// A round has failed, so what the provider has is in doubt.
+    /// Records that a reconcile round has failed, so the provider's records are uncertain.
     pub(crate) fn round_failed(&self, copy: &ZoneCopy) {
         let inbox = self.of(copy);
         let known = &mut *inbox.known.lock();
@@ -123,7 +123,7 @@ impl Inboxes {
         inbox.updated.notify_one();
     }
 
-    /// The records of a service may have changed.
+    /// Records that the desired records at a service's name may have changed, and marks the name as urgent.
     pub(crate) fn service_changed(&self, copy: &ZoneCopy, name: &DomainName) {
         let inbox = self.of(copy);
         let mut known = inbox.known.lock();
@@ -132,7 +132,8 @@ impl Inboxes {
         inbox.updated.notify_one();
     }
 
-    /// A round has read a part of a zone from `began` on, and made these changes.
+    /// Updates the expectations after a reconcile round that began to read `scope` at `began`, and made the changes in
+    /// `made`.
     pub(crate) fn round_ended<'a>(
         &self,
         scope: &Scope,
@@ -142,12 +143,14 @@ impl Inboxes {
     ) {
         let (copy, is_whole) = (&survey.copy, *scope == Scope::Zone);
         if !survey.is_verified {
-            // A watch that is left from when verification was on forgets the zone, and withdraws its findings.
+            // Verification is off. Reset the inbox, so that a watch task from when it was on forgets the zone and
+            // withdraws its findings.
             return self.reset(copy);
         }
         let mut read = expected(survey, made.clone());
         self.samples.offer(survey, began, &read, made);
-        // A zone of plain records is as dead as any other if no member answers for it, or resolvers reject it.
+        // Verify the apex of a zone without services, because that zone also fails if no member answers for it or
+        // resolvers reject it.
         if is_whole && read.is_empty() && survey.has_records {
             let apex = DomainName::apex(&copy.zone);
             read.insert(apex.clone(), Expected::nothing_at(apex));
@@ -164,7 +167,7 @@ impl Inboxes {
                 known.changed.insert(name, true);
             }
         }
-        // What a new leader reads first has not changed: it is verified at the routine pace.
+        // A new leader's first read is not a change, so its names are verified at the routine pace.
         let is_urgent = known.is_whole || !is_whole || survey.plan.changes().next().is_some();
         for (name, mut expected) in read {
             if let Some(before) = known.names.get(&name) {
@@ -183,7 +186,8 @@ impl Inboxes {
     }
 }
 
-/// What the names of services should answer, and what the provider has for them after these changes.
+/// For each service name in a survey: the desired answers, and the records that the provider has after the changes in
+/// `made`.
 pub(super) fn expected<'a>(
     survey: &Survey,
     made: impl Iterator<Item = &'a Action>,
@@ -222,7 +226,7 @@ pub(super) fn expected<'a>(
     names
 }
 
-/// What the names of these services should answer.
+/// The desired answers for the names of these services.
 pub(super) fn expected_of(
     services: impl Iterator<Item = (DomainName, ServiceName)>,
     desired: &[Desired],

@@ -1,4 +1,4 @@
-//! Verifies names on an operator's request: reads the provider, asks the servers, and shows both.
+//! Verifies names on an operator's request: reads the provider, queries the name servers, and shows both results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ use super::inbox::{expected, expected_of};
 
 /// How many zones are verified at the same time.
 const ZONES_AT_ONCE: usize = 8;
-/// How many names are verified between two looks at the rate.
+/// How many names are verified in one batch. The query rate limit is applied between batches.
 const BATCH: usize = 100;
 
 /// The verification of the services in one zone, at one provider.
@@ -27,21 +27,21 @@ const BATCH: usize = 100;
 pub struct Verification {
     /// The zone.
     pub zone: ZoneName,
-    /// The binding that serves it.
+    /// The provider at which the zone was verified.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub provider: Option<BindingName>,
-    /// Whether that binding allows verification. If not, there are no names.
+    /// Whether verification is enabled for the provider. If not, `names` is empty.
     pub enabled: bool,
-    /// Why the provider cannot be read. If it can still be told what is desired, the servers are asked anyway.
+    /// Why the provider cannot be read. If the desired records are still known, the name servers are queried anyway.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Message>,
-    /// The names of its services, in order.
+    /// The results for the names of the zone's services, sorted by name.
     pub names: Vec<NameReport>,
 }
 
 impl ZoneVerifier {
-    /// Verifies services now: all, those of a zone, or those with `name` as their name, domain name or zone; at one
-    /// provider, or at each. It changes nothing, and any member can do it.
+    /// Verifies services at once: all, those in `zone`, or those whose name, domain name or zone is `name`. `provider`
+    /// limits this to one provider. It changes nothing, and works on any member.
     pub async fn verify(
         &self,
         zone: Option<&str>,
@@ -131,7 +131,7 @@ impl ZoneVerifier {
             verification.names = self.verifier.verify(&servers, &apex, true).await.0;
             return Ok(());
         }
-        // Each name costs a request, and the whole zone often no more.
+        // Read several names as a whole zone: each name costs a request, and the whole zone often costs only one.
         let scope = match names.len() {
             1 => Scope::Names(names.clone()),
             _ => Scope::Zone,
@@ -163,7 +163,7 @@ impl ZoneVerifier {
         Ok(())
     }
 
-    /// What the names of services should answer, without a look at the provider.
+    /// The desired answers for the names of services, computed without reading the provider.
     pub(super) async fn desired_now(
         &self,
         copy: &ZoneCopy,

@@ -1,13 +1,13 @@
-//! The NS records of a zone with several providers name the servers of all of them, and do not say whose each is. So
-//! the verification of one copy accepts from these servers what another provider rightly answers.
+//! The NS records of a zone with several providers list the name servers of all of them, without saying which belongs
+//! to which. So the verification of one provider also accepts the answers that another provider would rightly give.
 
 use portolan_steering_store::{Scope, SteeringError, ZoneCopy};
 use portolan_verify::{Expected, Servers};
 
 use super::ZoneVerifier;
 
-/// Lets these servers answer a client with the records of another line: their provider may have no lines, or locate
-/// clients by another list. An address that no line should have is still wrong.
+/// Allows the delegated name servers to answer with the records of any line: their provider may have no lines, or
+/// locate clients differently. An address that no line should have is still wrong.
 pub(super) fn accept_any_line(servers: &mut Servers) {
     let shared = servers.servers.iter_mut().filter(|it| it.is_delegated);
     for client in shared.flat_map(|server| server.clients.values_mut()) {
@@ -16,7 +16,8 @@ pub(super) fn accept_any_line(servers: &mut Servers) {
 }
 
 impl ZoneVerifier {
-    /// Adds the lines and weights that this copy's provider cannot hold, if servers of the others may be asked.
+    /// Adds the lines and weights that this copy's provider does not support to the expected answers, if name servers
+    /// of other providers may be queried.
     pub(super) async fn accept_unheld(
         &self,
         copy: &ZoneCopy,

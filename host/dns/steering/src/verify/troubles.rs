@@ -8,7 +8,7 @@ use portolan_types::mode::Mode;
 use portolan_types::{Trouble, TroubleKind, message};
 use portolan_verify::{Findings, Verdict};
 
-/// The troubles of all zones, as the leader has stored them.
+/// The verification troubles of all zones, from the findings that the leader has stored.
 pub(crate) async fn verification_troubles(
     store: &SteeringStore,
     copies: &CopyIndex,
@@ -18,7 +18,7 @@ pub(crate) async fn verification_troubles(
         let Some(copy) = ZoneCopy::from_key(&key) else {
             continue;
         };
-        // The findings on a provider that has left are about to be deleted.
+        // Skip the findings for a provider that has left the zone; they are about to be deleted.
         if let Some(active) = copies.of(&copy.zone).iter().find(|it| it.copy == copy) {
             let mode = Mode::of(store.is_watched(&copy.zone));
             let troubles = of_copy(active, &stored?.document).into_iter();
@@ -28,8 +28,8 @@ pub(crate) async fn verification_troubles(
     Ok(open)
 }
 
-/// A copy's troubles: one for each wrong name that is listed, one for the other wrong names, and one for all that
-/// are not verified.
+/// The verification troubles of a zone copy: one for each listed name with wrong answers, one for the remaining wrong
+/// names, and one for all names that are not verified.
 fn of_copy(active: &ActiveCopy, findings: &Findings) -> Vec<Trouble> {
     let (zone, at) = (&active.copy.zone, active.at());
     let mut open = Vec::new();

@@ -23,7 +23,8 @@ use crate::connections::CopyBinding;
 
 /// The pause before the next try after the store has failed.
 const RETRY: Duration = Duration::from_secs(1);
-/// The first look after a change comes after this part of the grace. Until then the round has the machine to itself.
+/// The first check after a change comes after the grace period divided by this, so that it does not compete with the
+/// reconcile round.
 const FIRST_CHECK: u32 = 10;
 
 /// Verifies all zones as long as this member leads.
@@ -32,7 +33,8 @@ pub(crate) async fn watch_zones(parent: Arc<ZoneVerifier>, term: CancellationTok
         while !parent.store.member.has_feature(Feature::Verification) {
             sleep(RETRY).await;
         }
-        // Findings of the last leader are revised even in a zone that no round can read.
+        // Start a watch for each zone with findings of the previous leader, so that they are revised even if no round
+        // can read the zone.
         let stored = parent.store.names(keys::FINDINGS, Stale);
         for key in stored.await.map(|(names, _)| names).unwrap_or_default() {
             if let Some(copy) = ZoneCopy::from_key(&key) {
@@ -56,15 +58,17 @@ struct ZoneWatch {
     inbox: Arc<Inbox>,
     interval: Duration,
     schedule: Schedule,
-    /// The revision of the binding that the schedule is for, its provider's settle time, and whether that is `local`.
+    /// The revision of the binding that the schedule is for, the provider's propagation time, and whether the provider
+    /// is `local`.
     binding: Option<(Revision, Duration, bool)>,
-    /// The zone's servers, when they were found, and whether that was for services.
+    /// The zone's name servers, when they were looked up, and whether the zone had services then.
     servers: Option<(Arc<Servers>, Instant, bool)>,
-    /// The wrong names for which a round was asked for. One is enough, as long as they stay wrong.
+    /// The names with wrong answers for which a reconcile round was already requested. One request is enough while a
+    /// name stays wrong.
     doubted: BTreeSet<DomainName>,
-    /// What the store has.
+    /// The findings that are currently in the store.
     stored: Findings,
-    /// Whether the schedule may have other findings.
+    /// Whether the schedule's findings may differ from the stored ones.
     is_dirty: bool,
 }
 
@@ -89,10 +93,10 @@ impl ZoneWatch {
         }
     }
 
-    /// Ends when no binding has the copy.
+    /// Verifies the zone copy continuously. Returns when no provider has the copy any more.
     async fn run(mut self) {
         loop {
-            // Boxed, because thousands of watches wait.
+            // Box the step to keep a waiting watch small, because there can be thousands.
             match Box::pin(self.step()).await {
                 Ok(Some(next)) => drop(timeout_at(next, self.inbox.updated.notified()).await),
                 Ok(None) => return self.parent.inboxes.remove(&self.copy),
@@ -104,7 +108,7 @@ impl ZoneWatch {
         }
     }
 
-    /// Verifies one batch, if one is due. Returns when to go on.
+    /// Verifies one batch of names, if one is due. Returns when to continue, or `None` if the copy has no provider.
     async fn step(&mut self) -> Result<Option<Instant>, SteeringError> {
         let (parent, now) = (Arc::clone(&self.parent), Instant::now());
         let idle = now + self.interval;
@@ -150,7 +154,7 @@ impl ZoneWatch {
         Ok(Some(self.schedule.next().map_or(idle, |next| next.min(idle))))
     }
 
-    /// Makes all names due, because the binding may name other servers now.
+    /// Schedules all names for verification, because a changed binding may name other servers.
     fn start_over(&mut self, now: Instant, soon: Instant) {
         self.servers = None;
         self.schedule.retry_differences(now);
@@ -191,7 +195,8 @@ impl ZoneWatch {
         let verifier = &self.parent.verifier;
         let (reports, turn) = verifier.verify(&servers, &expected, batch.is_urgent).await;
         let (grace, now) = (verifier.grace(&servers, settle), Instant::now());
-        // The cause may be that the servers, or the networks of lines, are no longer those that were found.
+        // Look up the name servers again, because a wrong answer may mean that they, or the networks of lines, have
+        // changed.
         if reports.iter().any(|report| report.verdict != Verdict::Right) {
             self.servers.take_if(|(_, found, _)| now >= *found + grace / 2);
         }
@@ -210,7 +215,7 @@ impl ZoneWatch {
         Ok(())
     }
 
-    /// What these names should answer, as far as services have them.
+    /// The expected answers for these names. A name without a service is left out.
     async fn expected(&self, names: &BTreeSet<DomainName>) -> Result<Vec<Expected>, SteeringError> {
         let (mut expected, mut unread) = (Vec::new(), BTreeSet::new());
         {
@@ -250,7 +255,7 @@ impl ZoneWatch {
         }
         let found = self.parent.find_servers(&self.copy.zone, held, is_local, has_services);
         let servers = Arc::new(found.await);
-        // NS records name the members themselves, too.
+        // Skip the servers that were found through NS records, because those records name the members too.
         let named = servers.servers.iter().filter(|it| !it.is_delegated);
         let members = named.map(|server| match server.endpoint {
             Endpoint::Member(id) => Some(id),

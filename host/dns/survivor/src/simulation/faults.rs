@@ -1,4 +1,4 @@
-//! The faults of a run, and how it ends.
+//! The random faults of a simulation run, and its final checks.
 
 use rand::Rng;
 
@@ -7,18 +7,17 @@ use super::setup::INTERVAL;
 use super::simulator::{Event, Link, Simulator};
 use crate::Quorum;
 
-/// How long faults occur.
+/// The length of the phase in which faults occur.
 const TROUBLE: u64 = 40 * INTERVAL;
-/// How long recovery may take after that.
+/// How long recovery may take after the faults have ended.
 const RECOVERY: u64 = 40 * INTERVAL;
-/// A member whose calls wait too long loses its lease now and then. It holds its lines again within this
-/// time.
+/// A member whose calls are slow occasionally loses its lease. It must hold its lines again within this time.
 const HELD_AGAIN: u64 = 4 * INTERVAL;
-/// Nothing may move in this last part of the recovery.
+/// The length of the last part of the recovery, in which no line may move.
 const CALM: u64 = 8 * INTERVAL;
 
 impl Simulator {
-    /// Faults, then recovery, then the final check.
+    /// Runs the simulation: a phase of faults, then recovery, then the final check.
     pub(crate) fn run(&mut self) {
         self.after(0, Event::Fault);
         self.run_until(TROUBLE);
@@ -101,7 +100,8 @@ impl Simulator {
         }
     }
 
-    /// Somebody else writes under a site's name: old values, values of other sites, or invented ones.
+    /// Simulates an attacker who writes under a site's name: old heartbeat values, values of other sites, or forged
+    /// ones.
     fn attack(&mut self, at: usize) {
         let mut texts = self.provider.values[at].now().clone();
         let recorded = self.recorded.len();
@@ -118,7 +118,7 @@ impl Simulator {
                 }
             }
         };
-        // Beside the value that is there, or in its place.
+        // The attacker's text either replaces the existing value or is added to it.
         if self.random.random() {
             texts.clear();
         }
@@ -127,14 +127,14 @@ impl Simulator {
         self.attack_value(at, texts);
     }
 
-    /// Sets texts as a site's value, whoever wrote them.
+    /// Overwrites the TXT values under a site's name as an attacker.
     fn attack_value(&mut self, at: usize, texts: Vec<String>) {
         let write = Write::Value { site: at, texts, own: false };
         self.after(0, Event::Arrive(write, None));
     }
 
-    /// A value that would be the latest of all, says that it has read everything, and claims everything. Its
-    /// author does not have the key.
+    /// Forges a heartbeat value without the key. It has the highest sequence number, says that it has read everything,
+    /// and claims lines.
     fn forged(&mut self, at: usize) -> String {
         let site = &self.setup.sites[at];
         let known = self.recorded.last().map_or("", |(_, text)| text.as_str());
@@ -148,7 +148,7 @@ impl Simulator {
         )
     }
 
-    /// Writes in the name of a dead site, again and again: old values and forged ones.
+    /// Repeatedly writes old and forged heartbeat values under the name of a dead site.
     pub(crate) fn replay(&mut self, at: usize) {
         let own = self.recorded.iter().filter(|(site, _)| *site == at);
         let own: Vec<&String> = own.map(|(_, text)| text).collect();
@@ -164,7 +164,7 @@ impl Simulator {
         self.after(INTERVAL, Event::Replay(at));
     }
 
-    /// From here on there are no new faults. Some sites stay dead, and some links stay cut.
+    /// Ends the phase of faults. A site may stay dead, and the sites may stay partitioned.
     pub(crate) fn end_trouble(&mut self) {
         self.note(|| "the trouble ends".to_owned());
         for site in &mut self.sites {
@@ -195,7 +195,7 @@ impl Simulator {
         }
     }
 
-    /// Every line is at its home, and nothing moves any more.
+    /// Checks that every line ends up at the right site, and that nothing moves any more.
     pub(crate) fn check_end(&mut self) {
         for line in 0..self.setup.lines.len() {
             let owner = *self.provider.records[line].now();
@@ -235,7 +235,7 @@ impl Simulator {
 
     fn check_peace(&mut self) {
         let whole = (0..self.sites.len()).all(|at| self.quorum(at) == Quorum::Whole);
-        // What somebody else has written since does not count.
+        // Only values that a site wrote itself must be gone; an attacker's values do not count.
         let left = self.provider.own_writes.iter().enumerate();
         let left = left.filter(|(at, (_, texts))| {
             let stands = self.provider.values[*at].now();

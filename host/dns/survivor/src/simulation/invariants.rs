@@ -1,4 +1,4 @@
-//! The invariants that hold at every moment.
+//! The invariants that the simulation checks at every moment.
 
 use portolan_dns::DomainName;
 
@@ -7,26 +7,27 @@ use super::setup::{INTERVAL, Setup};
 use super::simulator::{Link, Site};
 use crate::Quorum;
 
-/// How long a line may still point elsewhere after its home has recovered.
+/// How long a line may still point elsewhere after its home site has recovered.
 pub(crate) const GRACE: u64 = 14 * INTERVAL;
 
 pub(crate) struct InvariantChecker {
     failure: Option<String>,
-    /// By line: who held it at the last check.
+    /// The site that held each line at the last check.
     holder: Vec<Option<usize>>,
-    /// By line: when it was last held.
+    /// When each line was last held by a site.
     held: Vec<Option<u64>>,
-    /// Since when a site has been well without a break: up, serving and able to reach the provider, while no
+    /// For each site, since when it has been continuously well: up, serving and able to reach the provider, while no
     /// member has a quorum.
     good_since: Vec<Option<u64>>,
-    /// By observer and site: when the observer last did not find the site's service up.
+    /// For each observing site and each other site, the last time at which the observer did not find that site's
+    /// service up.
     unseen: Vec<Vec<u64>>,
-    /// By line: where it pointed at the last check.
+    /// The site that each line pointed to at the last check.
     pointed: Vec<usize>,
     pub(crate) takeovers: usize,
     pub(crate) group_moves: usize,
     pub(crate) returns: usize,
-    /// The longest time that a home waited for its line after it had recovered.
+    /// The longest time that a recovered home site waited to get its line back.
     pub(crate) longest_wait: u64,
 }
 
@@ -62,7 +63,7 @@ impl InvariantChecker {
         self.failure.clone().map_or(Ok(()), Err)
     }
 
-    /// A member writes values only under its own name.
+    /// Checks that a member writes heartbeat values only under its own site's name.
     pub(crate) fn own_name(&mut self, setup: &Setup, at: usize, name: &DomainName) {
         let own = format!("_portolan.{}.example.com", setup.sites[at]);
         if name.as_str() != own {
@@ -111,7 +112,8 @@ impl InvariantChecker {
         }
     }
 
-    /// A line has at most one holder, and nobody takes it from a home that renews its value.
+    /// Checks that a line has at most one holder, and that no site takes it from a home site that renews its heartbeat
+    /// value.
     fn watch_holder(
         &mut self,
         now: u64,
@@ -144,7 +146,8 @@ impl InvariantChecker {
         }
     }
 
-    /// Nobody takes a line whose home had renewed its value before the read that decided.
+    /// Checks that a site does not take a line whose home site had renewed its heartbeat value before the deciding
+    /// read.
     #[allow(clippy::too_many_arguments, reason = "a snapshot of the world")]
     fn check_taking(
         &mut self,
@@ -162,7 +165,8 @@ impl InvariantChecker {
         }
         let (written, texts) = &provider.own_writes[home];
         let stands = provider.values[home].now() == texts && !texts.is_empty();
-        // Every read shows this value, and it was written within three intervals of the fastest clock.
+        // The takeover is wrong if the home's value was visible to the deciding read, and younger than three intervals
+        // of the fastest clock.
         let readable = written + setup.settle < site.asked;
         let young = written + INTERVAL * 5 / 2 > site.asked;
         if stands && readable && young {

@@ -48,7 +48,7 @@ fn run(seed: u64, flaw: Option<Flaw>, overdue: u64) -> Result<Done, String> {
     })
 }
 
-/// Runs seeds on all processors. Returns what was done, and what failed, by seed.
+/// Runs the seeds on all processors. Returns the summed statistics, and the failure of each seed that failed.
 fn run_all(seeds: std::ops::Range<u64>, overdue: u64) -> (Done, Vec<String>) {
     let next = AtomicU64::new(seeds.start);
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
@@ -105,15 +105,16 @@ fn whatever_happens_lines_have_one_owner_and_come_home() {
     assert!(!many || !idle, "nothing much happened: {sum:?}");
 }
 
-/// If a provider breaks its promises, two sites may hold one line for a while. That must end once the
-/// promises are kept again.
+/// If provider calls take longer than the protocol assumes, two sites may hold one line for a while. That must end once
+/// calls are fast enough again.
 #[test]
 fn calls_that_take_longer_than_promised_do_no_lasting_harm() {
     let (_, failures) = run_all(seeds(SEEDS / 10), 6);
     assert_none(&failures);
 }
 
-/// The same runs must fail as soon as the machine makes a mistake. Otherwise they would prove nothing.
+/// Asserts that the simulation detects a deliberate mistake in the state machine. Otherwise its runs would prove
+/// nothing.
 fn finds(flaw: Flaw) {
     let found = (0..SEEDS).find_map(|seed| run(seed, Some(flaw), 1).err());
     println!("{flaw:?}: {found:?}");
@@ -121,61 +122,61 @@ fn finds(flaw: Flaw) {
 }
 
 #[test]
-fn a_claim_that_is_not_read_back_is_found() {
+fn simulation_detects_a_claim_that_is_not_read_back() {
     finds(Flaw::SkipsReadBack);
 }
 
 #[test]
-fn trust_in_checks_alone_is_found() {
+fn simulation_detects_a_takeover_based_on_checks_alone() {
     finds(Flaw::TrustsChecksAlone);
 }
 
 #[test]
-fn trust_in_values_alone_is_found() {
+fn simulation_detects_a_takeover_based_on_heartbeats_alone() {
     finds(Flaw::TrustsValuesAlone);
 }
 
 #[test]
-fn trust_in_clocks_is_found() {
+fn simulation_detects_trust_in_the_writers_clock() {
     finds(Flaw::TrustsClocks);
 }
 
 #[test]
-fn forged_values_that_count_are_found() {
+fn simulation_detects_accepting_forged_values() {
     finds(Flaw::IgnoresSignatures);
 }
 
 #[test]
-fn replayed_values_that_count_are_found() {
+fn simulation_detects_accepting_replayed_values() {
     finds(Flaw::TakesReplaysForChanges);
 }
 
 #[test]
-fn a_claim_that_is_ignored_is_found() {
+fn simulation_detects_ignoring_another_sites_claim() {
     finds(Flaw::IgnoresClaims);
 }
 
 #[test]
-fn a_line_that_is_kept_from_its_home_is_found() {
+fn simulation_detects_a_line_that_is_never_given_back() {
     finds(Flaw::NeverReleases);
 }
 
 #[test]
-fn a_hold_that_outlives_its_value_is_found() {
+fn simulation_detects_a_line_held_after_the_lease_expired() {
     finds(Flaw::NeverLapses);
 }
 
 #[test]
-fn a_sequence_that_begins_anew_is_found() {
+fn simulation_detects_a_sequence_reset_after_a_restart() {
     finds(Flaw::ForgetsSequence);
 }
 
 #[test]
-fn writes_that_overtake_one_another_are_found() {
+fn simulation_detects_writes_that_overtake_one_another() {
     finds(Flaw::WritesWithoutWaiting);
 }
 
 #[test]
-fn a_minority_that_takes_lines_from_the_group_is_found() {
+fn simulation_detects_a_minority_taking_lines_from_the_group() {
     finds(Flaw::IgnoresTheGroup);
 }

@@ -1,5 +1,5 @@
-//! A DNS provider that only just keeps its promises. Calls take up to the flight time and may be lost,
-//! repeated or reordered. Reads lag behind by up to the settle time.
+//! A simulated DNS provider that only just meets the protocol's assumptions. Calls take up to the flight time and may
+//! be lost, repeated or reordered. Reads lag behind by up to the settle time.
 
 use std::collections::BTreeMap;
 
@@ -41,11 +41,11 @@ impl<T: Clone + PartialEq> Past<T> {
     }
 }
 
-/// The zone: TXT values by site, and by line the site that its record points to.
+/// The simulated zone: the TXT values of each site, and the site that each line's record points to.
 pub(crate) struct Provider {
     pub(crate) values: Vec<Past<Vec<String>>>,
     pub(crate) records: Vec<Past<usize>>,
-    /// When a site last changed its own value itself, and to what.
+    /// For each site, when it last changed its own heartbeat value, and to what.
     pub(crate) own_writes: Vec<(u64, Vec<String>)>,
 }
 
@@ -55,10 +55,10 @@ pub(crate) enum Write {
     Value {
         site: usize,
         texts: Vec<String>,
-        /// Whether the site itself sent it, and not an attacker.
+        /// Whether the site itself sent the write, and not an attacker.
         own: bool,
     },
-    /// Each is a line, the site that its record was said to point to, and the site to point it to.
+    /// Record changes. Each is a line, the site that its record is expected to point to, and the site to point it to.
     Records(Vec<(usize, usize, usize)>),
 }
 
@@ -71,7 +71,7 @@ impl Provider {
         }
     }
 
-    /// A read of the whole zone. Each part lags by its own time.
+    /// Reads the whole zone. Each value and record lags behind by its own random time.
     pub(crate) fn read(
         &self,
         now: u64,

@@ -13,19 +13,19 @@ use crate::{LineKey, LineRule, ProtocolPlan, SiteName, Timing};
 
 pub(crate) const INTERVAL: u64 = 30_000;
 
-/// What does not change during a run.
+/// The parameters that stay fixed during a simulation run.
 #[derive(Debug, Clone)]
 pub(crate) struct Setup {
     pub(crate) sites: Vec<SiteName>,
-    /// Sorted by key, as in a plan.
+    /// The rules of the lines, sorted by key as in a plan.
     pub(crate) lines: Vec<LineRule>,
-    /// By line: its home, then its takers.
+    /// For each line, the indexes of its home site and then of the sites that can take it over.
     pub(crate) orders: Vec<Vec<usize>>,
     pub(crate) flight: u64,
     pub(crate) settle: u64,
     pub(crate) quorum_delay: u64,
     pub(crate) key: ClusterKey,
-    /// Whether the provider changes a record only if it is as the caller said.
+    /// Whether the provider has compare-and-set: it changes a record only if the record has the expected value.
     pub(crate) compares: bool,
 }
 

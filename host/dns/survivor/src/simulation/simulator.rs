@@ -1,4 +1,4 @@
-//! Sites, their members, the links between them, and time: a queue of events.
+//! The event-driven simulator of sites, their members and the links between them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,15 +29,15 @@ pub(crate) enum Link {
 pub(crate) struct Site {
     pub(crate) machine: Option<Survivor>,
     memory: Memory,
-    /// Counts starts. What was ordered before a restart and not sent is lost.
+    /// Counts the member's restarts. An order from before a restart that was not sent yet is lost.
     life: u32,
     rate: f64,
     offset: u64,
     pub(crate) link: Link,
     pub(crate) serves: bool,
-    /// Sites on the same side reach one another.
+    /// The site's side of a network partition. Sites on the same side reach one another.
     pub(crate) side: usize,
-    /// Whether its checks find every service down.
+    /// Whether the site's health checks wrongly find every service down.
     pub(crate) blind: bool,
     floor: u64,
     pub(crate) asked: u64,
@@ -57,7 +57,7 @@ impl Site {
 #[derive(Debug)]
 pub(crate) enum Event {
     Tick(usize),
-    /// A member updates its quorum and its checks.
+    /// A member updates its view of the quorum and its health check results.
     Sense(usize),
     Lead,
     Send(usize, u32, Order),
@@ -69,7 +69,7 @@ pub(crate) enum Event {
     Replay(usize),
 }
 
-/// All that is simulated.
+/// The whole simulated world: the sites, the provider, the clock and the event queue.
 pub(crate) struct Simulator {
     pub(crate) now: u64,
     pub(crate) setup: Setup,
@@ -80,13 +80,13 @@ pub(crate) struct Simulator {
     queue: BTreeMap<(u64, u64), Event>,
     count: u64,
     pub(crate) flaw: Option<Flaw>,
-    /// Everything may take this many times as long as promised.
+    /// The factor by which calls and reads may exceed the times that the protocol assumes.
     pub(crate) overdue: u64,
     pub(crate) history: BTreeSet<SurvivorAction>,
     /// How long an attempt to merge actions takes.
     pub(crate) merge_time: u64,
     group_floor: u64,
-    /// Values that were written before, for replays.
+    /// The heartbeat values that were written earlier, for replay attacks.
     pub(crate) recorded: Vec<(usize, String)>,
     pub(crate) memory_lost: bool,
     pub(crate) traced: bool,
@@ -286,7 +286,7 @@ impl Simulator {
         self.step(at, Input::Verdicts(verdicts));
     }
 
-    /// The group in its simplest form: its leader points each line to the first healthy member.
+    /// Simulates the group in its simplest form: the leader points each line to its first healthy site.
     fn lead(&mut self) {
         let leader = (0..self.sites.len()).find(|&at| self.quorum(at).stands());
         let Some(at) = leader else { return };

@@ -17,7 +17,7 @@ fn sets(lines: &[(&str, &[&str])], is_proxied: bool) -> AddressSets {
     sets
 }
 
-/// `default` is at bj and CT at sh, in the desired state and at the provider.
+/// An expectation in which the line `default` points to the site bj and CT to sh, both as desired and at the provider.
 fn in_sync() -> Expected {
     let desired = sets(&[("default", &[BJ]), ("CT", &[SH])], false);
     Expected {
@@ -29,7 +29,7 @@ fn in_sync() -> Expected {
     }
 }
 
-/// The report if a client of CT gets these addresses.
+/// Builds the report for a client of the line CT that gets these addresses.
 fn ct_gets(expected: &Expected, got: &[&str], is_certain: bool, echoes_subnet: bool) -> NameReport {
     let server = Server {
         name: "ns1".into(),
@@ -67,7 +67,7 @@ fn another_lines_answer_is_wrong_only_if_the_server_must_know_the_line() {
 }
 
 #[test]
-fn a_line_without_records_must_get_those_of_the_nearest_line_around_it() {
+fn line_without_records_must_get_those_of_its_enclosing_line() {
     let mut expected = in_sync();
     expected.desired = sets(&[("default", &[BJ]), ("internal", &[SH])], false);
     expected.at_provider = Some(expected.desired.clone());
@@ -112,7 +112,7 @@ fn a_server_may_pick_among_weights_and_a_proxy_has_its_own_addresses() {
 }
 
 #[test]
-fn an_unmanaged_set_on_another_line_is_a_notice() {
+fn unmanaged_set_on_another_line_is_reported_as_not_verified() {
     let mut expected = in_sync();
     expected.desired = sets(&[("default", &[BJ])], false);
     let report = ct_gets(&expected, &[SH], true, true);
@@ -131,7 +131,7 @@ fn an_own_set_that_could_not_be_deleted_is_a_wrong_answer() {
 }
 
 #[test]
-fn a_leftover_of_the_other_family_is_a_notice() {
+fn unmanaged_set_of_the_other_family_is_reported() {
     let (mut expected, old) = (in_sync(), set("www AAAA", &["2001:db8::dead"]));
     let stored = expected.at_provider.as_mut().unwrap();
     stored.add(&old.key, &old.data.values, false);

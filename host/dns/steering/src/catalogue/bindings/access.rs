@@ -1,4 +1,5 @@
-//! How a binding reaches its service: who may change that, and when.
+//! Rules for changing how a provider connects to its API: which fields need the right to grant, and when they can be
+//! set.
 
 use portolan_consensus::Member;
 use portolan_sandbox::Access;
@@ -10,13 +11,13 @@ use serde_json::{Value, json};
 use super::BindingView;
 use crate::catalogue::{check_level, input};
 
-/// The fields that are grants, like `hosts`. They say who sees the credentials on their way, which file of the members
-/// is read, and how much of the members a plugin gets.
+/// The binding fields that, like `hosts`, need the right to grant. They control who can see the credentials in transit,
+/// which file the members read, and how many resources a plugin may use.
 pub const GRANT_FIELDS: [&str; 4] = ["proxy", "ca", "rotating_credentials", "limits"];
 
-/// The first field whose change needs the right to grant, apart from `hosts`. Both bindings are whole documents;
-/// `before` is null for a new one. Removing counts too: without its proxy or its authority, a binding reaches or
-/// trusts more.
+/// Returns the first changed field, apart from `hosts`, that needs the right to grant. Both arguments are whole binding
+/// documents; `before` is null for a new binding. Removing a field counts too: without its proxy or CA, a binding
+/// reaches or trusts more.
 pub fn changed_grant(before: &Value, after: &Value) -> Option<&'static str> {
     let normal = |document: &Value| match Access::deserialize(document) {
         Ok(access) => json!(access),
@@ -24,19 +25,21 @@ pub fn changed_grant(before: &Value, after: &Value) -> Option<&'static str> {
     };
     let (old, new) = (normal(before), normal(after));
     let changed = GRANT_FIELDS.into_iter().find(|it| old[it] != new[it]);
-    // Another plugin does not get stored credentials either.
+    // Handing the credentials file to another plugin is a grant too, just as stored credentials do not pass to another
+    // plugin.
     let inherits = !new["rotating_credentials"].is_null() && before["plugin"] != after["plugin"];
     changed.or(inherits.then_some("plugin"))
 }
 
 impl BindingView {
-    /// The document that a merge patch makes of it.
+    /// Returns the binding's JSON with a merge patch applied.
     pub fn patched(&self, patch: &Value) -> Result<Value, SteeringError> {
         input::patched(self, patch)
     }
 }
 
-/// Refuses these fields while older members cannot read them, and for the embedded DNS server.
+/// Refuses connection settings (proxy, certificates, limits) for the embedded DNS server, and while older members
+/// cannot read them.
 pub(super) fn check_access(
     member: &Member,
     binding: &Binding,

@@ -1,4 +1,4 @@
-//! Asks the service of a binding which zones its credentials have.
+//! Checks a provider binding by listing the zones that its credentials can access.
 
 use std::collections::BTreeSet;
 
@@ -12,19 +12,19 @@ use serde::{Deserialize, Serialize};
 use super::{Bindings, no_binding};
 use crate::connections::ProviderCalls;
 
-/// The zones of an account, compared with those of its binding.
+/// The zones of a DNS account, compared with the zones that are bound to its provider.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AccountZones {
-    /// The zones of the binding that the account has.
+    /// The bound zones that the account has.
     pub served: Vec<ZoneName>,
-    /// The zones of the binding that it does not have.
+    /// The bound zones that the account does not have.
     pub missing: Vec<ZoneName>,
-    /// Its other zones.
+    /// The account's zones that are not bound to this provider.
     pub others: BTreeSet<ZoneName>,
 }
 
 impl Bindings {
-    /// Lists the zones of a binding's account at its service.
+    /// Lists the zones of a provider's account, and compares them with its bound zones.
     ///
     /// # Errors
     /// The provider's, if the service cannot be reached or refuses the credentials.
@@ -57,7 +57,8 @@ async fn compare(
     let others = listed.into_iter().map(|zone| zone.name).collect();
     let mut zones = AccountZones { others, ..AccountZones::default() };
     for zone in bound {
-        // Not every service lists all zones that it has: a DNS server lists none.
+        // Read an unlisted zone directly, because not every provider lists all its zones: a plain DNS server lists
+        // none.
         let found = match zones.others.remove(&zone) {
             true => Ok(()),
             false => provider.in_time(provider.read(&zone, None, None)).await.map(drop),

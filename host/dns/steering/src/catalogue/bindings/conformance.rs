@@ -1,4 +1,4 @@
-//! The conformance suite through a binding.
+//! Runs the DNS provider conformance suite against a configured provider.
 
 use portolan_consensus::Consistency::Linearizable;
 use portolan_dns::ZoneName;
@@ -9,7 +9,8 @@ use super::{Bindings, no_binding};
 use crate::connections::provider_tests::{Order, ProviderTest};
 
 impl Bindings {
-    /// Begins a test in one of a binding's zones, by default its first. One that is under way goes on instead.
+    /// Starts a conformance test in one of a provider's zones, by default the first. If a test is already running, it
+    /// continues instead.
     pub async fn start_test(
         &self,
         name: &str,
@@ -28,12 +29,12 @@ impl Bindings {
         self.order_test(name, Order::Start(zone)).await
     }
 
-    /// The test of a binding that is under way, or has ended within the last hour.
+    /// Returns the provider's conformance test that is running, or that ended within the last hour.
     pub async fn last_test(&self, name: &str) -> Result<ProviderTest, SteeringError> {
         self.order_test(name, Order::Tell).await
     }
 
-    /// Has a test delete its records, and end.
+    /// Stops a conformance test, which then deletes its records.
     pub async fn stop_test(&self, name: &str) -> Result<ProviderTest, SteeringError> {
         self.order_test(name, Order::Stop).await
     }

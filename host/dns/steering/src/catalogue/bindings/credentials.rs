@@ -9,7 +9,7 @@ use secrecy::{ExposeSecret as _, SecretString};
 
 use super::BindingSpec;
 
-/// Replaces a credential's value in answers. In a request it means "keep the stored value".
+/// The placeholder for a credential's value in responses. In a request it means "keep the stored value".
 pub(super) const SET: &str = "set";
 
 /// Seals the credentials of a request, and keeps the stored ones where the request says so.
@@ -63,7 +63,7 @@ pub(super) fn seal_credentials(
             .collect()
 }
 
-/// The login for the proxy, as it is stored.
+/// Seals the proxy login of a request, or keeps the stored login if the request says `set`.
 pub(super) fn seal_proxy_login(
     store: &SteeringStore,
     name: &BindingName,
@@ -75,7 +75,8 @@ pub(super) fn seal_proxy_login(
     seal_or_keep(store, name, secret, spec.proxy_login.as_ref(), stored)
 }
 
-/// The key of the client certificate, as it is stored. Like a credential, it does not pass to another plugin.
+/// Seals the client key of a request, or keeps the stored key if the request says `set`. Like a credential, a stored
+/// key does not pass to another plugin.
 pub(super) fn seal_client_key(
     store: &SteeringStore,
     name: &BindingName,

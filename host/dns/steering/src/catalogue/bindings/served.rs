@@ -1,4 +1,4 @@
-//! Which zones a binding serves, alone or beside others.
+//! Adds zones to a provider binding and removes them. A zone can have several providers.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -27,7 +27,7 @@ pub(super) fn check_zones(zones: &[ZoneName]) -> Result<(), SteeringError> {
     Ok(())
 }
 
-/// Adds to `txn` that `name` serves `zone` from now on, beside the bindings that do already.
+/// Adds the writes to `txn` that make the provider `name` serve `zone`, in addition to the zone's current providers.
 pub(super) async fn claim_zone(
     store: &SteeringStore,
     txn: Txn,
@@ -40,7 +40,7 @@ pub(super) async fn claim_zone(
     let revision = revision_of(&stored);
     let serves = stored.map(|it| it.document);
     if let Some(serves) = &serves {
-        // Another request has just added it, so this one is about to lose its race.
+        // A concurrent request has just added this provider to the zone, so this request is about to lose the race.
         if serves.holders().any(|it| it.binding == *name) {
             return Ok(txn);
         }
@@ -65,12 +65,12 @@ pub(super) async fn claim_zone(
     let holders = serves.iter().flat_map(Serves::holders).cloned();
     let after = Serves::new(holders.chain([joining]));
     let txn = crate::changes::begin_history(store, txn, zone);
-    // An old status would call the provider in sync before anybody has looked.
+    // Delete the slot's old status, which would show the new provider as in sync before it has been read.
     let txn = txn.delete(Space::Steering, keys::status(&copy));
     Ok(write_serves(txn, key, revision, after))
 }
 
-/// Why a zone that has a binding cannot get another.
+/// Returns why a zone that already has a provider cannot get another, if it cannot.
 async fn why_not_beside(
     store: &SteeringStore,
     zone: &ZoneName,
@@ -95,10 +95,10 @@ async fn why_not_beside(
     Ok(None)
 }
 
-/// The copy for a binding that joins a zone. None if all are taken.
+/// Chooses the zone copy (slot) for a provider that joins a zone. `None` if all slots are taken.
 ///
-/// A free slot keeps what its last binding owned. A binding that comes back gets its own slot again. The successor of a
-/// zone's last binding, which is often the same account under a new name, gets the slot that was written last. A binding
+/// A free slot keeps the ownership data of its last provider. A provider that returns gets its old slot. The successor
+/// of a zone's last provider, often the same account under a new name, gets the slot that was written last. A provider
 /// that joins others gets an empty slot, if there is one.
 async fn free_copy(
     store: &SteeringStore,
@@ -125,8 +125,8 @@ async fn free_copy(
     Ok(chosen.map(|(_, copy)| copy))
 }
 
-/// Adds to `txn` that `name` no longer serves `zone`. Nothing is deleted at its provider. Without `force`, it fails if
-/// the zone has records and no other provider is known to have them all.
+/// Adds the writes to `txn` that remove the provider `name` from `zone`. Nothing is deleted at the provider. Without
+/// `force`, fails if the zone has records and no other provider is known to have them all.
 pub(super) async fn release_zone(
     store: &SteeringStore,
     txn: Txn,

@@ -1,6 +1,6 @@
-//! Validators reject the answers of a server that cannot sign them. So a signed zone has no secondaries, and another
-//! provider only if the zone has the keys of another signer. That is checked when a zone is to be signed, and when a
-//! binding is set.
+//! DNSSEC validators reject unsigned answers for a signed zone. So a signed zone may have no secondaries, and another
+//! provider only if the zone has the keys of another signer. This is checked when signing is enabled and when a binding
+//! is set.
 
 use portolan_consensus::Consistency::Linearizable;
 use portolan_consensus::{Scan, Space};
@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 
 use super::Bindings;
 
-/// Who besides the members would answer for the zones of a binding.
+/// Describes the servers other than the members that would answer for a binding's zones, if there are any.
 fn others(binding: &Binding) -> Option<Message> {
     let keys = binding.settings.get("tsig").and_then(Value::as_object);
     match binding.plugin.as_str() {
@@ -25,12 +25,13 @@ fn others(binding: &Binding) -> Option<Message> {
 }
 
 impl Bindings {
-    /// Whether the operator has named another signer of the zone, which may be this provider.
+    /// Whether this provider may be signing the zone itself: the operator has added another signer's DNSKEY records to
+    /// the zone.
     async fn signs_too(&self, binding: &Binding, zone: &ZoneName) -> Result<bool, SteeringError> {
         Ok(binding.plugin != "local" && self.store.desired_at_apex(zone, "DNSKEY").await?.is_some())
     }
 
-    /// Refuses a zone that others than the members answer for.
+    /// Refuses to sign a zone for which servers other than the members would answer without signatures.
     pub async fn check_signable(&self, zone: &ZoneName) -> Result<(), SteeringError> {
         for (name, stored) in self.store.load_bindings(Linearizable).await? {
             let binding = stored.document;
@@ -47,7 +48,7 @@ impl Bindings {
         Ok(())
     }
 
-    /// Refuses a binding that would have others answer for a signed zone.
+    /// Refuses a binding whose servers would answer for a DNSSEC-signed zone without signatures.
     pub(super) async fn check_signed_zones(&self, binding: &Binding) -> Result<(), SteeringError> {
         let Some(others) = others(binding) else {
             return Ok(());

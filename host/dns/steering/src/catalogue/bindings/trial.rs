@@ -1,4 +1,4 @@
-//! Tries a version of a plugin before it runs.
+//! Validates existing provider bindings against a new version of their plugin before it is activated.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +12,8 @@ use super::Bindings;
 use crate::connections::connect_to;
 
 impl Bindings {
-    /// Tries a version of a plugin for all bindings of that plugin, without any request to the outside. Returns
-    /// those that do not work with it, and why.
+    /// Validates every binding of a plugin against this version of the plugin, without any network request. Returns the
+    /// bindings that fail, each with the reason.
     pub async fn try_plugin(
         &self,
         version: &Plugin,

@@ -1,8 +1,8 @@
-//! Writes edits of a zone's desired record sets. Every change of them passes [`Records::attempt`].
+//! Writes edits of a zone's desired record sets. Every such change goes through [`Records::attempt`].
 //!
-//! A write guards the documents of the names that it changes. It also puts the zone's own document, whose revision is the
-//! zone's `ETag`, but guards that only if the request is about the whole zone. So edits of different names never fail
-//! one another.
+//! A write guards the documents of the names that it changes. It also rewrites the zone's own document, whose revision
+//! is the zone's `ETag`, but guards that document only if the request covers the whole zone. So edits of different
+//! names never conflict.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,33 +24,33 @@ use crate::catalogue::lines::check_lines;
 use crate::catalogue::{check_level, input};
 use crate::changes::Recorder;
 
-/// About what a stored set takes beside its contents, and what each value does. Bytes.
+/// The approximate storage overhead of a record set and of each of its values, apart from the contents. Bytes.
 const OVERHEAD: [usize; 2] = [300, 50];
 
-/// How to make edits.
+/// Options for editing a zone's record sets.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct EditOptions {
     /// The revision that the zone must have.
     pub revision: Option<Revision>,
-    /// Only checks them.
+    /// Whether to validate the edits without storing them.
     pub dry_run: bool,
 }
 
-/// What edits have changed.
+/// The result of editing a zone's record sets.
 #[derive(Debug)]
 pub struct Edited {
-    /// By key. Edits that change nothing are left out.
+    /// The changed record sets, sorted by key. Edits that change nothing are left out.
     pub changes: Vec<SetChange>,
     /// The revision of the zone afterwards.
     pub revision: Revision,
-    /// The binding that has served the zone longest.
+    /// The provider that has served the zone longest.
     pub provider: BindingName,
 }
 
-/// The documents on which edits are decided.
+/// The stored documents of a zone against which edits are validated.
 pub(super) struct ZoneReading {
     zone: ZoneName,
-    /// Whether it has all names of the zone.
+    /// Whether all names of the zone were read.
     is_whole: bool,
     head: Option<Stored<ZoneRecords>>,
     provider: BindingName,
@@ -59,18 +59,18 @@ pub(super) struct ZoneReading {
     services: NameDocuments<ServicesAt>,
 }
 
-/// One try to make edits.
+/// The inputs of one attempt to commit record set edits.
 pub(super) struct Attempt<'a> {
     pub(super) edits: &'a [SetEdit],
     pub(super) options: EditOptions,
-    /// More guards and writes, by the name whose transaction they join.
+    /// Extra guards and writes for each name, which are committed in the same transaction as that name's edits.
     pub(super) beside: &'a BTreeMap<DomainName, Txn>,
     pub(super) place: EditPlace<'a>,
     pub(super) recorder: &'a Recorder,
 }
 
 impl Records {
-    /// Makes the edits of a request. `revision` is the one that the zone must have.
+    /// Applies the edits in a request body. `options.revision` is the revision that the zone must have.
     pub async fn patch(
         &self,
         zone: &str,
@@ -83,8 +83,9 @@ impl Records {
         Ok((EditCounts::of(&edited.changes), edited.revision))
     }
 
-    /// Creates, replaces and deletes record sets, and leaves the others alone. It reads only their names, and checks all
-    /// edits before it writes. A name changes at once. If more than about a mebibyte changes, the names follow one another.
+    /// Creates, replaces and deletes the given record sets, and leaves the others alone. It reads only the edited
+    /// names, and validates all edits before it writes. Each name changes atomically; more than about 1 MiB of changes
+    /// takes several transactions.
     pub async fn edit(
         &self,
         zone: &ZoneName,
@@ -99,8 +100,9 @@ impl Records {
         until_settled(|| self.edit_with(zone, edits, options, &beside, &recorder)).await
     }
 
-    /// Like [`edit`](Self::edit), but a lost race is an error, and lines are not checked. The guards and writes of
-    /// `beside` join the transaction of their name. Who changes the services at a name there also checks them.
+    /// Like [`edit`](Self::edit), but does not retry a lost race and does not check lines. The guards and writes in
+    /// `beside` join the transaction of their name. A caller that changes a name's services in `beside` must check them
+    /// for conflicts itself.
     pub async fn edit_with(
         &self,
         zone: &ZoneName,
@@ -121,8 +123,8 @@ impl Records {
         self.attempt(&read, attempt).await
     }
 
-    /// Rejects lines that the zone's provider does not list. Those that the desired records in `scope` have already are
-    /// accepted, so that what is stored can always be sent again.
+    /// Rejects lines that no provider of the zone lists. Lines that the desired records in `scope` already use are
+    /// accepted, so that stored records can always be sent again.
     pub(super) async fn check_lines(
         &self,
         zone: &ZoneName,
@@ -146,7 +148,8 @@ impl Records {
         zone: &ZoneName,
         scope: &Scope,
     ) -> Result<ZoneReading, SteeringError> {
-        // The zone's document comes first. Whatever changes after it was read, changes it too.
+        // Read the zone's own document first. Any later change of a name rewrites it, so its revision guards all that
+        // is read below.
         let head: Option<Stored<ZoneRecords>> =
             self.store.load(&keys::zone(zone), Linearizable).await?;
         let (provider, serves) = self.store.served_by(zone, Stale).await?;
@@ -168,7 +171,7 @@ impl Records {
         })
     }
 
-    /// Checks edits against what was read, and commits them with their history.
+    /// Validates edits against the documents in `read`, and commits them together with their history entry.
     pub(super) async fn attempt(
         &self,
         read: &ZoneReading,
@@ -185,7 +188,8 @@ impl Records {
             true => Vec::new(),
             false => read.transactions(&names, attempt.beside),
         };
-        // A replacement always gets a new revision. A zone has rounds only once it has its document.
+        // Write the zone's document even if no set changes: a replacement always gets a new revision, and a zone is
+        // reconciled only once it has that document.
         if txns.is_empty() && !options.dry_run && (read.is_whole || read.head.is_none()) {
             txns.push(Txn::new());
         }
@@ -259,7 +263,8 @@ impl Records {
 }
 
 impl ZoneReading {
-    /// The transactions for these names, in order, and for those that only have something `beside`.
+    /// Builds size-limited transactions for the changed names, in order, and then for the names that only have extra
+    /// writes in `beside`.
     fn transactions(&self, names: &[NameChange], beside: &BTreeMap<DomainName, Txn>) -> Vec<Txn> {
         let changed: BTreeSet<&DomainName> = names.iter().map(|it| &it.write.name).collect();
         let unchanged = beside.keys().filter(|name| !changed.contains(name));
@@ -279,7 +284,7 @@ impl ZoneReading {
                     self.desired.revision(name),
                 ),
             };
-            // The history adds the old sets to the transaction.
+            // Count the old record sets too, because the history entry adds them to the transaction.
             let old = self
                 .desired
                 .at(name)
@@ -303,7 +308,8 @@ impl ZoneReading {
         txns
     }
 
-    /// The zone's own document. Only older members believe its count, which edits at the same time can leave behind.
+    /// The zone's own document after the changes. Concurrent edits can make its count inexact; only members of older
+    /// releases use the count.
     fn head_after(&self, changes: &[SetChange]) -> ZoneRecords {
         let before = match self.is_whole {
             true => self.desired.iter().map(|(_, it)| it.records.len()).sum(),

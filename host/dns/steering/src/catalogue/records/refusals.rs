@@ -1,5 +1,5 @@
-//! What the providers of a zone say about record sets before they are stored. Sets are accepted while a provider
-//! cannot be asked.
+//! Asks a zone's providers whether they accept record sets, before the sets are stored. If a provider cannot be asked,
+//! the sets are accepted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,8 +15,8 @@ use portolan_types::{Joined as _, Message, ToMessage, message};
 use super::{Records, RefusalView};
 use crate::connections::Connections;
 
-/// Refuses a set that no provider can hold, and a new one that an unmanaged set would keep from being written. The change
-/// of a set that exists does not wait for a remote provider.
+/// Refuses a record set that no provider supports, and a new set that conflicts with an unmanaged one. A change of an
+/// existing set is checked without calling remote providers.
 pub(super) async fn check_set(
     records: &Records,
     zone: &ZoneName,
@@ -61,7 +61,8 @@ async fn check_unmanaged(
         return Ok(());
     };
     let scope = Scope::Names([key.name.clone()].into());
-    // A round may create or delete a set during the read, so ownership counts before it and after it.
+    // The reconciler may create or delete a set during the provider read, so a set counts as owned if it is owned
+    // before or after the read.
     let before = records.store.at_names::<OwnedSets>(copy, &scope, Stale).await?;
     let Ok(observed) = provider.observe(zone, &scope).await else {
         return Ok(());
@@ -93,8 +94,8 @@ async fn check_unmanaged(
     Ok(())
 }
 
-/// The types among `records` that no provider holds, and the sets of other types at the `changed` names that all refuse.
-/// Without `calls_remote`, a provider outside of the group is judged by its capabilities alone.
+/// Returns the record types that no provider supports, and the other sets at the `changed` names that all providers
+/// refuse. Unless `calls_remote` is set, a remote provider is judged by its declared capabilities alone.
 pub(in crate::catalogue) async fn refused_by_all(
     connections: &Connections,
     zone: &ZoneName,
@@ -122,7 +123,7 @@ pub(in crate::catalogue) async fn refused_by_all(
             true => normalize(&provider, zone, &caps, &records, &nothing).await.unwrap_or_default(),
             false => BTreeMap::new(),
         };
-        // The next provider is asked only about what this one refuses.
+        // Keep only the sets that this provider refuses: the next provider is asked only about those.
         records.retain(|desired| {
             let answer = normalized.get(&desired.key);
             let error = answer.and_then(|it| it.as_ref().err());

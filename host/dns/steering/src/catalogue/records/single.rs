@@ -1,4 +1,4 @@
-//! One record set at a time, and the list of them.
+//! Reads and changes single record sets, and lists a zone's sets.
 
 use std::collections::BTreeMap;
 
@@ -45,7 +45,7 @@ impl Records {
         Ok(RecordSetPage { provider, attributes, ..page })
     }
 
-    /// One record set, fixed or of a service, without `trouble`.
+    /// Returns one record set, fixed or steered by a service, without its `trouble` field.
     pub async fn get_set(&self, address: &SetAddress) -> Result<RecordSetView, SteeringError> {
         let (zone, key) = address.parse()?;
         self.head(&zone).await?;
@@ -107,7 +107,8 @@ impl Records {
         let recorder = Recorder::new(&self.store);
         let attempt =
             |dry_run| self.change_once(&zone, &key, (&operation, tag), dry_run, &recorder);
-        // Providers are asked only about what passes all other checks, and only once.
+        // Do a dry run first, so that providers are asked only about a set that passes all other checks, and not again
+        // on each retry.
         if matches!(operation, SetOperation::Put(_) | SetOperation::Patch(_))
             && let (before, Some(after)) = attempt(true).await?
         {
@@ -145,7 +146,7 @@ impl Records {
                 "the service {service} steers {key}; change or delete the service, or drain a site"
             )));
         }
-        // A request that ends in 404 does so whatever its conditions are (RFC 9110, 13.2.1).
+        // A missing set gives 404 regardless of the request's preconditions (RFC 9110, 13.2.1).
         let after = operation.apply(zone, key, before);
         if before.is_some() || !matches!(after, Err(SteeringError::NotFound(_))) {
             check_tag(key, tag, before)?;
@@ -163,7 +164,7 @@ impl Records {
         Ok((before.cloned(), after.map(|it| it.replacing(before))))
     }
 
-    /// A page, as this member has the zone now.
+    /// Reads one page of a zone's record sets from this member's local store.
     async fn page(
         &self,
         zone: &ZoneName,
@@ -194,7 +195,7 @@ impl Records {
         Ok(page.sets.into_iter().find(|set| set.is(key)))
     }
 
-    /// Adds what clients get instead, if the set serves nothing.
+    /// If the set is paused or deleted, adds a note on what clients get instead.
     async fn with_note(
         &self,
         zone: &ZoneName,

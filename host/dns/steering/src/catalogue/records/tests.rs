@@ -1,4 +1,4 @@
-//! The record sets of a request: what is accepted, and how the rest is refused.
+//! Tests which record sets in a request are accepted, and the errors for the others.
 
 use serde_json::json;
 
@@ -11,7 +11,7 @@ fn checked(records: Value) -> Result<Vec<Desired>, SteeringError> {
 }
 
 #[test]
-fn what_is_accepted_can_be_sent_back_unchanged() {
+fn accepted_record_sets_can_be_sent_back_unchanged() {
     let zone = ZoneName::parse("example.com").unwrap();
     let accept = |rtype: &str, value: &str| {
         let record = json!({"name": "a", "type": rtype, "ttl": 60, "values": [value]});
@@ -43,7 +43,7 @@ fn records_are_read_in_both_spellings_of_values() {
 }
 
 #[test]
-fn what_is_wrong_is_named_with_its_path() {
+fn invalid_record_field_is_reported_with_its_path() {
     let www = json!({"name": "www", "type": "A", "ttl": 300, "values": ["192.0.2.1"]});
     let with = |field: &str, value: Value| {
         let mut record = www.clone();
@@ -97,7 +97,7 @@ fn what_is_wrong_is_named_with_its_path() {
 }
 
 #[test]
-fn a_host_of_one_label_is_one_of_the_zone() {
+fn single_label_host_is_relative_to_the_zone() {
     for (rtype, written, meant) in [
         ("MX", "5 mx", "5 mx.example.com"),
         ("MX", "5 mx.", "5 mx"),
@@ -132,7 +132,7 @@ fn a_cname_may_stand_beside_others_on_another_line() {
 }
 
 #[test]
-fn an_answer_can_be_sent_back() {
+fn records_response_can_be_sent_back_as_a_request() {
     let records = json!([
         {"name": "w.example.com", "type": "A", "line": "CT", "set_id": "", "ttl": 5,
          "values": ["192.0.2.1", {"content": "192.0.2.2", "weight": 3, "enabled": true}],

@@ -1,4 +1,5 @@
-//! All record sets of a list that the providers of a zone cannot hold, where a request stops at the first.
+//! Finds all record sets in a list that a zone's providers do not support. A normal request stops at the first such
+//! set.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,7 @@ use super::Records;
 use super::refusals::refused_by_all;
 
 impl Records {
-    /// The sets whose line, type or values no provider of the zone has, each with the reason.
+    /// Returns the sets whose line, type or values no provider of the zone supports, each with the reason.
     pub async fn unheld(
         &self,
         zone: &ZoneName,

@@ -11,16 +11,16 @@ use serde::{Deserialize, Serialize};
 
 use super::{Services, service_name};
 
-/// What a fail-back has released.
+/// The lines that a manual fail-back has allowed to return.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ReleasedLines {
-    /// By line: the sites that it has waited for, and may return to now. Empty if no line has waited.
+    /// For each line, the recovered sites that it may now return to. Empty if no line was waiting for a fail-back.
     pub lines: BTreeMap<LineCode, BTreeSet<SiteCode>>,
 }
 
 impl Services {
-    /// Lets one line of a service, or all, return to the sites that they wait for. The leader then moves them.
-    /// `revision` is the one that the service must have.
+    /// Allows one line of a service, or all lines, to fail back to their recovered sites. The leader then moves them.
+    /// `revision` is the revision that the service must have.
     pub async fn fail_back(
         &self,
         name: &str,

@@ -1,4 +1,5 @@
-//! A part of the list of services. Only that part gets its owners and its health, which take most of the time.
+//! Pagination of the list of services. Line owners and health, which take most of the time, are computed only for the
+//! page.
 
 use portolan_consensus::Consistency::Linearizable;
 use portolan_dns::{SiteCode, TextFilter, ZoneName};
@@ -14,27 +15,27 @@ use super::{ServiceView, Services};
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ServiceQuery {
-    /// Those whose name or domain name contains this, in any case.
+    /// Lists only services whose name or domain name contains this text, ignoring case.
     pub find: String,
-    /// Those of this zone.
+    /// Lists only services in this zone.
     pub zone: Option<ZoneName>,
-    /// Those that run at this site.
+    /// Lists only services that run at this site.
     pub site: Option<SiteCode>,
-    /// Lists those in trouble first.
+    /// Whether to list services in trouble first.
     pub troubled_first: bool,
-    /// How many to skip.
+    /// How many services to skip.
     pub offset: usize,
-    /// The most services; all if it is left out.
+    /// The most services to list. If left out, all are listed.
     pub limit: Option<usize>,
 }
 
-/// The services.
+/// A page of the list of services.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Services")]
 pub struct ServicePage {
-    /// By name.
+    /// The services, sorted by name unless `troubled_first` is set.
     pub services: Vec<ServiceView>,
-    /// How many match, if the request has a `limit`.
+    /// How many services match, on all pages. Present only if the request has a `limit`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub total: Option<usize>,
 }

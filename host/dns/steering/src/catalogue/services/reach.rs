@@ -1,4 +1,4 @@
-//! Whether a service stays within its zone, for clients whose role is limited to that.
+//! Checks whether a client whose role is limited to one zone may store a service.
 
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::InvalidField;
@@ -9,8 +9,8 @@ use portolan_types::message;
 use super::Services;
 
 impl Services {
-    /// The field of a service that only a role with all zones may set, if it has one. `before` must have been read
-    /// linearizably, so that the sites are as new.
+    /// Returns the field of a service that only a role with access to all zones may set, if there is one. The caller
+    /// must have read `before` linearizably, so that the local read of the sites is current.
     pub async fn beyond_its_zone(
         &self,
         service: &Service,

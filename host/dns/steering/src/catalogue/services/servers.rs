@@ -11,19 +11,20 @@ use serde::{Deserialize, Serialize};
 
 use super::Services;
 
-/// How many servers an answer has.
+/// The most servers that a response lists.
 const LISTED: usize = 32;
 
 /// The servers of a service.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ServiceServers {
-    /// The seconds for which clients keep an answer. A provider may have raised the service's own TTL.
+    /// How long clients cache an answer, in seconds. A provider may have raised the service's own TTL.
     pub ttl: u32,
-    /// Up to 32 servers. Those that serve come first.
+    /// Up to 32 servers. Those that currently serve clients come first.
     pub servers: Vec<ServiceServer>,
 }
 
-/// One address of a service. The measurements are those of the answering member since its start, for at most an hour.
+/// One server address of a service. The measurements come from the answering member, and cover at most the last hour
+/// since it started.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ServiceServer {
     /// The site of the server.
@@ -37,15 +38,15 @@ pub struct ServiceServer {
     /// Why the server fails its check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Message>,
-    /// When its certificate expires, if the check uses TLS. Milliseconds since 1970.
+    /// When the server's certificate expires, if the check uses TLS. Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate_expires_ms: Option<u64>,
-    /// How long the checks that it has passed took, in milliseconds.
+    /// The response times of the server's successful checks, in milliseconds.
     pub response_ms: Vec<Sample>,
 }
 
 impl Services {
-    /// The servers of a service. One that points to a cluster or a resource has none.
+    /// Lists the servers of a service. A service that points to a cluster or a resource has none.
     pub fn servers(&self, service: &Service) -> ServiceServers {
         let snapshot = self.store.snapshot();
         let (addresses, owners) =
@@ -69,7 +70,8 @@ impl Services {
         found.sort_by_key(|(serves, ..)| !serves);
         let servers = found.into_iter().take(LISTED).map(|(serves, site, address, health)| {
             let own = targets::of_service_at(service, site, address).map(|it| it.id());
-            // A role that is limited to zones may not learn how a site is checked.
+            // Show only the failure of the service's own check: a role that is limited to zones must not learn how a
+            // site is checked.
             let failure = own.as_ref().and_then(|it| self.health.last_result(it)?.err());
             let id = own.or_else(|| targets::of_site_at(site, Some(address)).map(|it| it.id()));
             let measured = id

@@ -1,4 +1,4 @@
-//! A service as operators see it: with the owners of its lines, and its health at each site.
+//! A service as operators see it: with the sites that serve its lines, and its health at each site.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -16,30 +16,30 @@ use serde::{Deserialize, Serialize};
 
 use super::Services;
 
-/// A service, as answers show it. Its JSON can be sent back unchanged.
+/// A service, as responses show it. Its JSON can be sent back unchanged.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ServiceView {
-    /// As it is configured.
+    /// The service's configuration.
     #[serde(flatten)]
     pub service: Service,
-    /// The absolute name of its records.
+    /// The fully qualified name of the service's records.
     pub domain: Option<DomainName>,
-    /// The binding that serves its zone.
+    /// The provider that serves the service's zone.
     pub provider: Option<BindingName>,
-    /// By line and family: the sites that serve it.
+    /// The sites that serve the service, by line and address family.
     pub served_by: BTreeMap<LineCode, BTreeMap<Family, OwnerView>>,
-    /// By site and family: how it is there, by its own check and the site's.
+    /// The service's health by site and address family, according to its own check and the site's check.
     #[serde(default)]
     pub health: BTreeMap<SiteCode, BTreeMap<Family, FamilyHealth>>,
     /// Which clients get no healthy address, why, and what to do.
     pub trouble: Option<Message>,
-    /// Why it is not served where the masters are that it follows.
+    /// Why the service is not served at the site of the database masters that it follows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub away_from_data: Option<Message>,
-    /// The failure or the warnings of its policy.
+    /// The failure or the warnings of the service's steering policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy_status: Option<PolicyStatus>,
-    /// The reported figures that count now.
+    /// The reported figures (demand of lines, load of sites) that are currently in effect.
     #[serde(default, skip_serializing_if = "Figures::is_empty")]
     pub figures: Figures,
     /// The document's revision, for `ETag` and `If-Match`.
@@ -47,19 +47,20 @@ pub struct ServiceView {
     pub revision: Revision,
 }
 
-/// The owner of a line.
+/// The sites that serve one line of a service in one address family.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct OwnerView {
     /// The codes of the sites.
     pub sites: Vec<String>,
-    /// Since when. Milliseconds since 1970.
+    /// Since when these sites have served the line. Milliseconds since 1970.
     pub since_ms: u64,
     /// Why the line went to these sites.
     pub why: Message,
-    /// Their addresses that the record does not hold, because they are not known to be healthy.
+    /// The addresses of these sites that are left out of the record, because they are not known to be healthy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub left_out: BTreeSet<IpAddr>,
-    /// The sites that list the line for this service; with a primary, that one. Any other owner stands in.
+    /// The sites that are configured to serve this line for the service, or the primary if the service has one. Any
+    /// other serving site is a substitute.
     #[serde(default)]
     pub listed_by: Vec<SiteCode>,
     /// The sites that have recovered, and get the line at the next fail-back; the best first.
@@ -71,7 +72,7 @@ pub struct OwnerView {
 }
 
 impl Services {
-    /// A stored service, with its owners and its health.
+    /// Builds the view of a stored service, with the sites that serve its lines and its health.
     pub(super) async fn view(&self, stored: Stored<Service>) -> Result<ServiceView, SteeringError> {
         let service = stored.document;
         let owners = self.store.load_owners(&service.name, Stale).await?;

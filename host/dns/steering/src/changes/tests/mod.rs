@@ -1,4 +1,4 @@
-//! Tests of several modules together.
+//! Tests of the change history that span several modules.
 
 mod plans;
 mod stored;

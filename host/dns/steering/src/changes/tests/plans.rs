@@ -1,4 +1,4 @@
-//! From transactions to deltas, and from deltas to the plan of a revert.
+//! Tests that transactions yield the right deltas, and deltas the right revert plan.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ const WANTED: &str = "wanted/example.com/www.example.com";
 const OURS: &str = "ours/example.com#1/www.example.com";
 const SERVICE: &str = "service/shop";
 
-/// A store, and the deltas of each transaction that it has had.
+/// A fake store, with the deltas of each transaction that was applied to it.
 #[derive(Default)]
 struct Past {
     stored: BTreeMap<String, Bytes>,
@@ -26,7 +26,7 @@ struct Past {
 }
 
 impl Past {
-    /// Returns what the entry says.
+    /// Applies the writes as one transaction, and returns its deltas as text.
     fn write(&mut self, writes: &[(&str, Option<Bytes>)]) -> Vec<String> {
         let txn = writes.iter().fold(Txn::new(), |txn, (key, value)| match value {
             Some(value) => txn.put(Space::Steering, *key, value.clone()),
@@ -45,7 +45,7 @@ impl Past {
         said
     }
 
-    /// The plan that reverts some entries. Conflicts end in `!`.
+    /// Returns the plan that reverts these entries, as text. Conflicts end in `!`.
     fn revert(&self, entries: std::ops::Range<usize>) -> Vec<String> {
         let (recorded, all) = (self.entries[entries].concat(), self.entries.concat());
         let plan =
@@ -119,7 +119,7 @@ fn adopted_records_stay_at_the_provider_also_after_they_became_a_service() {
 }
 
 #[test]
-fn a_service_that_may_have_adopted_records_leaves_them_and_one_that_moves_away_is_deleted() {
+fn revert_releases_adopting_service_and_zone_move_is_a_delete() {
     let mut past = Past::default();
     assert_eq!(past.write(&[service("example.com", true)]), ["Adopt service shop"]);
     assert_eq!(past.revert(0..1), ["Release service shop"]);

@@ -1,4 +1,4 @@
-//! The history in the store of a member.
+//! Tests of the change history in the store of a real member.
 
 use std::ops::Range;
 
@@ -17,7 +17,7 @@ use crate::changes::{
     record,
 };
 
-/// An entry may then have 128 KiB, which are some 700 of these record sets.
+/// With this store limit, a history entry may take 128 KiB, which is about 700 of the test's record sets.
 const LIMIT: u64 = 4 << 20;
 
 async fn store_in(data: &TempDir) -> SteeringStore {
@@ -49,7 +49,7 @@ async fn entries(store: &SteeringStore, filter: ChangeFilter) -> Vec<ChangeSumma
 }
 
 #[tokio::test]
-async fn several_transactions_are_one_entry_that_has_what_was_committed() {
+async fn transactions_of_one_request_form_one_entry_of_committed_changes() {
     let data = TempDir::new().unwrap();
     let store = store_in(&data).await;
     let recorder = Recorder::new(&store);
@@ -62,7 +62,7 @@ async fn several_transactions_are_one_entry_that_has_what_was_committed() {
         Vec::from_iter(all.iter().map(|it| (it.id, it.counts.total, it.complete)))
     });
     assert_eq!(state().await, [(between.0, 1, true), (id, 400, false)]);
-    // It has an entry already, as the drafted writes of `apply` have.
+    // This transaction already contains a history entry, as the drafted writes of `apply` do.
     recorder.commit(record(&store, hosts(400..500)), true).await.unwrap();
     assert_eq!(state().await, [(between.0, 1, true), (id, 500, true)]);
 
@@ -83,7 +83,7 @@ async fn several_transactions_are_one_entry_that_has_what_was_committed() {
 }
 
 #[tokio::test]
-async fn what_exceeds_a_bound_is_never_reverted_in_part() {
+async fn entry_over_a_size_limit_is_never_partly_reverted() {
     let data = TempDir::new().unwrap();
     let store = store_in(&data).await;
     let stored = async |prefix: &str| store.names(prefix, Stale).await.unwrap().0.len();

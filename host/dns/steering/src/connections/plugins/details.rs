@@ -1,4 +1,5 @@
-//! Translates attributes and facts. The two interfaces of providers have the same types under different names.
+//! Converts record attributes and facts to and from the plugin types. The two WIT interfaces for providers define the
+//! same types under different names.
 
 macro_rules! translations {
     ($module:ident, $($wit:ident)::+) => {
@@ -36,7 +37,7 @@ macro_rules! translations {
     };
 }
 
-/// In characters.
+/// The most characters that are kept of a plugin's reason for restricting a record set.
 const LONGEST_REASON: usize = 300;
 
 translations!(of_sets, portolan_sandbox);

@@ -1,4 +1,4 @@
-//! Plugins of the world `records-provider` as DNS providers.
+//! Adapts plugins of the WIT world `records-provider`, which edit single records, as DNS providers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use portolan_types::message;
 use super::details::of_records::{from_facts, from_value, to_value};
 use super::{nonsense, reading, writing};
 
-/// The provider of one binding; none if the plugin is of another world.
+/// Connects a binding to its plugin. `None` if the plugin does not implement the WIT world `records-provider`.
 pub(super) fn connect(
     plugin: &Plugin,
     grants: &Arc<Grants>,
@@ -115,7 +115,8 @@ pub(super) fn parse_all<T, All: FromIterator<T>>(
     texts.iter().map(|text| parse(text).map_err(nonsense)).collect()
 }
 
-/// None if its key is not valid. We never write such a record, so it belongs to somebody else.
+/// Converts a plugin's record. `None` if its name, type or line is invalid; Portolan never writes such a record, so it
+/// belongs to someone else.
 fn from_plugin(record: DnsRecord) -> Option<Record> {
     let attributes =
         record.attributes.into_iter().map(|it| (it.name, from_value(it.value))).collect();

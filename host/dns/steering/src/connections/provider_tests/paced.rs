@@ -1,4 +1,4 @@
-//! A provider for the conformance suite, which knows nothing of quotas.
+//! Wraps a provider for the conformance suite, because the suite itself does not wait for quotas.
 
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
@@ -11,7 +11,7 @@ use portolan_dns::{
 
 use crate::connections::ProviderCalls;
 
-/// A change of the suite has up to three values, and its name is read first.
+/// The requests to expect for each change of the suite: one read of its name, and up to three values.
 const REQUESTS_PER_CHANGE: usize = 4;
 
 /// Waits for the quota before each write, and counts the calls.

@@ -1,7 +1,8 @@
-//! A day of 500 zones at each vendor, on virtual time, with the quotas of the manifests that ship.
+//! Simulates a day with 500 zones at each vendor, on virtual time, with the quotas from the shipped plugin manifests.
 //!
-//! The queue, the pacer and the quotas are the daemon's. The rounds are reduced to their calls and requests;
-//! `worker::tests` has real ones. The vendor only notes when each request arrives, and the day is judged by that.
+//! The simulation uses the daemon's real queue, pacer and quotas. Reconcile rounds are reduced to their calls and
+//! requests; `worker::tests` has real rounds. The fake vendor only records when each request arrives, and the
+//! assertions check those times.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -28,12 +29,12 @@ const ROUND_TRIP: Duration = Duration::from_millis(150);
 
 struct Vendor {
     rates: Vec<Rate>,
-    /// The requests of a read: some vendors are asked for the id of the zone first.
+    /// How many requests a zone read takes. Some vendors need an extra request for the zone's id.
     per_read: u32,
     received: RefCell<Vec<(Instant, Priority)>>,
 }
 
-/// A leader, which knows nothing of the one before it.
+/// A simulated leader. It starts with no knowledge of the requests that the previous leader sent.
 struct Leader {
     vendor: Rc<Vendor>,
     queue: BindingQueue,
@@ -61,19 +62,19 @@ impl Leader {
         if changes == 0 {
             return read;
         }
-        // The call that normalizes.
+        // This turn stands for the `normalize` call.
         self.queue.turn_for(priority).await.unwrap();
         let (mut left, mut sent) = (changes, read);
         while left > 0 {
             let batch = left.min(self.queue.pacer.batch(priority, 50));
-            // A write looks at the zone again.
+            // A write takes one extra request, because it reads the zone again.
             sent = self.call(priority, batch, 1 + batch).await;
             left -= batch;
         }
         sent
     }
 
-    /// Leads for a while. Returns the delay of each failover.
+    /// Simulates the work of one leader for `term`. Returns the delay of each failover.
     async fn lead(
         self: Rc<Self>,
         term: Duration,
@@ -90,7 +91,7 @@ impl Leader {
                 }
             });
         }
-        // At the same time: the plan of all zones, and an import of 200 records into each of eight.
+        // Concurrently, plan all zones and import 200 records into each of eight zones.
         for (priority, changes, rounds) in [(Plan, 0, ZONES), (Change, 50, 32)] {
             for _ in 0..rounds {
                 let leader = Rc::clone(&self);
@@ -115,7 +116,7 @@ impl Leader {
     }
 }
 
-/// The most of these times within any window.
+/// The largest number of `times` that fall within any interval of length `window`.
 fn most_within(times: &[Instant], window: Duration) -> usize {
     let mut first = 0;
     let counts = times.iter().enumerate().map(|(last, time)| {
@@ -151,7 +152,7 @@ async fn a_day_at(plugin: &str, per_read: u32, interval: Duration) {
     });
     let (options, mut random) = (SteeringOptions::default(), StdRng::seed_from_u64(1));
     let mut delays = Vec::new();
-    // Some leaders are replaced at the height of their work.
+    // Include short terms, so that some leaders are replaced while they are busiest.
     let short = [MINUTE / 2, 2 * MINUTE, 20 * MINUTE];
     let long = (DAY - short.iter().sum::<Duration>()) / 2;
     for term in [long, short[0], short[1], short[2], long] {
@@ -174,7 +175,8 @@ async fn a_day_at(plugin: &str, per_read: u32, interval: Duration) {
     assert!(regular.len() > 60 * ZONES * per_read as usize, "{}", regular.len());
     for rate in &vendor.rates {
         assert!(!is_throttled(&all, *rate), "{rate:?}");
-        // A second is too short to halve calls of several requests.
+        // Check at least ten seconds at a time: within one second, calls of several requests cannot be held to half of
+        // the quota.
         let windows = (10 / rate.seconds.get()).max(1);
         let most = most_within(&regular, rate.window() * windows);
         assert!(most <= (rate.requests.get() * windows / 2) as usize, "{most} of {rate:?}");
@@ -196,8 +198,8 @@ macro_rules! vendors {
     )*};
 }
 
-// Quotas by the second remember nothing of the hours before. There, a long interval keeps the test short, and each
-// leader's first reads still go as fast as they may.
+// Each vendor has its requests per read, and the read interval in seconds. Vendors with per-second quotas get a long
+// interval, which keeps the test short; each leader's first reads still run at the maximum rate.
 vendors! {
     hetzner: 1, 10;
     digitalocean: 1, 10;

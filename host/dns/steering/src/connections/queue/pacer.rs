@@ -1,7 +1,7 @@
 //! Keeps routine calls within their share of a vendor's quota.
 //!
-//! Regular reads, plans and changes each wait in a line of their own, and the first of each line take turns. So none
-//! of them starves another, and each can use what the others leave.
+//! Regular reads, plans and changes each wait in their own queue, and the heads of the queues take turns. So no kind
+//! starves another, and each can use the quota that the others leave.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,37 +10,40 @@ use portolan_quota::{Priority, QuotaAccount, Quotas};
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
-/// How often a waiting call looks again. Requests that were prepaid and not sent make room early.
+/// How often a waiting call checks the quota again. Room can appear early, when reserved requests are not sent.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The most requests that are expected of one write. Services that take more changes take them in one request.
+/// The most requests that are reserved for one write. A provider that accepts larger batches sends each batch in a
+/// single request.
 const MOST_EXPECTED: u32 = 100;
 
-/// The pacer of one binding.
+/// Keeps the routine calls to one provider within their share of the vendor's quota.
 #[derive(Default)]
 pub struct Pacer {
-    /// They outlive a change of the binding or of its plugin, as the vendor's count does.
+    /// The count of requests against the vendor's quotas. Like the vendor's own count, it survives a change of the
+    /// binding or its plugin.
     pub quotas: Arc<Quotas>,
-    /// By routine priority: held by the first of its line.
+    /// One lock for each routine priority, held by the call at the head of that priority's queue.
     first: [Mutex<()>; 3],
     next: Mutex<()>,
 }
 
 impl Pacer {
-    /// How many changes go into one write, of as many as suit the provider. A write is not paced within, so a
-    /// routine one must fit into the share, at two requests for each change.
+    /// How many changes go into one write, up to the provider's preferred batch size `suits`. The requests within a
+    /// write are not paced, so a routine write must fit into its quota share, at two requests per change.
     pub fn batch(&self, priority: Priority, suits: u32) -> u32 {
         let burst = self.quotas.routine_burst();
         let burst = burst.filter(|_| priority < Priority::Failover && suits <= MOST_EXPECTED);
         burst.map_or(suits, |burst| suits.min(burst / 2)).max(1)
     }
 
-    /// Waits until a call of about this many requests may begin. Returns what it spends from.
+    /// Waits until a call of about this many requests may begin. Returns the quota account to charge them to.
     pub async fn admit(&self, priority: Priority, requests: u32) -> Arc<QuotaAccount> {
         self.admit_after(priority, requests, async {}).await
     }
 
-    /// The same, but the first of its line also awaits `consent`.
+    /// Waits until a call of about this many requests may begin. Once the call is at the head of its queue, it also
+    /// awaits `consent`.
     pub async fn admit_after(
         &self,
         priority: Priority,

@@ -1,7 +1,7 @@
-//! No two sites of a member have the same address.
+//! Ensures that no two sites of a member get the same detected address.
 //!
-//! The member chooses where a request leaves the machine, but not what happens behind it: a router with two uplinks
-//! may send the traffic of a dead one through the other. The sources then name the address of the other site.
+//! The member chooses the interface on which a detection request leaves, but not its route: a router with two uplinks
+//! may send the traffic of a dead uplink through the other. The detection then finds the other site's address.
 
 use std::net::IpAddr;
 
@@ -11,7 +11,7 @@ use portolan_health::{DetectError, FailedMethod, Failure};
 use portolan_lines::SiteAddresses;
 use portolan_types::message;
 
-/// The addresses that the sites of this member found last.
+/// The addresses that were last detected for each site of this member.
 pub(super) struct AddressClaims(Mutex<SiteAddresses>);
 
 impl AddressClaims {
@@ -19,8 +19,8 @@ impl AddressClaims {
         Self(Mutex::new(known))
     }
 
-    /// Turns a finding into a failure if another site has the address. A site that finds another address gives
-    /// up its claim, so two sites can swap their addresses. One that only fails keeps it.
+    /// Claims detected addresses for a site, or fails if another site has one of them. A site that detects another
+    /// address gives up its old claim, so two sites can swap addresses. A failed detection keeps the claim.
     pub(super) fn claim(
         &self,
         code: &SiteCode,
@@ -47,7 +47,7 @@ impl AddressClaims {
         Ok(found)
     }
 
-    /// Frees the addresses of an uplink that is down: its provider may give them to another.
+    /// Frees the addresses of an uplink that is down, because its ISP may give them to another uplink.
     pub(super) fn release(&self, code: &SiteCode, family: Family) {
         self.0.lock().remove(&(code.clone(), family));
     }
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_belongs_to_one_site_until_that_finds_another() {
+    fn address_belongs_to_one_site_until_it_detects_another() {
         let claims = AddressClaims::new(SiteAddresses::new());
         let claim = |code, last| {
             let found = Ok(vec![IpAddr::from([192, 0, 2, last])]);

@@ -18,19 +18,20 @@ use super::{AddressTracker, change_events};
 /// How old the stored time of the last push may get while a router repeats the same addresses. Milliseconds.
 const PUSH_NOTED_MS: u64 = 3_600_000;
 
-/// What has become of a push.
+/// The result of a router's address push.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PushOutcome {
-    /// The names of the push that stand for the site. Without any, nothing was done.
+    /// The host names in the push that refer to the site. If there are none, nothing was changed.
     pub hostnames: Vec<DomainName>,
-    /// The addresses that the site had in the families of the push.
+    /// The site's addresses before the push, in the pushed families.
     pub before: BTreeMap<Family, Vec<IpAddr>>,
-    /// Those that it has now.
+    /// The site's addresses after the push, in the pushed families.
     pub after: BTreeMap<Family, Vec<IpAddr>>,
 }
 
 impl AddressTracker {
-    /// Gives a site the addresses of its router. They count at once: a router says it only once.
+    /// Sets a site's addresses to those that its router pushed. They take effect without confirmation, because a router
+    /// reports a change only once.
     ///
     /// # Errors
     /// If the site may not have these addresses, or the store does not answer.
@@ -66,7 +67,7 @@ impl AddressTracker {
         .await
     }
 
-    /// The names of a push that begin with the site's code, or belong to a service that runs there.
+    /// The host names in a push that begin with the site's code, or belong to a service that runs at the site.
     async fn names_of(
         &self,
         code: &SiteCode,
@@ -83,7 +84,7 @@ impl AddressTracker {
     }
 }
 
-/// Whether the first label of a name is the code, which may be in any language.
+/// Whether the first label of a name is the site's code, which may be internationalised.
 fn begins_with(name: &DomainName, code: &SiteCode) -> bool {
     let label = DomainName::parse(code.as_str());
     label.is_ok_and(|label| name.as_str().split('.').next() == Some(label.as_str()))
@@ -121,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_addresses_are_noted_once_an_hour() {
+    fn repeated_push_updates_its_time_only_once_an_hour() {
         let push = |before: &DetectedAddresses, last, now_ms| {
             let pushed = [(Family::Ipv4, vec![IpAddr::from([192, 0, 2, last])])];
             with_pushed(before, &pushed.into(), now_ms)

@@ -1,4 +1,4 @@
-//! Two targets of an observer, on paused time.
+//! Tests of the probe loop with one observer and two targets, on paused time.
 
 use std::ops::Range;
 
@@ -13,7 +13,8 @@ use crate::monitor::tests::{id_of, snapshot};
 const TARGETS: [&str; 2] = ["tcp :80 at 192.0.2.1", "tcp :80 at 192.0.2.2"];
 const NEVER: Range<u64> = 0..0;
 
-/// A probe that begins while its target is cut off gets no answer. Times are milliseconds.
+/// A simulated network in which a probe gets no answer if it starts while its target is cut off. Times are in
+/// milliseconds.
 struct Outside {
     cuts: [Range<u64>; 2],
     latency: u64,
@@ -50,7 +51,7 @@ impl Outside {
         self.zero.elapsed().as_millis() as u64
     }
 
-    /// The votes on the first target in half a minute, each with its time.
+    /// Runs the probes for half a minute, and returns each change of the vote on the first target with its time.
     async fn votes(&self) -> Vec<(u64, LineVote)> {
         let (snapshot, vantage) = (snapshot(), Vantage::default());
         vantage.follow(&snapshot, 3);
@@ -75,7 +76,7 @@ impl Outside {
     }
 }
 
-/// Points between two probes.
+/// Start times for an outage, spread over the interval between two probes.
 fn moments() -> impl Iterator<Item = u64> {
     (5_000..6_200).step_by(50)
 }
@@ -127,7 +128,7 @@ async fn probes_do_not_overlap_at_a_target_that_is_always_slow_or_without_room()
     );
 }
 
-/// Answers at once for five seconds, and then each probe takes a time that it chooses.
+/// A target that answers at once for five seconds. After that, each probe takes as long as the closure says.
 struct Slowing<F>(Instant, F);
 
 impl<F: Fn() -> Duration + Sync> TargetProber for Slowing<F> {
@@ -146,7 +147,8 @@ impl<F: Fn() -> Duration + Sync> TargetProber for Slowing<F> {
     }
 }
 
-/// The longest silence that is reported within some minutes; [`u32::MAX`] for one beyond all patience.
+/// The longest silence, in seconds, that is reported within `minutes`. [`u32::MAX`] means longer than any name
+/// tolerates.
 async fn longest_silence(minutes: u64, takes_ms: impl Fn() -> u64 + Sync) -> Option<u32> {
     let (snapshot, observations, end) =
         (snapshot(), OwnObservations::default(), CancellationToken::new());

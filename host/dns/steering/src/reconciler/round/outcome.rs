@@ -1,4 +1,4 @@
-//! The results of a round's changes: remembers, logs and stores them.
+//! Remembers, logs and stores the results of a reconcile round's changes.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -20,7 +20,8 @@ use crate::reconciler::zone_memory::ZoneMemory;
 const LOGGED: usize = 50;
 
 impl Round<'_> {
-    /// Counts, logs and remembers the results. No change was made at the names in `again`.
+    /// Counts, logs and remembers the results of a batch of changes. `again` has the names at which no change was made
+    /// and that must be read again.
     pub(super) fn record_results(
         &self,
         survey: &Survey,
@@ -57,7 +58,7 @@ impl Round<'_> {
                     memory.made(action, options, now);
                 }
                 Ok(Outcome::Already) => memory.made(action, options, now),
-                // The record set was not found, so it is no longer as it was read.
+                // The record set has changed or disappeared since it was read, so read its name again.
                 Ok(Outcome::Stale) | Err(ProviderError::NotFound(_)) => {
                     tracing::info!(%zone, key = %action.key, "zone changed meanwhile, reading again");
                     again.insert(action.key.name.clone());
@@ -75,7 +76,8 @@ impl Round<'_> {
                     }
                     follow_up.paused = true;
                 }
-                // Sending the changes one by one will show which one is at fault.
+                // The provider refuses the whole batch if one change is wrong. Sending the changes one by one will show
+                // which.
                 Err(error) if all_or_nothing => {
                     tracing::info!(%zone, key = %action.key, %error, "batch refused, splitting it");
                     memory.one_by_one = true;

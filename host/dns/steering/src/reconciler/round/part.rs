@@ -1,4 +1,4 @@
-//! The three steps for one part of a zone: it is read, it is changed, and the results are noted.
+//! The three steps of reconciling one part of a zone: read it, send its changes, and store the results.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -22,17 +22,17 @@ use crate::planner::{OwnershipIndex, Survey, ended_abnormally};
 use crate::reconciler::what_if::WhatIf;
 use crate::reconciler::zone_memory::{SortedChanges, ZoneMemory};
 
-/// What was read of a part of a zone, and when.
+/// The result of reading and planning a part of a zone, and when the read began.
 pub(super) struct SurveyedPart {
     pub(super) scope: Scope,
     began: Instant,
     survey: Result<Survey, SteeringError>,
 }
 
-/// What is left to do after the changes of a part.
+/// What is left to do after the changes of a part of a zone were sent.
 #[derive(Default)]
 pub(super) struct FollowUp {
-    /// What has changed since it was read. It is read again at once.
+    /// The names that have changed since they were read. They are read again at once.
     pub(super) again: Option<Scope>,
     /// Some changes may become visible only later. Read the zone again after this time.
     pub(super) verify_in: Option<Duration>,
@@ -40,14 +40,14 @@ pub(super) struct FollowUp {
     pub(super) paused: bool,
 }
 
-/// A part whose changes were sent, and whose results are not noted yet.
+/// A part of a zone whose changes were sent, and whose results are not stored yet.
 pub(super) struct ChangedPart {
     began: Instant,
     survey: Survey,
     index: OwnershipIndex,
     asked: Vec<RecordKey>,
     sent: SentChanges,
-    /// The names that were left out, because the basis of their plan has changed.
+    /// The names that were skipped, because a document that their plan depends on has changed.
     moved: BTreeSet<DomainName>,
     waiting: Vec<(RecordKey, Message)>,
     unmanaged: Vec<RecordTrouble>,
@@ -56,7 +56,8 @@ pub(super) struct ChangedPart {
 }
 
 impl ChangedPart {
-    /// Whether the next part may go before these results: nothing follows from them, and it waits for no network.
+    /// Whether storing these results can wait until the next part is changed: all changes succeeded, and the provider
+    /// is local.
     pub(super) fn can_wait(&self) -> bool {
         !self.survey.provider.is_remote()
             && self.moved.is_empty()
@@ -71,7 +72,7 @@ impl Round<'_> {
         survey.caps.settle.max(backoff(&self.reconciler.options, 1))
     }
 
-    /// Reads a part of a zone in a task of its own, which begins at once.
+    /// Reads and plans a part of a zone in a separate task, which starts at once.
     pub(super) fn survey_part(&self, scope: Scope) -> impl Future<Output = SurveyedPart> + use<> {
         let (planner, copy) = (Arc::clone(&self.reconciler.planner), self.copy.clone());
         let (began, part) = (Instant::now(), scope.clone());
@@ -115,7 +116,7 @@ impl Round<'_> {
             self.reconciler.store.yield_if_restored(zone).await?;
         }
         let mut sorted = if self.reconciler.store.is_watched(zone) {
-            // If the events cannot be stored, the next round finds them again.
+            // Work on a copy, so that the next round reports the events again if they cannot be stored.
             let mut what_if = memory.what_if.clone();
             self.record_what_if(what_if.compare(scope, &survey.plan, &survey.observed, now))
                 .await?;
@@ -129,7 +130,7 @@ impl Round<'_> {
         let planned = memory.left(scope, planned);
         self.gauges.planned(self.copy, planned, memory.refused());
 
-        // A failover leaves other changes, which may be thousands, to the round after it.
+        // A failover round makes only its own changes. The others, which may be thousands, wait for the next round.
         let (ticket, due) = (&self.ticket, sorted.due.len());
         sorted.due.retain(|action| ticket.covers(&action.key.name));
         let is_partial = sorted.due.len() < due;
@@ -162,7 +163,8 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Tells whether a change ends an outage: it takes a record set away from a server that is down.
+    /// Returns a predicate for changes that end an outage: those that move a record set away from a server that is
+    /// down.
     fn ends_outage(&self) -> impl Fn(&Action) -> bool {
         let down = LazyCell::new(|| {
             let snapshot = self.reconciler.store.snapshot();
@@ -181,7 +183,7 @@ impl Round<'_> {
         }
     }
 
-    /// Stores the results of a part's changes, and updates the status.
+    /// Stores the results of the changes to a part of a zone, and updates the zone's status.
     pub(super) async fn conclude(
         &self,
         scope: &Scope,
@@ -207,7 +209,8 @@ impl Round<'_> {
         let made = made.map(|(action, _)| action);
         inboxes.round_ended(scope, began, &survey, made.clone());
         match is_whole {
-            // Nobody else writes into the store.
+            // Side effects of the write need no tracking if nothing was sent, or if the provider is the local store,
+            // which has no other writer.
             true if asked.is_empty() || !survey.provider.is_remote() => {}
             true => {
                 let before = std::mem::take(&mut survey.observed);
@@ -228,7 +231,8 @@ impl Round<'_> {
         let contested = memory.contested.troubles(scope, Instant::now());
         let troubles =
             troubles::of(&survey.plan, [waiting, contested].concat(), &sent.results, memory);
-        // A failover does not show that a provider which has just joined has the rest of the zone.
+        // With several providers, require a full read before reporting "in sync": a failover does not show that a
+        // provider which has just joined has the rest of the zone.
         let is_known = memory.has_full_read() || !survey.is_mirrored;
         let status = &mut memory.status;
         status.name_troubles(scope, troubles.into_iter().chain(unmanaged));

@@ -1,7 +1,8 @@
-//! The order in which the parts of a round are worked on.
+//! The order in which a reconcile round processes the parts of a zone.
 //!
-//! The next parts are read while one is changed. Clients wait for the changes of a failover, and nobody for the note of
-//! their results, so it changes many parts before it notes any. Their intents are stored, as always.
+//! The next parts of a zone are read while one part is changed. Clients wait for a failover's changes but not for their
+//! results to be stored, so a failover changes many parts before it stores any results. The intents are still stored
+//! first.
 
 use std::collections::VecDeque;
 use std::vec::IntoIter;
@@ -15,14 +16,14 @@ use super::Round;
 use super::part::{ChangedPart, SurveyedPart};
 use crate::reconciler::zone_memory::ZoneMemory;
 
-/// How many parts are being read at the same time.
+/// How many parts of a zone are read at the same time.
 const READ_AT_ONCE: usize = 3;
-/// How many parts a failover keeps in memory with their results.
+/// How many parts of a zone a failover may change before it stores their results.
 const CHANGED_AHEAD: usize = 32;
 
 type Changed = (Scope, Result<Box<ChangedPart>, SteeringError>);
 
-/// The parts of one round, by how far each has come.
+/// The parts of a zone in one reconcile round: those not yet read, those being read, and those already changed.
 pub(super) struct Pipeline<'a> {
     round: &'a Round<'a>,
     unread: IntoIter<Scope>,
@@ -40,7 +41,7 @@ impl<'a> Pipeline<'a> {
         }
     }
 
-    /// The next part whose results are to be noted.
+    /// Reads and changes parts of the zone, and returns the next part whose results must be stored.
     pub(super) async fn next(&mut self, memory: &mut ZoneMemory) -> Option<Changed> {
         let is_failover = self.round.ticket.priority == Priority::Failover;
         let mut goes_on = self.changed.is_empty();
@@ -57,8 +58,8 @@ impl<'a> Pipeline<'a> {
     async fn next_read(&mut self) -> Option<SurveyedPart> {
         let more = self.unread.by_ref().take(READ_AT_ONCE - self.reading.len());
         self.reading.extend(more.map(|scope| self.round.survey_part(scope).boxed()));
-        // Tokio keeps the task that was spawned last for this thread, where it would take turns with the round. An empty one
-        // takes that place, and leaves the reading to other threads.
+        // Tokio keeps the last spawned task in this thread's LIFO slot, where it would take turns with the round.
+        // Spawning an empty task fills that slot, so other threads can run the reads.
         tokio::spawn(async {});
         Some(self.reading.pop_front()?.await)
     }

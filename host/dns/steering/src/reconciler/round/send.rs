@@ -23,8 +23,8 @@ pub(super) struct SentChanges {
 }
 
 impl Round<'_> {
-    /// Stores the attributes of records before any of them is deleted, and the TTLs that clients get. Returns the names whose
-    /// TTLs the round of a mirror has stored first. They need another round, but their changes do not wait for it.
+    /// Stores the attributes of records before any of them is deleted, and the effective TTLs. Returns the names whose
+    /// TTLs a round at another provider stored first; they need another round, but their changes do not wait for it.
     pub(super) async fn write_learnt(
         &self,
         survey: &Survey,
@@ -50,8 +50,8 @@ impl Round<'_> {
         Ok(again)
     }
 
-    /// Stores which record sets are about to be owned, and what the plan found out about those that are.
-    /// Returns the names for which the basis of the plan has changed meanwhile. Nothing is done there.
+    /// Stores the intent to own the record sets in `due`, and the plan's findings about sets that are already owned.
+    /// Returns the names whose plan is outdated because their documents changed meanwhile; they must not be changed.
     pub(super) async fn write_intent(
         &self,
         survey: &Survey,
@@ -99,7 +99,7 @@ impl Round<'_> {
         };
         let mut sent = SentChanges::default();
         self.send_batches(survey, &due, size, &mut sent).await;
-        // A provider that takes all changes or none has not said which one is at fault.
+        // If an all-or-nothing provider rejects a batch, it is not known which change is at fault.
         let knows_culprit = one_by_one || due.len() == 1 || !survey.caps.features.atomic_zone;
         for omission in Omission::IN_TURN {
             if knows_culprit && sent.stopped.is_none() {

@@ -8,7 +8,8 @@ use portolan_types::{Message, ToMessage as _};
 
 use crate::reconciler::zone_memory::ZoneMemory;
 
-/// The changes that wait or have failed, and then what the plan refuses or finds outside of the zone.
+/// Collects the record troubles of a round: first the changes that failed or wait, and then the sets that the plan
+/// refuses or finds outside the zone.
 pub(super) fn of(
     plan: &Plan,
     waiting: Vec<(RecordKey, Message)>,

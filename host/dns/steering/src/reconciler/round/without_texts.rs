@@ -1,14 +1,15 @@
-//! Another attempt at changes that a vendor has rejected, without their comments and tags. Pure.
+//! Retries changes that a vendor has rejected, without their comments and tags. Pure.
 //!
-//! Only the vendor knows what an account may store: Cloudflare's free plan has no tags, for example. That must not keep a name
-//! at a dead server. A later round tries the texts alone, and its rejection is the zone's trouble.
+//! Only the vendor knows what an account may store: Cloudflare's free plan has no tags, for example. That must not keep
+//! a name at a dead server. A later round tries the comments and tags alone, and reports their rejection as a trouble
+//! of the zone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_dns::{Action, Attributes, Omission, Outcome, ProviderError, RecordKey};
 
-/// Removes the rejected changes from `results` that deserve the attempt, and returns them as they are to be sent. A delete that
-/// was rejected along with its replacement is among them.
+/// Removes from `results` the rejected changes that are worth retrying without comments or tags, and returns them in
+/// the form to send. They include a delete that was rejected together with its replacement.
 pub(super) fn take(
     results: &mut Vec<(Action, Result<Outcome, ProviderError>)>,
     omission: Omission,

@@ -1,4 +1,4 @@
-//! Tells failovers from other changes of services, by comparing each change with the documents before it.
+//! Distinguishes failovers from other changes of services, by comparing each store change with the previous documents.
 
 use std::collections::BTreeSet;
 
@@ -9,15 +9,16 @@ use portolan_quota::Priority;
 use portolan_steering_store::{DetectedAddresses, SteeringError, SteeringSnapshot, keys};
 use portolan_types::Revision;
 
-/// A new leader looks first at the services whose lines have moved within this time. The failover of hundreds of
-/// zones can take that long under a quota.
+/// A new leader first reconciles the services whose lines have moved within this time. Under a quota, the failover of
+/// hundreds of zones can take that long.
 const RECENT_MS: u64 = 3_600_000;
 
-/// The sites and the owners of lines, as of the last change that the scheduler has noticed.
+/// Classifies store changes as failovers or routine changes. It keeps the sites and line owners as of the last change
+/// that the scheduler has processed.
 #[derive(Default)]
 pub(super) struct FailoverDetector {
     snapshot: SteeringSnapshot,
-    /// Whether all is well in the snapshot of this revision.
+    /// A cache of whether every site is healthy and in service, with the snapshot revision that it applies to.
     calm: Option<(Revision, bool)>,
 }
 
@@ -36,8 +37,9 @@ impl FailoverDetector {
         recent.map(|(name, _)| name.clone()).collect()
     }
 
-    /// It is a failover if a line that was served has another owner, while a check fails or a site is out of service
-    /// in the snapshot of `now`. New services, new lines, and moves among healthy sites are changes.
+    /// Returns the priority for a change of a service's line owners. It is a failover if a served line moves while a
+    /// check fails or a site is out of service in the snapshot `now`. New services, new lines and moves among healthy
+    /// sites are routine changes.
     pub(super) fn owners_changed(
         &mut self,
         service: &str,
@@ -56,16 +58,17 @@ impl FailoverDetector {
             let now = |family| after.document.of(line, family);
             families.iter().any(|(family, owner)| now(*family).is_some_and(|now| now != &**owner))
         });
-        // Its masters may have failed over, which no check here shows.
+        // A service that follows a cluster can move because its masters failed over, which no health check here shows.
         let follows = now.services.get(service).is_some_and(|it| it.document.followed().is_some());
-        // What came before a change that was loaded already is not known.
+        // If this change was already in the loaded snapshot, the earlier owners are unknown, so assume that a line
+        // moved.
         match (follows || !is_calm) && (has_moved || before.modified >= event.revision) {
             true => Priority::Failover,
             false => Priority::Change,
         }
     }
 
-    /// Whether a site was only drained, resumed or forced. What follows from that arrives as new owners.
+    /// Whether the event only drains, resumes or forces a site. Its effects arrive later, as changed line owners.
     pub(super) fn is_order(&self, event: &Event) -> bool {
         let before =
             event.key.strip_prefix(keys::SITES).and_then(|code| self.snapshot.sites.get(code));
@@ -76,7 +79,7 @@ impl FailoverDetector {
         })
     }
 
-    /// Whether a host name only has other addresses, as those of CDNs have all day.
+    /// Whether the event only gives a site's host name other addresses, which happens all day with CDNs.
     pub(super) fn is_new_answer(&self, event: &Event) -> bool {
         let code = event.key.strip_prefix(keys::DETECTED_ADDRESSES);
         let before = code.and_then(|code| self.snapshot.detected.get(code));
@@ -88,14 +91,14 @@ impl FailoverDetector {
         })
     }
 
-    /// The services whose records follow from a change of a site. A new address that was detected is a failover,
-    /// because the old one is gone.
+    /// The services whose records are affected by a change of a site, each with a priority. A newly detected address is
+    /// a failover, because the old address is gone.
     pub(super) fn site_changed(&mut self, event: &Event) -> Vec<(String, Priority)> {
         let is_routine = self.is_new_answer(event);
         let snapshot = &mut self.snapshot;
         let code = event.key.strip_prefix(keys::SITES);
         let code = code.or(event.key.strip_prefix(keys::DETECTED_ADDRESSES));
-        // Only that site is compared: thousands may change in one transaction.
+        // Compare only the changed site, because thousands of sites may change in one transaction.
         let in_records = |snapshot: &SteeringSnapshot| {
             let site = &snapshot.sites.get(code?)?.document;
             let addresses = snapshot.addresses_at([site]);

@@ -1,4 +1,4 @@
-//! A copy of a zone as the scheduler sees it: what waits to be done there, and how urgently.
+//! The scheduler's state for one zone copy: which work is waiting, and how urgent it is.
 
 use std::collections::BTreeSet;
 use std::mem::{replace, take};
@@ -15,22 +15,22 @@ use crate::connections::Ticket;
 use crate::reconciler::round::NextRound;
 use crate::reconciler::zone_memory::ZoneMemory;
 
-/// How often a failover is repeated with its priority. After that it is a change like others, so that one that the
-/// provider keeps rejecting does not use up the reserve.
+/// How many times a failover is retried with failover priority. After that it is a routine change, so that a failover
+/// which the provider keeps rejecting does not use up the quota reserve.
 const FAILOVER_RETRIES: u32 = 3;
 
 pub(super) struct ZoneTask {
     pub(super) due: Instant,
-    /// The traced write that has made it due.
+    /// The tracing context of the store write that made the zone due.
     pub(super) cause: Option<Cause>,
-    /// What has changed and is not done yet, failovers aside.
+    /// The part of the zone that has changed and is not reconciled yet, apart from failovers.
     changed: Option<Scope>,
-    /// The priority of the next round that is no failover.
+    /// The priority of the next round that is not a failover.
     priority: Priority,
-    /// The names that fail over. They get a round of their own first.
+    /// The names that must fail over. They get their own round before any other work.
     failover: BTreeSet<DomainName>,
     failover_retries: u32,
-    /// None while a round has it.
+    /// The zone's memory. `None` while a running round holds it.
     memory: Option<Box<ZoneMemory>>,
     running: Option<RunningRound>,
 }
@@ -38,7 +38,7 @@ pub(super) struct ZoneTask {
 struct RunningRound {
     ticket: Arc<Ticket>,
     scope: Scope,
-    /// Whether something has changed since it started.
+    /// Whether the zone's desired state has changed since this round started.
     is_outdated: bool,
 }
 
@@ -60,20 +60,20 @@ impl ZoneTask {
         self.running.is_some()
     }
 
-    /// Forgets what was tried, so that nothing waits for a retry.
+    /// Forgets earlier attempts in the zone, so that no change waits for a retry delay.
     pub(super) fn forget(&mut self, zone: &ZoneName) {
         if let Some(memory) = &mut self.memory {
             **memory = ZoneMemory::new(zone.clone());
         }
     }
 
-    /// Anything may have changed.
+    /// Marks the whole zone as changed.
     pub(super) fn zone_changed(&mut self, priority: Priority) {
         self.add(Scope::Zone, priority);
         self.notify_round(priority);
     }
 
-    /// The desired record sets at a name have changed.
+    /// Marks the desired record sets at a name as changed.
     pub(super) fn name_changed(&mut self, name: DomainName, priority: Priority) {
         if priority == Priority::Failover {
             self.failover.insert(name);
@@ -100,7 +100,7 @@ impl ZoneTask {
         }
     }
 
-    /// What the next round needs. None while one is running.
+    /// Starts a round, and returns its memory, scope and ticket. `None` if a round is already running.
     pub(super) fn start(
         &mut self,
         interval: Duration,
@@ -125,7 +125,7 @@ impl ZoneTask {
         Some((memory, scope, ticket))
     }
 
-    /// Takes the end of a round, and sets the time of the next.
+    /// Records the end of a round, and sets the time of the next one.
     pub(super) fn finish(&mut self, memory: Box<ZoneMemory>, next: &NextRound) {
         self.memory = Some(memory);
         let Some(RunningRound { ticket, scope, is_outdated }) = self.running.take() else {
@@ -143,7 +143,7 @@ impl ZoneTask {
                 self.failover.extend(ticket.names.iter().cloned());
             }
             Priority::Failover | Priority::Change => self.add(scope, Priority::Change),
-            // The next regular read does it.
+            // Nothing needs to be requeued: the next regular read does the unfinished work.
             Priority::Regular | Priority::Plan => {}
         }
     }

@@ -1,4 +1,5 @@
-//! Failovers among routine work that would wait for hours. They happen at all only if they go first.
+//! Tests of failovers amid routine work that would wait hours for the quota. A failover completes only if it goes
+//! first.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -24,12 +25,12 @@ use crate::planner::NoClusters;
 use crate::steering::{Ports, Steering};
 use crate::tests::fixtures::{Rig, eventually, idle_verifier};
 
-/// Requests a day. Regular reads may take 10 at once, and all routine work 20.
+/// The vendor's quota, in requests per day. Regular reads may use 10 at once, and all routine work 20.
 const QUOTA: usize = 200;
 const HOME: &str = "192.0.2.1";
 const STANDBY: &str = "192.0.2.2";
 
-/// The twin behind a quota, as a plugin is: a request for each page and for each change.
+/// The in-memory provider behind a quota. Like a plugin, it uses one request for each page and for each change.
 #[derive(Clone)]
 struct Metered {
     twin: Arc<Twin>,
@@ -112,7 +113,7 @@ impl DnsProvider for Metered {
     }
 }
 
-/// Forty zones, and a service at two sites in the one that is read last.
+/// A test setup with forty zones. The zone that is read last has a service at two sites.
 struct Stage {
     rig: Rig,
     vendor: Metered,
@@ -141,7 +142,7 @@ impl Stage {
         stage
     }
 
-    /// A leader that knows nothing yet.
+    /// Replaces the leader with a new one that has no in-memory state.
     fn elect(&mut self) {
         let ports = Ports {
             adopter: Default::default(),
@@ -200,7 +201,7 @@ impl Stage {
 }
 
 #[tokio::test]
-async fn a_failover_passes_first_reads_plans_site_edits_and_an_import_into_its_zone() {
+async fn failover_overtakes_reads_plans_site_edits_and_an_import() {
     let mut stage = Stage::new().await;
     let work = stage.rig.work();
     stage.serves(HOME).await;
@@ -226,7 +227,7 @@ async fn a_failover_passes_first_reads_plans_site_edits_and_an_import_into_its_z
 }
 
 #[tokio::test]
-async fn a_failover_cuts_off_a_slow_write_in_its_zone_which_is_completed_later() {
+async fn failover_cancels_a_slow_write_that_is_completed_later() {
     let stage = Stage::new().await;
     let (work, twin) = (stage.rig.work(), &stage.rig.twin);
     stage.serves(HOME).await;

@@ -1,4 +1,4 @@
-//! A provider is removed by force, and added again.
+//! Tests in which a provider is removed by force, and added again.
 
 use super::*;
 
@@ -14,7 +14,7 @@ async fn has_failing_zone(rig: &Rig, is_expected: bool) {
 }
 
 #[tokio::test]
-async fn a_service_that_is_deleted_without_a_provider_leaves_its_records_and_no_trouble() {
+async fn service_deleted_without_a_provider_leaves_records_and_no_trouble() {
     let stage = Stage::new().await;
     let (rig, work) = (&stage.rig, stage.rig.work());
     rig.want(&[("mail A", &["192.0.2.1"])]).await;
@@ -38,7 +38,7 @@ async fn a_service_that_is_deleted_without_a_provider_leaves_its_records_and_no_
 }
 
 #[tokio::test]
-async fn a_deletion_that_was_never_made_does_not_wait_for_the_next_provider() {
+async fn pending_deletion_is_dropped_when_the_provider_is_replaced() {
     let mut rig = Rig::bound().await;
     let (work, note) = (rig.work(), ("www TXT", &["\"note\""][..]));
     rig.want(&[("www A", &["192.0.2.1"]), ("ftp A", &["192.0.2.2"]), note]).await;

@@ -1,11 +1,11 @@
-//! Another program keeps changing a record of a service.
+//! Tests in which another program keeps changing a record of a service.
 
 use std::time::Duration;
 
 use super::*;
 
 #[tokio::test]
-async fn a_contested_record_is_a_trouble_and_is_repaired_less_often_unless_clients_are_stranded() {
+async fn contested_record_is_reported_and_only_urgent_repairs_stay_fast() {
     let mut stage = Stage::new().await;
     let work = stage.rig.work();
     stage.service(json!({})).await;
@@ -22,7 +22,7 @@ async fn a_contested_record_is_a_trouble_and_is_repaired_less_often_unless_clien
     tokio::time::sleep(Duration::from_millis(300)).await;
     assert_eq!(stage.at("CT"), ["203.0.113.66"]);
 
-    // If these repairs waited, the last pauses would take five minutes each.
+    // These repairs end an outage, so they must not be delayed. Otherwise the last ones would wait five minutes each.
     for _ in 0..12 {
         stage.rig.twin.remove(&set("www A CT", &[SH]).key);
         stage.line_is("CT", SH).await;

@@ -1,4 +1,4 @@
-//! The providers of a run, each with its name server, and their faults.
+//! The providers of a randomised run, each with its name server, and their faults.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,7 +33,8 @@ impl Vendor {
         Self { binding, server: TwinServer::of(&twin), twin }
     }
 
-    /// The provider or its name server begins to fail, or both recover. `at` is the record set that a fault may hit.
+    /// Makes the provider or its name server fail in a random way, or lets both recover. `at` is the record set that a
+    /// fault may hit.
     pub(super) fn change(&self, random: &mut StdRng, at: &str) -> &'static str {
         let twin = &self.twin;
         match random.random_range(0..14) {
@@ -81,7 +82,7 @@ impl Vendor {
     }
 }
 
-/// Each binding is verified at its own vendor's server, which its setting `server` names.
+/// Name servers with which each binding is verified at its own vendor's server, named by its setting `server`.
 pub(super) struct OwnServers(pub(super) [Vendor; 2]);
 
 impl OwnServers {

@@ -1,8 +1,8 @@
-//! Random failures that differ from line to line, against services with random choices. Pure.
+//! A simulation of random failures that differ from line to line, for services with random settings. Pure.
 //!
-//! After each event, the clients of every line have sites that they reach, or else the trouble names their line and no
-//! site could serve them. A line does not leave a working site while its fail-back is closed. When all is repaired, each
-//! line is where it would be if nothing had happened.
+//! After each event, every line is served by sites that its clients can reach, or else no site could serve it and the
+//! trouble names the line. A line does not leave a working site while its fail-back is closed. Once everything is
+//! repaired, each line is where it would be if nothing had happened.
 
 use std::collections::BTreeMap;
 
@@ -17,16 +17,16 @@ const STEPS: usize = 40;
 const LINES: [&str; 5] = ["default", "CT", "CT-gd", "CMCC", "country-JP"];
 const HOUR_MS: u64 = 3_600_000;
 const MARGIN_MS: u32 = 10;
-/// It is open for a third of the day.
+/// The fail-back window, which is open for a third of the day.
 const WINDOW: &str = "22:00-06:00 UTC";
 
 /// How the clients of each line reach each site.
 #[derive(Default)]
 struct Network {
-    /// All others are up.
+    /// The health of each site as seen from each line. A pair that is missing counts as up.
     health: BTreeMap<(LineCode, SiteCode), Health>,
     latencies_ms: BTreeMap<(LineCode, SiteCode), u32>,
-    /// A planted defect: the decision sees all lines as it sees `default`.
+    /// A planted defect: every line is judged by the health that `default` sees.
     has_one_verdict: bool,
 }
 
@@ -64,7 +64,7 @@ struct Run {
     lines: Vec<LineCode>,
     sites: Vec<Site>,
     service: Service,
-    /// How many of the sites, from the first, serve the service itself.
+    /// How many of the first `sites` are regular sites of the service.
     regular: usize,
     network: Network,
     owners: Owners,
@@ -77,7 +77,7 @@ fn some_lines(random: &mut StdRng) -> Value {
 }
 
 impl Run {
-    /// The seed's lowest digits go through all kinds of service.
+    /// Builds a random run. Consecutive seeds cycle through all kinds of service.
     fn new(seed: u64) -> Self {
         let mut random = StdRng::seed_from_u64(seed);
         let site = |index: usize| {
@@ -115,7 +115,7 @@ impl Run {
         }
     }
 
-    /// Lets something happen. Returns whether it was a fail-back.
+    /// Applies a random event. Returns whether it was a fail-back.
     fn event(&mut self) -> bool {
         let random = &mut self.random;
         let site = self.sites.choose(random).unwrap().code.clone();
@@ -194,7 +194,7 @@ impl Run {
         Err(format!("{line} is at {sites:?}, and {flaw}: {trouble:?}"))
     }
 
-    /// Repairs everything, lets each hold end, and looks where the lines are.
+    /// Repairs everything, lets all hold times end, and checks that each line is at the right site.
     fn end(&mut self) -> Result<(), String> {
         self.network.health.clear();
         self.step(false)?;
@@ -237,7 +237,7 @@ fn each_line_reaches_its_sites_or_the_trouble_names_it() {
 }
 
 #[test]
-fn one_verdict_for_all_lines_fails_here() {
+fn simulation_detects_the_planted_single_verdict_defect() {
     let mut broken = (0..8).filter_map(|seed| run(seed, true).err());
     assert!(broken.any(|it| it.contains("does not tell the truth")));
 }
