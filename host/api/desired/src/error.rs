@@ -11,7 +11,7 @@ use portolan_site_model::SitesError;
 use portolan_steering::SteeringError;
 use portolan_steering::line_data::LineDataError;
 use portolan_troubles::WebhooksError;
-use portolan_types::{ErrorKind, ToMessage};
+use portolan_types::{ErrorKind, ToMessage, message};
 
 /// Why exporting, comparing or applying a desired state failed. After any error but [`Self::Interrupted`], nothing has
 /// changed.
@@ -70,6 +70,11 @@ impl DesiredError {
                 Ok(InvalidField::new(at, message))
             }
             Self::Webhooks(WebhooksError::Invalid(it)) => Ok(InvalidField::new(it.at, it.message)),
+            Self::Steering(SteeringError::NeedsForce(_))
+            | Self::Plugins(PluginsError::Breaks { .. }) => {
+                let message = self.to_message();
+                whole(&message!("apply-forces-nothing", "{message} (`apply` forces nothing)"))
+            }
             Self::Steering(error)
                 if matches!(
                     error.kind(),
@@ -94,7 +99,6 @@ impl DesiredError {
                 | PluginsError::OtherName { .. }
                 | PluginsError::NotFound(_)
                 | PluginsError::InUse { .. }
-                | PluginsError::Breaks { .. }
                 | PluginsError::Lost(_),
             ) => whole(&self),
             other => Err(other),

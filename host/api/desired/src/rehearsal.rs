@@ -195,9 +195,6 @@ impl Rehearsal<'_> {
                 "{message}; the group has a record set or a service at this name that the files leave out, and only --prune deletes it"
             );
         }
-        if message.contains("?force=true") {
-            message = message!("apply-forces-nothing", "{message} (`apply` forces nothing)");
-        }
         self.problems.push(StateProblem::new(path, &refusal.at, message));
     }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use portolan_types::Message;
+use portolan_types::{Message, ToMessage};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -25,10 +25,10 @@ impl EngineKind {
     }
 
     /// The unit in which a node's replication progress is counted.
-    pub fn unit_of_lag(self) -> Message {
+    pub fn unit_of_lag(self) -> DataUnit {
         match self {
-            Self::Kvrocks => Message::word("writes"),
-            Self::Redis => Message::word("bytes"),
+            Self::Kvrocks => DataUnit::Writes,
+            Self::Redis => DataUnit::Bytes,
         }
     }
 
@@ -37,6 +37,29 @@ impl EngineKind {
         self == Self::Redis
     }
 }
+
+/// The unit in which a replica's lag or a loss of data is counted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum DataUnit {
+    /// Bytes of the replication stream of Redis or Valkey.
+    Bytes,
+    Keys,
+    /// Sequence numbers of Kvrocks, or write commands of Redis and Valkey.
+    Writes,
+}
+
+impl ToMessage for DataUnit {
+    fn to_message(&self) -> Message {
+        Message::word(match self {
+            Self::Bytes => "bytes",
+            Self::Keys => "keys",
+            Self::Writes => "writes",
+        })
+    }
+}
+
+portolan_types::display_message!(DataUnit);
 
 impl fmt::Display for EngineKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

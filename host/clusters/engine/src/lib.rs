@@ -73,14 +73,14 @@ pub use self::failover::{FailoverSettings, RoleSwitch};
 pub use self::figures::NodeFigures;
 pub use self::forks::{Forks, LogComparison};
 pub use self::keyslot::hash_slot;
-pub use self::kind::{ClusterMode, EngineKind};
+pub use self::kind::{ClusterMode, DataUnit, EngineKind};
 pub use self::kvrocks::Kvrocks;
 pub use self::migration::{
     Arrival, CONFLICT_PREFIX, Migration, MigrationState, Started, Stopped, Transfer,
 };
 pub use self::names::{InvalidName, NodeAddr, NodeId};
 pub use self::node::{
-    ClusterState, Inspection, Lineage, NodeAccess, NodeError, PING_BYTES, Peer, Probe,
+    ClusterState, Inspection, Lineage, NoAnswer, NodeAccess, NodeError, PING_BYTES, Peer, Probe,
     SHORTEST_WRITE, SinceStart, SlotStatistics, Statistics, WriteRefusal,
 };
 pub use self::profile::{Difference, Profile, Severity};

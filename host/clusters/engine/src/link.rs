@@ -263,7 +263,7 @@ impl NodeConnections {
                 Some(link) => link,
                 None if self.reconnects => Box::pin(self.connect(node)).await?,
                 None => {
-                    return Err(NodeError::Unreachable(message!(
+                    return Err(NodeError::unreachable(message!(
                         "node-connection-was-closed",
                         "the connection was closed"
                     )));
@@ -286,7 +286,7 @@ impl NodeConnections {
                 // No answer means that another process is at this address. The next probe identifies that process.
                 Ok(answer) => {
                     return answer.ok_or_else(|| {
-                        NodeError::Unreachable(message!(
+                        NodeError::unreachable(message!(
                             "node-process-has-changed",
                             "another process has taken its place since it was probed"
                         ))
@@ -481,7 +481,7 @@ pub(crate) fn command(words: &[&str]) -> Cmd {
 }
 
 fn unreachable(error: &RedisError) -> NodeError {
-    NodeError::Unreachable(Message::verbatim(error))
+    NodeError::unreachable(Message::verbatim(error))
 }
 
 /// Whether a server has closed a connection that it had accepted.

@@ -53,7 +53,7 @@ pub enum NodeError {
     /// No connection, or no answer in time.
     #[error("cannot be reached: {0}")]
     #[message("node-cannot-be-reached", reason)]
-    Unreachable(Message),
+    Unreachable(NoAnswer),
     /// The node expects another password.
     #[error("refuses the password: {0}")]
     #[message("node-refuses-password", reason)]
@@ -86,11 +86,38 @@ pub enum NodeError {
     InvalidReply(Message),
 }
 
+/// Why a node has not answered. A timeout may be a stall that ends by itself, so the controller treats it differently.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NoAnswer {
+    /// The request has waited for this long.
+    TimedOut(Duration),
+    /// The connection was refused or has broken, or the request was not sent.
+    Failed(Message),
+}
+
+impl ToMessage for NoAnswer {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::TimedOut(patience) => {
+                let ms = patience.as_millis();
+                message!("dial-no-answer-within-ms", "no answer within {ms} ms")
+            }
+            Self::Failed(reason) => reason.clone(),
+        }
+    }
+}
+
+portolan_types::display_message!(NoAnswer);
+
 impl NodeError {
     /// The error of a node that has not answered within this time.
     pub fn timed_out(patience: Duration) -> Self {
-        let ms = patience.as_millis();
-        Self::Unreachable(message!("dial-no-answer-within-ms", "no answer within {ms} ms"))
+        Self::Unreachable(NoAnswer::TimedOut(patience))
+    }
+
+    /// The error of a request that has failed before any timeout, such as on a refused connection.
+    pub fn unreachable(reason: Message) -> Self {
+        Self::Unreachable(NoAnswer::Failed(reason))
     }
 
     /// Whether this error means that the expected node is absent. Any other answer shows that it is alive.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use portolan_consensus::documents::Document;
 use portolan_engine::{
-    ClusterMode, EngineKind, Forks, NodeAddr, NodeId, Role, SLOTS, SlotRange, SlotSet,
+    ClusterMode, DataUnit, EngineKind, Forks, NodeAddr, NodeId, Role, SLOTS, SlotRange, SlotSet,
 };
 use portolan_types::{Message, message};
 use schemars::JsonSchema;
@@ -110,7 +110,8 @@ pub struct Loss {
     /// A lower bound of the loss, in `unit`. 0 if the amount is not known.
     pub count: u64,
     /// What is counted: `writes`, `bytes` or `keys`.
-    pub unit: String,
+    #[schemars(with = "String")]
+    pub unit: DataUnit,
     /// How the writes were lost.
     pub reason: Message,
     /// A replica that still has the lost writes. It is kept from copying its master, and a failover to it brings the
@@ -122,8 +123,8 @@ pub struct Loss {
 
 impl Loss {
     /// A loss that no replica can undo.
-    pub fn new(count: u64, unit: &str, reason: Message) -> Self {
-        Self { count, unit: unit.to_owned(), reason, kept_by: None, is_accepted: false }
+    pub fn new(count: u64, unit: DataUnit, reason: Message) -> Self {
+        Self { count, unit, reason, kept_by: None, is_accepted: false }
     }
 
     /// Whether an operator has accepted a loss whose data a replica still holds. An accepted loss without such a
@@ -139,7 +140,7 @@ impl Loss {
             count => message!(
                 "cluster-at-least-count-unit",
                 "at least {count} {unit}",
-                unit = Message::word(&self.unit)
+                unit = self.unit
             ),
         }
     }

@@ -27,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
 
 use futures_util::future::join_all;
-use portolan_engine::{
+use portolan_engine::{NoAnswer, 
     ClusterMode, Engine, EngineKind, Engines, FailoverSettings, Inspection, NodeAccess, NodeError,
     NodeId, Peer, SlotRange, SlotSet, Transfer,
 };
@@ -67,7 +67,7 @@ const NAMED: usize = 3;
 
 /// Whether a probe failed because its timeout expired.
 pub(crate) fn has_timed_out(seen: &ProbeResult) -> bool {
-    matches!(seen, Err(NodeError::Unreachable(why)) if why.id() == Some("dial-no-answer-within-ms"))
+    matches!(seen, Err(NodeError::Unreachable(NoAnswer::TimedOut(_))))
 }
 
 /// Drops the unused entries of a map that is at capacity. The map then reserves room for as many entries again, so that
@@ -200,7 +200,7 @@ impl Nodes {
     ) -> Vec<ProbeResult> {
         let probes = cluster.nodes().map(|(_, node)| async move {
             match busy.contains(&node.id) {
-                true => Err(NodeError::Unreachable(message!(
+                true => Err(NodeError::unreachable(message!(
                     "cluster-it-is-being-held",
                     "it is being held"
                 ))),

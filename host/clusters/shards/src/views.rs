@@ -438,7 +438,7 @@ mod tests {
         let busy = state(Err(NodeError::Refused(Message::verbatim(words))));
         assert_eq!(busy["state"], "refusing");
         assert!(busy["reason"].as_str().unwrap().contains("BUSY"), "{busy}");
-        for gone in [NodeError::Unreachable("x".into()), NodeError::Stranger("x".into())] {
+        for gone in [NodeError::unreachable("x".into()), NodeError::Stranger("x".into())] {
             assert_eq!(state(Err(gone))["state"], "down");
         }
         node.has_synced = false;

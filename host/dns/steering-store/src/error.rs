@@ -21,6 +21,9 @@ pub enum SteeringError {
     /// The request conflicts with something that exists.
     #[error("{0}")]
     Conflict(Message),
+    /// The request would do harm, and is carried out only if it is repeated with `force`.
+    #[error("{0}")]
+    NeedsForce(Message),
     /// The document is no longer at the revision that the request named.
     #[error("{0}")]
     Precondition(Message),
@@ -102,7 +105,7 @@ impl SteeringError {
         match self {
             Self::Invalid { .. } => ErrorKind::Invalid,
             Self::NotFound(_) => ErrorKind::NotFound,
-            Self::Conflict(_) => ErrorKind::Conflict,
+            Self::Conflict(_) | Self::NeedsForce(_) => ErrorKind::Conflict,
             Self::Precondition(_) => ErrorKind::Precondition,
             Self::Unavailable(_) | Self::Compiling { .. } | Self::Awaited { .. } => {
                 ErrorKind::Unavailable

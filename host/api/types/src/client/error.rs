@@ -35,6 +35,8 @@ pub enum CallError {
         server: String,
         /// Why no answer came.
         reason: String,
+        /// Whether the connection was refused, which means that nothing listens at the address.
+        is_port_closed: bool,
     },
     /// The answer is not what the call expects.
     #[error("cannot read the server's answer ({0}): is the server a Portolan of this version?")]

@@ -1,5 +1,7 @@
 //! The HTTP side: one request to one member, every failure as a [`CallError`].
 
+use std::error::Error;
+use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -125,12 +127,13 @@ impl Link {
         } else {
             root_cause(error).to_string()
         };
-        self.unreachable_because(reason)
+        let cause = root_cause(error).downcast_ref::<io::Error>();
+        let is_port_closed = cause.is_some_and(|it| it.kind() == io::ErrorKind::ConnectionRefused);
+        CallError::Unreachable { server: self.base.clone(), reason, is_port_closed }
     }
 
     pub(crate) fn unreachable_because(&self, reason: String) -> CallError {
-        let server = self.base.clone();
-        CallError::Unreachable { server, reason }
+        CallError::Unreachable { server: self.base.clone(), reason, is_port_closed: false }
     }
 
     async fn exchange(&self, request: &Outgoing) -> Result<(Response, Vec<u8>), Failure> {
@@ -228,7 +231,7 @@ fn redirects() -> Policy {
 }
 
 /// The innermost cause, which has the useful message.
-fn root_cause(error: &dyn std::error::Error) -> &dyn std::error::Error {
+fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {
     let mut cause = error;
     while let Some(source) = cause.source() {
         cause = source;

@@ -177,7 +177,7 @@ fn of_all(failed: Vec<(&str, CallError)>) -> CallError {
         Some((_, CallError::Refused { status, code, .. })) => {
             CallError::Refused { status, code, message: format!("no member can answer: {causes}") }
         }
-        _ => CallError::Unreachable { server: "any member".to_owned(), reason: causes },
+        _ => CallError::Unreachable { server: "any member".to_owned(), reason: causes, is_port_closed: false },
     }
 }
 
@@ -192,7 +192,7 @@ mod tests {
 
     fn broken() -> CallError {
         let (server, reason) = ("a".to_owned(), "reset".to_owned());
-        CallError::Unreachable { server, reason }
+        CallError::Unreachable { server, reason, is_port_closed: false }
     }
 
     #[test]

@@ -79,9 +79,9 @@ impl Connection {
         let group = self.group()?;
         let session = Session::new(group.client()?, group.in_clear, self.json);
         block_on(command(&session)).map_err(|error| match error {
-            ClientError::Call(CallError::Unreachable { server, reason }) if server == DEFAULT_SERVER && reason.contains("refused") => {
+            ClientError::Call(CallError::Unreachable { server, reason, is_port_closed: true }) if server == DEFAULT_SERVER => {
                 let reason = format!("{reason}; start it with `portolan serve`, or name your group with --server or {SERVER_VARIABLE}");
-                CallError::Unreachable { server, reason }.into()
+                CallError::Unreachable { server, reason, is_port_closed: true }.into()
             }
             other => other,
         })

@@ -79,6 +79,7 @@ async fn read_again(session: &Session, id: u64) -> Result<Reply<PlanView>, CallE
             return Err(CallError::Unreachable {
                 server: "the group".to_owned(),
                 reason: format!("{reason}; the plan may still be running, and {remedy}"),
+                is_port_closed: false,
             });
         }
         if !is_explained && began.elapsed() > ANSWER_WITHIN / 2 {

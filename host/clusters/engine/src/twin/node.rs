@@ -183,7 +183,7 @@ impl TwinNode {
     pub(super) fn answers(&self, access: &NodeAccess) -> Result<bool, NodeError> {
         match self.liveness {
             _ if self.is_cut_off => Ok(false),
-            Liveness::Down => Err(NodeError::Unreachable("connection refused".into())),
+            Liveness::Down => Err(NodeError::unreachable("connection refused".into())),
             Liveness::Hung => Ok(false),
             _ if self.password != access.password => Err(NodeError::Password(
                 match access.password {

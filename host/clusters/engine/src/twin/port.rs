@@ -57,7 +57,7 @@ impl Twin {
                 asked.busy_until()
             };
             if Instant::now() >= give_up {
-                return Err(NodeError::Unreachable("no answer in time".into()));
+                return Err(NodeError::unreachable("no answer in time".into()));
             }
             let _ = timeout_at(busy_until.map_or(give_up, |it| it.min(give_up)), released).await;
         }
@@ -246,5 +246,5 @@ impl EngineCommands for Twin {
 
 /// The error for an address that never had a node. Nodes are never removed from the network.
 pub(super) fn gone() -> NodeError {
-    NodeError::Unreachable("no route to host".into())
+    NodeError::unreachable("no route to host".into())
 }

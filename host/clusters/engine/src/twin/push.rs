@@ -66,7 +66,7 @@ impl Clusterx for Twin {
         topology: &Topology,
         mode: PushMode,
     ) -> Result<Applied, NodeError> {
-        let broken = || NodeError::Unreachable("the connection broke".into());
+        let broken = || NodeError::unreachable("the connection broke".into());
         let (addr, version) = (&node.addr, topology.version);
         let set = self.at(node, |network| {
             let topology = network.shared(topology);

@@ -99,7 +99,7 @@ impl<'a> Aftermath<'a> {
                 probe.is_barred |= settings.abstains;
             }
             if node.is_at(loss.site) {
-                *seen = Err(NodeError::Unreachable(Message::default()));
+                *seen = Err(NodeError::unreachable(Message::default()));
             }
         }
         Self {

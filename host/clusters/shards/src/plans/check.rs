@@ -169,7 +169,7 @@ mod tests {
         assert!(soon.contains("less than 5 s ago"), "{soon}");
         assert_eq!(refuse(&seen, 6_000, planned("25-40", 0, 1)), None);
 
-        let gone = Err(NodeError::Unreachable("gone".into()));
+        let gone = Err(NodeError::unreachable("gone".into()));
         seen.insert(ids[1].clone(), gone);
         let unhealthy = refuse(&seen, now, planned("0-5", 0, 1)).unwrap();
         assert!(unhealthy.contains("the master of shard 1"), "{unhealthy}");

@@ -243,7 +243,7 @@ impl Sites {
         if needs.is_empty() {
             return Ok(());
         }
-        Err(SteeringError::Conflict(message!(
+        Err(SteeringError::NeedsForce(message!(
             "dns-site-serves-name-run-nowhere",
             "the site {code} serves {needs}, which name it or run nowhere else: let them run at others first, or \
              repeat with `--force` (`?force=true`)",

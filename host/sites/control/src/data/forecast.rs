@@ -170,7 +170,7 @@ fn add(
                 to: successor.node.addr.to_string(),
                 to_site: successor.node.site().map(str::to_owned),
                 lag: successor.lag,
-                lag_unit: cluster.engine.unit_of_lag().as_str().into(),
+                lag_unit: cluster.engine.unit_of_lag().to_string(),
                 detection_ms: successor.detection_ms,
             });
         }

@@ -127,7 +127,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
                     "its replicas have copied the server in its master's place"
                 );
                 let had = before(&node.id).unwrap_or(0);
-                let loss = Loss::new(had, &cluster.engine.unit_of_lag(), reason);
+                let loss = Loss::new(had, cluster.engine.unit_of_lag(), reason);
                 restart::record(inputs, shard.index, loss, plan);
             }
         }
@@ -329,7 +329,7 @@ mod tests {
             Some(DataFinding::CaughtUp),
             "at a newer version than it was last seen at"
         );
-        let gone = Err(NodeError::Unreachable("gone".into()));
+        let gone = Err(NodeError::unreachable("gone".into()));
         assert_eq!(found(&cluster, gone, None), None);
     }
 
@@ -366,7 +366,7 @@ mod tests {
         assert_eq!(found(&seen(99), None), 0);
         assert_eq!(found(&seen(100), None), 1, "as much as it has now");
         let alone = [
-            Err(NodeError::Unreachable("gone".into())),
+            Err(NodeError::unreachable("gone".into())),
             says(ClusterState::At(1), Role::Slave, 100),
         ];
         assert_eq!(found(&alone, None), 0, "nobody knows what the master had");
@@ -383,7 +383,7 @@ mod tests {
         let replica = cluster.shards[0].nodes[1].id.clone();
         let seen = |version| {
             [
-                Err(NodeError::Unreachable("gone".into())),
+                Err(NodeError::unreachable("gone".into())),
                 says(ClusterState::At(version), Role::Slave, 5),
             ]
         };

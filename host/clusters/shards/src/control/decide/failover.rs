@@ -395,7 +395,7 @@ mod tests {
     }
 
     fn gone() -> ProbeResult {
-        Err(NodeError::Unreachable("gone".into()))
+        Err(NodeError::unreachable("gone".into()))
     }
 
     #[test]

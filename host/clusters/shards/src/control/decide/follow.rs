@@ -113,7 +113,7 @@ mod tests {
     }
 
     fn gone() -> ProbeResult {
-        Err(NodeError::Unreachable("gone".into()))
+        Err(NodeError::unreachable("gone".into()))
     }
 
     /// Builds views in which nodes of the first shard claim all its slots. Each entry of `epochs` is a node's index and

@@ -3,8 +3,8 @@
 //! A replica that missed the check of its restarted master may have writes that the master lost and no probe saw. It
 //! would keep those writes and skip the same number of new ones, and neither node would notice.
 
-use portolan_engine::{LogComparison, Role};
-use portolan_types::{Message, message};
+use portolan_engine::{DataUnit, LogComparison, Role};
+use portolan_types::message;
 
 use super::{RoundInputs, RoundPlan, restart};
 use crate::events::recounted_strays;
@@ -66,7 +66,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
                 addr = master.addr,
                 node_addr = node.addr
             );
-            let loss = Loss::new(*missing, &Message::word("writes"), reason);
+            let loss = Loss::new(*missing, DataUnit::Writes, reason);
             restart::record(inputs, shard.index, loss, plan);
         }
     }

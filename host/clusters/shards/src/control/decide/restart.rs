@@ -105,7 +105,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             record(
                 inputs,
                 shard.index,
-                Loss::new(count, &Message::word(unit), restart.why_lost()),
+                Loss::new(count, unit, restart.why_lost()),
                 plan,
             );
         }
@@ -204,8 +204,7 @@ impl<'a> Restart<'a> {
     /// The loss that was recorded while a replica could still undo it. New writes can mask it.
     fn earlier_loss(&self) -> Option<Amount> {
         let loss = self.shard.shard.loss.as_ref().filter(|it| it.kept_by.is_some())?;
-        let unit = ["keys", "writes"].into_iter().find(|unit| *unit == loss.unit);
-        Some((loss.count, unit.unwrap_or("bytes")))
+        Some((loss.count, loss.unit))
     }
 
     /// A replica that is down, had the data, and will not be overwritten when it returns. That requires a Redis or

@@ -5,7 +5,7 @@ mod placement;
 
 use std::time::Duration;
 
-use portolan_engine::{
+use portolan_engine::{DataUnit, 
     ClusterState, EngineKind, Lineage, LogComparison, NodeError, Probe, Role, SinceStart,
     WriteRefusal,
 };
@@ -133,7 +133,7 @@ fn held(sequence: u64) -> ProbeResult {
 }
 
 fn gone() -> ProbeResult {
-    Err(NodeError::Unreachable("gone".into()))
+    Err(NodeError::unreachable("gone".into()))
 }
 
 fn kinds(events: &[NewEvent]) -> Vec<EventKind> {
@@ -183,13 +183,7 @@ fn a_replica_that_was_silent_is_released_only_after_a_comparison() {
 
 #[test]
 fn a_stalled_replica_is_waited_for_briefly_if_it_has_the_most_data() {
-    let stalled = || {
-        Err(NodeError::Unreachable(portolan_types::message!(
-            "dial-no-answer-within-ms",
-            "no answer within {ms} ms",
-            ms = 500
-        )))
-    };
+    let stalled = || Err(NodeError::timed_out(Duration::from_millis(500)));
     for (sequence, rounds, successor) in [(107, 4, 3), (107, 7, 2), (100, 4, 2)] {
         let mut leader = Leader::new(cluster(1, 3));
         leader.rounds(2, &[master("first", 100), replica(true, 100), replica(true, 100)]);
@@ -493,7 +487,7 @@ fn a_replica_gives_up_its_own_writes_only_for_a_stable_master_that_has_lost_noth
     let seen = [master("first", 100), replica(true, 100)];
     assert_eq!(repairs(&leader.rounds(2, &seen)), []);
     assert_eq!(repairs(&leader.rounds(2, &seen)), [(2, Repair::Resync)]);
-    leader.cluster.shards[0].loss = Some(crate::Loss::new(1, "writes", Message::default()));
+    leader.cluster.shards[0].loss = Some(crate::Loss::new(1, DataUnit::Writes, Message::default()));
     assert_eq!(repairs(&leader.round(&seen)), []);
 }
 

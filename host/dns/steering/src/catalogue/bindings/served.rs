@@ -151,7 +151,7 @@ pub(super) async fn release_zone(
             _ if desired + ours == 0 => {}
             Some(staying) => check_complete(store, name, zone, staying).await?,
             None => {
-                return Err(SteeringError::Conflict(message!(
+                return Err(SteeringError::NeedsForce(message!(
                     "dns-zone-provider-desired-record-sets",
                     "the zone {zone} of the provider {name} has {desired} desired record sets, and \
                      Portolan owns {ours} there; remove the records first, or repeat with `--force` (`?force=true`) to \
@@ -185,7 +185,7 @@ async fn check_complete(
             _ => message!("dns-is-not-in-sync", "{name} is not in sync"),
         });
     }
-    Err(SteeringError::Conflict(message!(
+    Err(SteeringError::NeedsForce(message!(
         "dns-without-no-provider-all-records",
         "without {leaving}, no provider would have all records of {zone}: {reasons}; see `portolan dns preview {zone}`, or \
          repeat with `--force` (`?force=true`)",

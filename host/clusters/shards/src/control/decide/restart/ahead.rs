@@ -1,6 +1,6 @@
 //! Finds out what a replica has that its restarted master lacks.
 
-use portolan_engine::{LogComparison, Probe, Role};
+use portolan_engine::{DataUnit, LogComparison, Probe, Role};
 
 use super::lineage::{Amount, Restarted};
 use crate::control::decide::RoundInputs;
@@ -44,7 +44,7 @@ pub(super) fn lost_since(
 ) -> Option<Amount> {
     match restarted {
         Some(restarted) => restarted.lost(),
-        None => Some((known.sequence.saturating_sub(now.sequence), "writes"))
+        None => Some((known.sequence.saturating_sub(now.sequence), DataUnit::Writes))
             .filter(|(count, _)| *count > 0),
     }
 }
@@ -54,7 +54,7 @@ pub(super) fn lost_since(
 pub(super) fn lost_since_takeover(shard: ProbedShard<'_>, now: &Probe) -> Option<Amount> {
     let lost = shard.shard.forks.taken_over_at().saturating_sub(now.sequence);
     (lost > 0 && now.lineage.is_none() && shard.shard.replaced.is_some())
-        .then_some((lost, "writes"))
+        .then_some((lost, DataUnit::Writes))
 }
 
 /// The evidence from probes about a restarted Redis or Valkey master. `None` for Kvrocks.
@@ -86,7 +86,7 @@ pub(super) fn replica_ahead<'a>(
                 && master.role == Role::Slave
                 && restarted.now.id == theirs.id;
             let missing = match is_same {
-                true => Some((probe.sequence.saturating_sub(master.sequence), "bytes"))
+                true => Some((probe.sequence.saturating_sub(master.sequence), DataUnit::Bytes))
                     .filter(|it| it.0 > 0),
                 false => restarted
                     .lacks(probe, inputs.evidence(shard).compared_keys.get(&node.id).copied()),
@@ -110,9 +110,9 @@ pub(super) fn replica_ahead<'a>(
                 Some(LogComparison::Contained) if ahead <= OWN_ENTRIES => return None,
                 None if ahead <= OWN_ENTRIES && known.is_none() => return None,
                 Some(LogComparison::Diverged { shared, missing }) => {
-                    ((ahead.max(missing), "writes"), shared.unwrap_or(0))
+                    ((ahead.max(missing), DataUnit::Writes), shared.unwrap_or(0))
                 }
-                _ => ((ahead, "writes"), 0),
+                _ => ((ahead, DataUnit::Writes), 0),
             }
         }
     };

@@ -7,15 +7,15 @@
 //! Until a restarted master has accepted a write, a failover costs nothing, so the master must prove that it has its
 //! data. Afterwards a failover would lose the new writes, so the replica must prove the master's loss.
 
-use portolan_engine::{KeyComparison, Lineage, PING_BYTES, Probe, SHORTEST_WRITE, SinceStart};
+use portolan_engine::{DataUnit, KeyComparison, Lineage, PING_BYTES, Probe, SHORTEST_WRITE, SinceStart};
 
 use crate::control::health::DataReading;
 
 /// A lower bound of the missing data, with its unit. A count of 0 means that data may be missing but the amount is
 /// unknown.
-pub(super) type Amount = (u64, &'static str);
+pub(super) type Amount = (u64, DataUnit);
 
-const IN_DOUBT: Amount = (0, "writes");
+const IN_DOUBT: Amount = (0, DataUnit::Writes);
 
 /// A replica whose keys were compared with those of its restarted master.
 #[derive(Debug, Clone, Copy)]
@@ -41,11 +41,11 @@ impl Restarted<'_> {
     pub(super) fn lost(self) -> Option<Amount> {
         let (known, is) = (self.known?, self.now);
         let was = known.lineage.as_ref()?;
-        let keys = (self.fewer_keys(was), "keys");
+        let keys = (self.fewer_keys(was), DataUnit::Keys);
         let lost = match self.retained(&was.id) {
             // Fewer keys alone can be expiry or deletion, and a shorter append-only file alone can be a rewrite. Both
             // together are a loss.
-            None if self.cut_off(was).is_some() => (was.keys.saturating_sub(is.keys), "keys"),
+            None if self.cut_off(was).is_some() => (was.keys.saturating_sub(is.keys), DataUnit::Keys),
             None if keys.0 * 2 > was.keys
                 && keys.0 > self.activity().removals
                 && !self.has_migrated =>
@@ -58,11 +58,11 @@ impl Restarted<'_> {
             // shutdown has all writes.
             Some(_) if keys.0 > 0 && (keys.0 * 2 > was.keys || was.unsaved > 0) => keys,
             Some(retained) if was.unsaved > 0 && was.keys > 0 => {
-                (known.written.saturating_sub(retained), "bytes")
+                (known.written.saturating_sub(retained), DataUnit::Bytes)
             }
             Some(_) => return None,
         };
-        let is_inflated = self.has_migrated && lost.1 == "keys";
+        let is_inflated = self.has_migrated && lost.1 == DataUnit::Keys;
         (lost.0 > 0).then_some(if is_inflated { IN_DOUBT } else { lost })
     }
 
@@ -74,7 +74,7 @@ impl Restarted<'_> {
         compared: Option<ComparedReplica>,
     ) -> Option<Amount> {
         let (theirs, sequence) = (replica.lineage.as_ref()?, replica.sequence);
-        let keys = Some((self.fewer_keys(theirs), "keys")).filter(|(more, _)| *more > 0);
+        let keys = Some((self.fewer_keys(theirs), DataUnit::Keys)).filter(|(more, _)| *more > 0);
         if theirs.id == self.now.id {
             return None;
         }
@@ -96,13 +96,13 @@ impl Restarted<'_> {
                 (has_all && !self.has_logged(known, replica)).then_some(IN_DOUBT)
             }
             None if has_all => keys
-                .or(self.cut_off(was).map(|bytes| (bytes, "bytes")))
+                .or(self.cut_off(was).map(|bytes| (bytes, DataUnit::Bytes)))
                 .or((!self.has_logged(known, replica)).then_some(IN_DOUBT)),
             // A replica that has been disconnected for long has other keys, but they are not newer. Count them only if
             // the master has lost over half of its keys.
             None => keys.filter(|_| self.now.keys * 2 < was.keys),
             Some(0) if theirs.keys == 0 && self.now.keys == 0 => None,
-            Some(retained) if sequence > retained => keys.or(Some((sequence - retained, "bytes"))),
+            Some(retained) if sequence > retained => keys.or(Some((sequence - retained, DataUnit::Bytes))),
             Some(0) => keys,
             Some(_) => None,
         }
@@ -143,7 +143,7 @@ impl Restarted<'_> {
         };
         let is_absence_a_loss = removals == 0 && (!deletes || is_short && !publishes);
         let lost = if is_absence_a_loss { changed.max(vanished) } else { changed };
-        (lost > 0).then_some((lost, "keys"))
+        (lost > 0).then_some((lost, DataUnit::Keys))
     }
 
     /// By how many bytes the master's append-only file has grown since the last reading.

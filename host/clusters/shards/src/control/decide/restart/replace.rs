@@ -45,8 +45,7 @@ pub(super) fn replace(
             message!(
                 "cluster-came-back-without-least",
                 "came back without at least {count} {unit} that {addr} has",
-                addr = best.node.addr,
-                unit = Message::word(unit)
+                addr = best.node.addr
             )
         }
     };
@@ -157,7 +156,7 @@ pub(super) fn refuse(
         };
         plan.cluster.shards[index].loss = Some(Loss {
             kept_by: Some(keeper.addr.clone()),
-            ..Loss::new(count, &Message::word(unit), reason)
+            ..Loss::new(count, unit, reason)
         });
     }
     let text = message!(
