@@ -53,14 +53,14 @@ const CONFIG: &str = r#"
 "#;
 
 /// What people and programs keep outside of the store.
-pub(super) struct Kept {
+pub(super) struct IssuedSecrets {
     /// The token of the client `ci`.
     pub(super) token: String,
     pub(super) invitation: String,
 }
 
 /// Archives the data directory of a member. Its log goes on after its checkpoint.
-pub(super) async fn leave(archive: &Path) -> Kept {
+pub(super) async fn leave(archive: &Path) -> IssuedSecrets {
     let mut group = Cluster::start_with(Setup {
         config: CONFIG.into(),
         plugins: Some(built_plugins()),
@@ -106,7 +106,7 @@ pub(super) async fn leave(archive: &Path) -> Kept {
     kept
 }
 
-async fn grant_access(client: &Client) -> Kept {
+async fn grant_access(client: &Client) -> IssuedSecrets {
     let role = json!({
         "description": "for the shop",
         "rules": [{"scope": "dns", "verbs": ["read", "write"], "only": ["example.test"]}],
@@ -122,7 +122,7 @@ async fn grant_access(client: &Client) -> Kept {
     let token = text(&token, "token");
     let holder = client.clone().with_token(&token);
     done(&holder, "GET", "access/me", Value::Null).await;
-    Kept { token, invitation: text(&invited, "invitation") }
+    IssuedSecrets { token, invitation: text(&invited, "invitation") }
 }
 
 async fn lease_a_key(client: &Client) {

@@ -24,8 +24,7 @@ pub(crate) struct Peers {
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[schemars(rename = "PeerChange")]
-pub(crate) struct Change {
+pub(crate) struct PeerChange {
     id: MemberId,
     operation: Operation,
     /// The member's address; only for `add`.
@@ -52,7 +51,7 @@ pub(crate) async fn list(State(state): Shared) -> Data<Peers> {
 pub(crate) async fn change(
     State(state): Shared,
     client: Client,
-    Json(change): Json<Change>,
+    Json(change): Json<PeerChange>,
 ) -> Result<Data, ApiError> {
     let member = &state.member;
     let address = matches!(change.operation, Operation::Add).then_some(change.peer.as_str());

@@ -36,7 +36,7 @@ pub(crate) trait Rights<R: Managed>: 'static {
     /// resource cannot change after this check.
     fn check(
         write: WriteRequest<'_>,
-        _change: Change<'_>,
+        _change: WriteKind<'_>,
     ) -> impl Future<Output = Result<Option<Revision>, ApiError>> + Send {
         std::future::ready(Ok(write.revision))
     }
@@ -53,11 +53,11 @@ pub(crate) struct ByGrants;
 impl<R: Managed> Rights<R> for ByGrants {
     async fn check(
         write: WriteRequest<'_>,
-        change: Change<'_>,
+        change: WriteKind<'_>,
     ) -> Result<Option<Revision>, ApiError> {
         let may_grant = write.client.may(Scope::Plugins, Verb::Write, Target::All);
         let (body, refusal) = match (change, may_grant) {
-            (Change::Put(body), Err(refusal)) if body["plugin"].is_string() => (body, refusal),
+            (WriteKind::Put(body), Err(refusal)) if body["plugin"].is_string() => (body, refusal),
             _ => return Ok(write.revision),
         };
         let (before, found) = R::find(&write.state.desired(), write.name).await.ok().unzip();
@@ -73,7 +73,7 @@ impl<R: Managed> Rights<R> for ByGrants {
 }
 
 /// What a request does to a resource.
-pub(crate) enum Change<'a> {
+pub(crate) enum WriteKind<'a> {
     Put(&'a Value),
     Patch(&'a Value),
     Delete,
@@ -159,7 +159,7 @@ async fn put<R: Managed, G: Rights<R>>(
     let (write, domains, body) =
         (WriteRequest::new(&state, &client, &name), &state.desired(), &body);
     let store = |revision| async move {
-        let expected = G::check(WriteRequest { revision, ..write }, Change::Put(body)).await?;
+        let expected = G::check(WriteRequest { revision, ..write }, WriteKind::Put(body)).await?;
         let before = write.audited::<R>().await;
         let (view, revision) =
             R::store(domains, write.name, body.clone(), expected, options).await?;
@@ -182,7 +182,7 @@ async fn patch<R: Patchable, G: Rights<R>>(
     let (write, domains, patch) =
         (WriteRequest::new(&state, &client, &name), &state.desired(), &patch);
     let merge = |revision| async move {
-        let expected = G::check(WriteRequest { revision, ..write }, Change::Patch(patch)).await?;
+        let expected = G::check(WriteRequest { revision, ..write }, WriteKind::Patch(patch)).await?;
         let before = write.audited::<R>().await;
         let (view, revision) =
             R::merge(domains, write.name, patch.clone(), expected, options).await?;
@@ -203,7 +203,7 @@ async fn delete<R: Managed, G: Rights<R>>(
 ) -> Result<NoContent, ApiError> {
     let (write, domains) = (WriteRequest::new(&state, &client, &name), &state.desired());
     let remove = |revision| async move {
-        let expected = G::check(WriteRequest { revision, ..write }, Change::Delete).await?;
+        let expected = G::check(WriteRequest { revision, ..write }, WriteKind::Delete).await?;
         let before = write.audited::<R>().await;
         R::remove(domains, write.name, expected, options).await?;
         write.tell_audit::<R>(before, None);

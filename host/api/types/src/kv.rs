@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::Method;
 use portolan_consensus::Key;
-use portolan_kv::{Change, Lease, LeaseId, MAX_STEPS};
+use portolan_kv::{KeyChange, Lease, LeaseId, MAX_STEPS};
 use portolan_types::Revision;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -41,7 +41,7 @@ impl Item {
     }
 
     /// The item for a watch event: the key as it is after the change.
-    pub fn changed(change: &Change) -> Self {
+    pub fn changed(change: &KeyChange) -> Self {
         let value = change.value.as_deref();
         Self::of(change.key.clone(), value, change.position.revision)
     }

@@ -17,7 +17,7 @@ use portolan_types::{Message, message};
 pub(crate) use self::mark::KVROCKS_MARK;
 pub use self::mark::{check_identity, tagged_anew};
 pub(crate) use self::probe::FENCED;
-use self::session::Change;
+use self::session::NodeOperation;
 use crate::clusterx::{Applied, Clusterx, PushMode, id_at};
 use crate::commands::EngineCommands;
 use crate::disk::{self, DiskRoom};
@@ -103,7 +103,7 @@ impl Clusterx for Standalone {
         topology: &Topology,
         mode: PushMode,
     ) -> Result<Applied, NodeError> {
-        self.change(node, Change::Apply { id, topology, mode }).await
+        self.change(node, NodeOperation::Apply { id, topology, mode }).await
     }
 
     async fn taken_outside(&self, node: &NodeAccess, probe: &Probe) -> u64 {
@@ -305,7 +305,7 @@ impl EngineCommands for Standalone {
         if let Self::Redis(redis) = self {
             redis.hold(node).await?;
         }
-        match (self, self.change(node, Change::Hold).await) {
+        match (self, self.change(node, NodeOperation::Hold).await) {
             // A failure does not matter for Redis: the invalid `masterauth` alone keeps it from reconnecting to its
             // master.
             (Self::Redis(_), _) | (_, Ok(_)) => Ok(()),
@@ -314,7 +314,7 @@ impl EngineCommands for Standalone {
     }
 
     async fn fence(&self, node: &NodeAccess) -> Result<(), NodeError> {
-        self.change(node, Change::Fence).await.map(drop)
+        self.change(node, NodeOperation::Fence).await.map(drop)
     }
 
     async fn fence_restarted(
@@ -334,7 +334,7 @@ impl EngineCommands for Standalone {
         self.server().withhold(node, withholds).await?;
         match withholds {
             true => Ok(()),
-            false => self.change(node, Change::Persist).await.map(drop),
+            false => self.change(node, NodeOperation::Persist).await.map(drop),
         }
     }
 
@@ -350,7 +350,7 @@ impl EngineCommands for Standalone {
             }
             Self::Redis(redis) => {
                 redis.restore_password(node).await?;
-                self.change(node, Change::Persist).await.map(drop)
+                self.change(node, NodeOperation::Persist).await.map(drop)
             }
         }
     }
@@ -364,10 +364,10 @@ impl EngineCommands for Standalone {
         let probe = self.probe(replica).await?;
         id_at(&probe, topology)?;
         let Self::Kvrocks(kvrocks) = self else {
-            return self.change(replica, Change::CopyAnew(topology)).await.map(|_| 0);
+            return self.change(replica, NodeOperation::CopyAnew(topology)).await.map(|_| 0);
         };
         let id = member_at(replica, topology)?;
-        self.change(replica, Change::Unlink).await?;
+        self.change(replica, NodeOperation::Unlink).await?;
         let mark = kvrocks.overtake(replica, master).await;
         self.replace_topology(replica, id, topology, false).await?;
         mark
@@ -441,16 +441,16 @@ impl EngineCommands for Standalone {
         values: &BTreeMap<String, String>,
     ) -> Result<(), NodeError> {
         settings::restore(self.links(), node, values).await?;
-        self.change(node, Change::Persist).await.map(drop)
+        self.change(node, NodeOperation::Persist).await.map(drop)
     }
 
     /// Removes Portolan's mark and fence from a node. The node keeps its role and its data.
     async fn reset(&self, node: &NodeAccess) -> Result<(), NodeError> {
-        self.change(node, Change::Unmark).await.map(drop)
+        self.change(node, NodeOperation::Unmark).await.map(drop)
     }
 
     async fn detach(&self, node: &NodeAccess, _: &NodeId, _: &Topology) -> Result<(), NodeError> {
-        self.change(node, Change::Unlink).await?;
+        self.change(node, NodeOperation::Unlink).await?;
         self.reset(node).await
     }
 }

@@ -179,10 +179,10 @@ fn place(node: &Node) -> String {
 
 /// The sightings of all clusters, while this member leads. Clones share the same data.
 #[derive(Clone, Default)]
-pub struct Sightings(Arc<Mutex<Kept>>);
+pub struct Sightings(Arc<Mutex<SightingsByCluster>>);
 
 #[derive(Default)]
-struct Kept {
+struct SightingsByCluster {
     latest: BTreeMap<String, ClusterSighting>,
     unread: BTreeMap<String, Vec<ClusterSighting>>,
 }
@@ -213,7 +213,7 @@ impl Sightings {
     /// Makes the next [`take`](Self::take) return the unread sightings since `since_ms`, or the latest sighting of each
     /// cluster that has none.
     pub fn rewind(&self, since_ms: u64) {
-        let Kept { latest, unread } = &mut *self.0.lock();
+        let SightingsByCluster { latest, unread } = &mut *self.0.lock();
         unread.retain(|_, all| {
             all.retain(|it| it.at_ms >= since_ms);
             !all.is_empty()

@@ -22,7 +22,7 @@ const OVERHEAD: usize = 128;
 
 /// A change of one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Change {
+pub struct KeyChange {
     /// The position in the history right after this change.
     pub position: Position,
     pub key: Key,
@@ -30,7 +30,7 @@ pub struct Change {
     pub value: Option<Bytes>,
 }
 
-impl Change {
+impl KeyChange {
     /// Creates a change from an event. `place` is its number among the changes of its revision, or `None` for the last
     /// one.
     pub(crate) fn new(event: &Event, place: Option<usize>) -> Self {
@@ -53,7 +53,7 @@ impl Change {
 /// A piece of a batch of changes, with its cached encodings. Several watchers may share it.
 #[derive(Debug, Default)]
 pub struct Changes {
-    pub(crate) all: Vec<Change>,
+    pub(crate) all: Vec<KeyChange>,
     bytes: usize,
     encoded: OnceLock<Bytes>,
     deflated: OnceCell<Deflated>,
@@ -61,7 +61,7 @@ pub struct Changes {
 
 impl Changes {
     /// Adds a change, and says whether the piece is full.
-    pub(crate) fn push(&mut self, change: Change) -> bool {
+    pub(crate) fn push(&mut self, change: KeyChange) -> bool {
         self.bytes += change.bytes();
         self.all.push(change);
         self.bytes >= PIECE_BYTES
@@ -73,12 +73,12 @@ impl Changes {
     }
 
     /// The changes as encoded by `encode`. The result is cached, so `encode` runs only for the first watcher.
-    pub fn encoded(&self, encode: impl FnOnce(&[Change]) -> Bytes) -> Bytes {
+    pub fn encoded(&self, encode: impl FnOnce(&[KeyChange]) -> Bytes) -> Bytes {
         self.encoded.get_or_init(|| encode(&self.all)).clone()
     }
 
     /// The encoded changes, compressed. The result is cached, so only the first watcher pays for it.
-    pub async fn deflated(&self, encode: impl FnOnce(&[Change]) -> Bytes) -> &Deflated {
+    pub async fn deflated(&self, encode: impl FnOnce(&[KeyChange]) -> Bytes) -> &Deflated {
         self.deflated.get_or_init(|| Deflated::of(self.encoded(encode))).await
     }
 }
@@ -110,7 +110,7 @@ pub(crate) struct Batch {
     pub(crate) up_to: Revision,
     pub(crate) bytes: usize,
     /// The batch's changes, sorted by key.
-    changes: Vec<Change>,
+    changes: Vec<KeyChange>,
     first: Option<Position>,
     selections: Mutex<Selections>,
 }
@@ -121,14 +121,14 @@ impl Batch {
         let mut changes = Vec::with_capacity(events.len());
         for together in events.chunk_by(|a, b| a.revision == b.revision) {
             for (place, event) in (1..).zip(together) {
-                changes.push(Change::new(event, (place < together.len()).then_some(place)));
+                changes.push(KeyChange::new(event, (place < together.len()).then_some(place)));
             }
         }
         let first = changes.first().map(|change| change.position);
         changes.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         Self {
             up_to,
-            bytes: OVERHEAD + changes.iter().map(Change::bytes).sum::<usize>(),
+            bytes: OVERHEAD + changes.iter().map(KeyChange::bytes).sum::<usize>(),
             changes,
             first,
             selections: Mutex::default(),
@@ -160,8 +160,8 @@ impl Batch {
 }
 
 /// Splits the changes after a position into pieces, in the order in which they happened.
-fn pieces(changes: &[Change], after: Position) -> Vec<Arc<Changes>> {
-    let mut changes: Vec<&Change> = changes.iter().filter(|it| it.position > after).collect();
+fn pieces(changes: &[KeyChange], after: Position) -> Vec<Arc<Changes>> {
+    let mut changes: Vec<&KeyChange> = changes.iter().filter(|it| it.position > after).collect();
     changes.sort_unstable_by_key(|change| change.position);
     let (mut pieces, mut piece) = (Vec::new(), Changes::default());
     for change in changes {

@@ -26,7 +26,7 @@ mod position;
 mod txn;
 mod watcher;
 
-pub use batch::{Change, Changes};
+pub use batch::{KeyChange, Changes};
 pub use error::KvError;
 pub use gzip::{Deflated, GzipStream};
 pub use item::Item;

@@ -51,7 +51,7 @@ async fn keys(kv: &Kv, space: Space, prefix: &str) -> Vec<String> {
     page.await.unwrap().items.iter().map(|it| it.0.to_string()).collect()
 }
 
-async fn changes(watcher: &mut Watcher, count: usize) -> Vec<Change> {
+async fn changes(watcher: &mut Watcher, count: usize) -> Vec<KeyChange> {
     let mut all = Vec::new();
     let read = async {
         while all.len() < count {

@@ -8,7 +8,7 @@ use prometheus::IntGauge;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::batch::{Batch, Change, Changes, Piece};
+use crate::batch::{Batch, KeyChange, Changes, Piece};
 use crate::error::KvError;
 use crate::feed::{Feed, QUIET, RecentBatches};
 use crate::kv::Kv;
@@ -133,7 +133,7 @@ impl Watcher {
                 self.past = None;
                 break;
             };
-            let change = Change::new(&event, place);
+            let change = KeyChange::new(&event, place);
             if change.position > self.position && piece.push(change) {
                 break;
             }

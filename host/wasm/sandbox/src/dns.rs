@@ -164,7 +164,7 @@ impl DnsPlugin {
     ) -> BoxFuture<'a, Result<Each<Outcome>, CallError>> {
         Box::pin(async move {
             let count = changes.len();
-            let older = || Vec::from_iter(changes.iter().map(older::Change::from));
+            let older = || Vec::from_iter(changes.iter().map(older::OlderChange::from));
             if self.0.is_legacy() {
                 let (arguments, accept) = ((zone.to_owned(), older()), one_each(count));
                 return self.0.call("apply", Allowed, arguments, accept).await;

@@ -280,8 +280,8 @@ mod tests {
 
     #[test]
     fn a_wrong_manifest_says_what_is_wrong() {
-        type Change = fn(&mut serde_json::Value);
-        let cases: [(Change, &str); 7] = [
+        type Edit = fn(&mut serde_json::Value);
+        let cases: [(Edit, &str); 7] = [
             (|m| m["manifest"] = json!(2), "version 2, and this daemon reads version 1"),
             (|m| m["name"] = json!("Ali DNS"), "`name` is \"Ali DNS\""),
             (|m| m["hosts"] = json!(["ftp://x"]), "none of http, https and dns"),

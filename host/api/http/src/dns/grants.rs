@@ -9,19 +9,19 @@ use portolan_types::ErrorKind;
 use serde_json::{Value, json};
 
 use crate::ApiError;
-use crate::resource::{Change, Rights, WriteRequest};
+use crate::resource::{WriteKind, Rights, WriteRequest};
 
 pub(super) struct Grants;
 
 impl Rights<ProviderResource> for Grants {
     async fn check(
         write: WriteRequest<'_>,
-        change: Change<'_>,
+        change: WriteKind<'_>,
     ) -> Result<Option<Revision>, ApiError> {
         match change {
-            Change::Put(body) => check(write, body, false).await,
-            Change::Patch(patch) => check(write, patch, true).await,
-            Change::Delete | Change::Order => Ok(write.revision),
+            WriteKind::Put(body) => check(write, body, false).await,
+            WriteKind::Patch(patch) => check(write, patch, true).await,
+            WriteKind::Delete | WriteKind::Order => Ok(write.revision),
         }
     }
 }

@@ -9,7 +9,7 @@ use super::zone_rights;
 use crate::identity::Client;
 use crate::json::Json;
 use crate::params::{Names, Params};
-use crate::resource::{Change, WriteRequest, hidden};
+use crate::resource::{WriteKind, WriteRequest, hidden};
 use crate::{ApiError, Shared};
 
 /// `POST /api/v1/dns/services/{name}/fail-back[?line=]`: moves the service's lines that are waiting to fail back to
@@ -21,7 +21,7 @@ pub(crate) async fn fail_back(
     Params(OneLine { line }): Params<OneLine>,
 ) -> Result<Json<ReleasedLines>, ApiError> {
     let write = WriteRequest::new(&state, &client, &name);
-    let revision = zone_rights::check(write, Change::Order).await?;
+    let revision = zone_rights::check(write, WriteKind::Order).await?;
     let services = &state.steering.catalogue.services;
     Ok(Json(services.fail_back(&name, line.as_ref(), revision).await?))
 }
@@ -35,7 +35,7 @@ pub(crate) async fn report_figures(
     Json(report): Json<FigureReport>,
 ) -> Result<Json<Figures>, ApiError> {
     let write = WriteRequest::new(&state, &client, &name);
-    let revision = zone_rights::check(write, Change::Order).await?;
+    let revision = zone_rights::check(write, WriteKind::Order).await?;
     let policies = &state.steering.policies;
     Ok(Json(policies.report(&name, &report, revision).await?))
 }

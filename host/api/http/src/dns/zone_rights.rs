@@ -15,7 +15,7 @@ use portolan_steering::Services;
 use portolan_types::{ErrorKind, Message, message};
 
 use crate::identity::Client;
-use crate::resource::{Change, Rights, WriteRequest, hidden};
+use crate::resource::{WriteKind, Rights, WriteRequest, hidden};
 use crate::{ApiError, ApiState};
 
 pub(super) struct ByZone;
@@ -37,7 +37,7 @@ impl Rights<ServiceResource> for ByZone {
 
     async fn check(
         write: WriteRequest<'_>,
-        change: Change<'_>,
+        change: WriteKind<'_>,
     ) -> Result<Option<Revision>, ApiError> {
         check(write, change).await
     }
@@ -72,13 +72,13 @@ pub(crate) fn site(client: &Client, mut view: SiteView) -> SiteView {
 /// expect, so that the service cannot change after this check.
 pub(super) async fn check(
     write: WriteRequest<'_>,
-    change: Change<'_>,
+    change: WriteKind<'_>,
 ) -> Result<Option<Revision>, ApiError> {
     let (client, name) = (write.client, write.name);
     if may_change_all(client, Scope::Dns) && may_change_all(client, Scope::Shards) {
         return Ok(write.revision);
     }
-    let is_put = matches!(change, Change::Put(_));
+    let is_put = matches!(change, WriteKind::Put(_));
     let (before, found) = match write.state.steering.catalogue.services.get(name).await {
         Ok(view) => (Some(view.service), view.revision),
         Err(error) if is_put && error.kind() == ErrorKind::NotFound => (None, Revision::ZERO),
@@ -100,10 +100,10 @@ pub(super) async fn check(
     }
     check_revision(message!("dns-service", "the service {name}"), write.revision, found)?;
     let service = match change {
-        Change::Put(body) => Services::parse(name, body, None)?,
-        Change::Patch(patch) => Services::parse(name, patch, before.as_ref())?,
-        Change::Delete => return may_steer(client, before.as_ref()).map(|()| Some(found)),
-        Change::Order => return Ok(Some(found)),
+        WriteKind::Put(body) => Services::parse(name, body, None)?,
+        WriteKind::Patch(patch) => Services::parse(name, patch, before.as_ref())?,
+        WriteKind::Delete => return may_steer(client, before.as_ref()).map(|()| Some(found)),
+        WriteKind::Order => return Ok(Some(found)),
     };
     may(client, Verb::Write, &service.zone).map_err(|refusal| refusal.at("zone"))?;
     check_reach(write.state, client, &service, before.as_ref()).await?;

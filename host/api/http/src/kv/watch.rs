@@ -13,7 +13,7 @@ use http::HeaderMap;
 use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::kv::Item;
 use portolan_consensus::Revision;
-use portolan_kv::{Change, Deflated, GzipStream, Position, WatchUpdate, Watcher};
+use portolan_kv::{KeyChange, Deflated, GzipStream, Position, WatchUpdate, Watcher};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -146,7 +146,7 @@ impl EventStream {
     }
 }
 
-fn encode(changes: &[Change]) -> Bytes {
+fn encode(changes: &[KeyChange]) -> Bytes {
     let events = changes.iter().map(|change| {
         let name = change.value.as_ref().map_or("delete", |_| "put");
         WatchEvent::Change(Item::changed(change)).text(name, Some(change.position))

@@ -25,7 +25,7 @@ use crate::demo::servers::Servers;
 const TOO_LITTLE: &str = "100kb";
 
 /// A command that has been given, and whose effects are under way.
-pub(crate) struct Change {
+pub(crate) struct PendingAction {
     goal: Goal,
     began: Instant,
     counts_before: Counts,
@@ -78,7 +78,7 @@ impl<'a> Demo<'a> {
     }
 
     /// Starts a command, and returns the change to wait for, if there is one.
-    pub(crate) async fn begin(&self, command: Command) -> anyhow::Result<Option<Change>> {
+    pub(crate) async fn begin(&self, command: Command) -> anyhow::Result<Option<PendingAction>> {
         let (began, counts_before) = (Instant::now(), self.clients.counts());
         let mut goal = None;
         match command {
@@ -102,12 +102,12 @@ impl<'a> Demo<'a> {
         // In watch mode nothing recovers, so there is nothing to wait for. The timeline shows what Portolan would have
         // done.
         let goal = goal.filter(|_| !self.is_watching.load(Relaxed));
-        Ok(goal.map(|goal| Change { goal, began, counts_before }))
+        Ok(goal.map(|goal| PendingAction { goal, began, counts_before }))
     }
 
     /// Waits until a change has reached the clients, and prints a summary. The future can be cancelled and the call
     /// repeated.
-    pub(crate) async fn finish(&self, change: &Change) -> anyhow::Result<()> {
+    pub(crate) async fn finish(&self, change: &PendingAction) -> anyhow::Result<()> {
         let result = match change.goal {
             Goal::PlanDone(id) => self.wait_for_plan(id).await?,
             Goal::Replaced(site) => {

@@ -49,7 +49,7 @@ const UNLISTING: (usize, Duration) = (20, Duration::from_millis(100));
 
 /// A change to make at a standalone node.
 #[derive(Clone, Copy)]
-pub(super) enum Change<'a> {
+pub(super) enum NodeOperation<'a> {
     /// Gives the node its role and its master according to a topology.
     Apply { id: &'a NodeId, topology: &'a Topology, mode: PushMode },
     /// Keeps a Kvrocks replica from its master. Makes a Redis or Valkey replica abandon a full copy that it has already
@@ -115,7 +115,7 @@ impl Standalone {
     pub(super) async fn change(
         &self,
         node: &NodeAccess,
-        change: Change<'_>,
+        change: NodeOperation<'_>,
     ) -> Result<Applied, NodeError> {
         let mut attempts = 1;
         loop {
@@ -150,29 +150,29 @@ struct Session<'a> {
 }
 
 impl Session<'_> {
-    async fn run(&mut self, change: Change<'_>) -> Result<(), NodeError> {
+    async fn run(&mut self, change: NodeOperation<'_>) -> Result<(), NodeError> {
         let is_master = self.before.role == Role::Master;
         // A replica that has forgotten its role in a restart reports that it is a master, so an unmarked node counts as
         // a replica.
         let is_replica = !is_master || self.before.cluster_state == ClusterState::Outside;
         match change {
-            Change::Apply { id, topology, mode } => self.apply(id, topology, mode).await,
-            Change::Hold if matches!(self.engine, Standalone::Redis(_)) => {
+            NodeOperation::Apply { id, topology, mode } => self.apply(id, topology, mode).await,
+            NodeOperation::Hold if matches!(self.engine, Standalone::Redis(_)) => {
                 match self.before.is_linked {
                     true => Ok(()),
                     false => self.reconnect_by(HELD).await,
                 }
             }
-            Change::Hold if is_replica && !self.before.is_held => self.follow(HELD).await,
-            Change::Fence if is_master => self.fence().await,
-            Change::Unlink => self.follow(NO_ONE).await,
-            Change::CopyAnew(topology) => {
+            NodeOperation::Hold if is_replica && !self.before.is_held => self.follow(HELD).await,
+            NodeOperation::Fence if is_master => self.fence().await,
+            NodeOperation::Unlink => self.follow(NO_ONE).await,
+            NodeOperation::CopyAnew(topology) => {
                 id_at(&self.before, topology)?;
                 // As a master for an instant, the replica begins a history that its own master cannot continue.
                 self.reconnect_by(NO_ONE).await
             }
-            Change::Persist if !self.before.is_fenced => self.persist().await,
-            Change::Unmark => {
+            NodeOperation::Persist if !self.before.is_fenced => self.persist().await,
+            NodeOperation::Unmark => {
                 self.mark.clear();
                 if is_master {
                     self.lead().await?;
@@ -180,7 +180,7 @@ impl Session<'_> {
                 self.write_mark().await?;
                 self.persist().await
             }
-            Change::Hold | Change::Fence | Change::Persist => Ok(()),
+            NodeOperation::Hold | NodeOperation::Fence | NodeOperation::Persist => Ok(()),
         }
     }
 

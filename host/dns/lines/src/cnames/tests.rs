@@ -110,8 +110,8 @@ fn a_provider_that_needs_two_steps_gets_a_warning_before_any_line_moves() {
 
 #[test]
 fn the_line_has_addresses_where_a_cname_would_do_harm() {
-    type Change = fn(&mut Given);
-    let cases: [(Change, &str); 11] = [
+    type Edit = fn(&mut Given);
+    let cases: [(Edit, &str); 11] = [
         (|it| it.service["record"] = json!("@"), "zone's own name"),
         (|it| it.caps.features.cname_per_line = false, "other lines"),
         (|it| it.resolves = false, "last known"),

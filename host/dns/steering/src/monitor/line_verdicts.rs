@@ -72,9 +72,9 @@ impl LineJudge {
             let before = stored.map_or(&nothing, |it| &it.document);
             let after = self.judge(&case, before, observers, &mut writes);
             let list = match change(before, &after) {
-                Change::Verdict => &mut writes.documents,
-                Change::Latency => &mut latencies,
-                Change::None => continue,
+                VerdictDifference::Verdict => &mut writes.documents,
+                VerdictDifference::Latency => &mut latencies,
+                VerdictDifference::None => continue,
             };
             let revision = stored.map_or(Revision::ZERO, |it| it.modified);
             let value = (!after.lines.is_empty()).then(|| encode(&after));
@@ -162,23 +162,23 @@ pub(crate) fn next_return_ms(
     returns.filter(|at_ms| *at_ms > now_ms).min().unwrap_or(u64::MAX)
 }
 
-enum Change {
+enum VerdictDifference {
     None,
     Latency,
     Verdict,
 }
 
-fn change(before: &LineVerdicts, after: &LineVerdicts) -> Change {
+fn change(before: &LineVerdicts, after: &LineVerdicts) -> VerdictDifference {
     let mut pairs = before.lines.values().zip(after.lines.values());
     let is_judged_alike = |(before, after): (&LineVerdict, &LineVerdict)| {
         (before.basis, before.in_force()) == (after.basis, after.in_force())
     };
     if !before.lines.keys().eq(after.lines.keys()) || !pairs.clone().all(is_judged_alike) {
-        Change::Verdict
+        VerdictDifference::Verdict
     } else if pairs.any(|(before, after)| latency_differs(before.latency_ms, after.latency_ms)) {
-        Change::Latency
+        VerdictDifference::Latency
     } else {
-        Change::None
+        VerdictDifference::None
     }
 }
 

@@ -61,13 +61,13 @@ impl From<PageV2> for super::RecordPage {
 
 #[derive(ComponentType, Lower)]
 #[component(record)]
-pub(super) struct Change {
+pub(super) struct OlderChange {
     key: RecordKey,
     before: Option<RecordSet>,
     after: Option<RecordSet>,
 }
 
-impl From<&super::Change> for Change {
+impl From<&super::Change> for OlderChange {
     fn from(new: &super::Change) -> Self {
         Self {
             key: new.key.clone(),

@@ -261,8 +261,8 @@ mod tests {
 
     #[test]
     fn invalid_plan_is_refused_with_a_reason() {
-        type Change = fn(&mut Plan);
-        let cases: [(Change, &str); 21] = [
+        type Edit = fn(&mut Plan);
+        let cases: [(Edit, &str); 21] = [
             (|p| p.moves.push(moved(40, 40)), "3 moves, and at most 2"),
             (|p| p.moves[1] = moved(5, 10), "slot 10 is not shard 7's"),
             (|p| p.moves[1] = moved(29, 30), "slot 29 is not shard 7's"),
