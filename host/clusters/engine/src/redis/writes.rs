@@ -2,8 +2,10 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::Redis;
 use crate::info::{command_calls, number};
@@ -14,23 +16,42 @@ use crate::node::{NodeAccess, NodeError, Probe, SinceStart};
 /// append-only file, and the count of unsaved changes.
 type DataState = (Option<String>, u64, Option<u64>, u64);
 
-/// The last fingerprint of each node's data, and the sequence number at which it was first seen. Clones share the map.
+/// An address that has not been probed for this long is forgotten, because its node was removed or has moved.
+const FORGET_AFTER: Duration = Duration::from_secs(3_600);
+
+struct LastWrite {
+    state: DataState,
+    /// The sequence number at which `state` was first seen.
+    sequence: u64,
+    probed_at: Instant,
+}
+
+/// The last write that the probes have shown at each address. Clones share the entries.
 #[derive(Clone, Default)]
-pub(super) struct LastWrites(Arc<Mutex<HashMap<NodeAddr, (DataState, u64)>>>);
+pub(super) struct LastWrites(Arc<Mutex<HashMap<NodeAddr, LastWrite>>>);
 
 impl LastWrites {
     /// Records a probe, and returns its [`Probe::last_write`].
     pub(super) fn note(&self, addr: &NodeAddr, probe: &Probe) -> Option<u64> {
         let data = probe.lineage.as_ref()?;
         let state = (probe.process.clone(), data.keys, data.log_bytes, data.unsaved);
+        self.record(addr, LastWrite { state, sequence: probe.sequence, probed_at: Instant::now() })
+    }
+
+    fn record(&self, addr: &NodeAddr, seen: LastWrite) -> Option<u64> {
         let mut all = self.0.lock();
-        match all.get(addr) {
-            Some((known, since)) if *known == state && *since <= probe.sequence => Some(*since),
-            _ => {
-                all.insert(addr.clone(), (state, probe.sequence));
-                None
+        match all.get_mut(addr) {
+            Some(known) if known.state == seen.state && known.sequence <= seen.sequence => {
+                known.probed_at = seen.probed_at;
+                return Some(known.sequence);
+            }
+            Some(known) => *known = seen,
+            None => {
+                all.retain(|_, it| seen.probed_at.duration_since(it.probed_at) < FORGET_AFTER);
+                all.insert(addr.clone(), seen);
             }
         }
+        None
     }
 }
 
@@ -76,3 +97,24 @@ const NEVER_WRITING: [&str; 12] = [
     "acl", "auth", "client", "cluster", "config", "info", "multi", "ping", "psync", "pubsub",
     "replconf", "slaveof",
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_address_displaces_only_addresses_that_are_no_longer_probed() {
+        let (writes, start) = (LastWrites::default(), Instant::now());
+        let probe = |addr: &str, sequence, after| {
+            let seen = LastWrite { state: (None, 1, None, 0), sequence, probed_at: start + after };
+            writes.record(&addr.parse().unwrap(), seen)
+        };
+        assert_eq!(probe("10.0.0.1:6379", 5, Duration::ZERO), None);
+        assert_eq!(probe("10.0.0.2:6379", 5, Duration::ZERO), None);
+        assert_eq!(probe("10.0.0.1:6379", 19, FORGET_AFTER / 2), Some(5));
+
+        assert_eq!(probe("10.0.0.3:6379", 5, FORGET_AFTER), None);
+        assert_eq!(probe("10.0.0.1:6379", 33, FORGET_AFTER), Some(5));
+        assert_eq!(writes.0.lock().len(), 2);
+    }
+}
