@@ -54,8 +54,8 @@ pub enum ClientCommand {
     /// Show and run the plans with which policies move slots
     #[command(subcommand, alias = "plan")]
     SlotPlan(PlanCommand),
-    /// Show the events of clusters
-    #[command(subcommand)]
+    /// Show the events of clusters, which `portolan timeline` shows too
+    #[command(subcommand, hide = true)]
     Event(EventCommand),
     /// The same as `portolan event list`
     #[command(hide = true)]

@@ -61,7 +61,7 @@ pub enum DnsCommand {
     /// See `portolan site`
     #[command(subcommand, hide = true, alias = "sites")]
     Site(SiteCommand),
-    /// Manage services: names whose records follow sites or a sharded cluster
+    /// Show and manage services: names whose records follow sites or a database
     #[command(subcommand, alias = "services")]
     Service(ServiceCommand),
     /// Manage accounts at DNS providers, and the zones that they serve
@@ -70,7 +70,7 @@ pub enum DnsCommand {
     /// Manage zones: their accounts, their files and their history
     #[command(subcommand)]
     Zone(ZoneCommand),
-    /// Start managing the records that exist at a provider, without changing them
+    /// Bring a zone's existing records under management, without changing them at the provider
     Adopt(adopt::Adopt),
     /// Stop managing records, and leave them at the provider
     Release(adopt::Release),
@@ -95,16 +95,17 @@ pub enum DnsCommand {
     Verify(Verify),
     /// Show each member's result for each health check, with the reason
     Check(votes::Votes),
-    /// Show which sites the clients of each line reach, how fast, and the outages of the last day
+    /// Show which sites the clients of each ISP line reach. For the health of a name, see `dns service show`
     Health(LineHealth),
-    /// Show the last writes to the providers of one zone or all zones, oldest first
+    /// The same as `portolan dns zone history --sent`
+    #[command(hide = true)]
     History(ZoneFilter),
-    /// Show what has happened to sites and lines
-    #[command(subcommand)]
+    /// Show the events of sites and lines, which `portolan timeline` shows too
+    #[command(subcommand, hide = true)]
     Event(DnsEventCommand),
     /// Show the survivor mode of this member's zones, with or without a quorum
     Survivor,
-    /// Take over the sites, services and accounts of a CocoaSyncer deployment
+    /// Move from CocoaSyncer: take over its sites, services and accounts. For existing records, see `dns adopt`
     Import(Import),
     /// Serve zones to external-dns, as its webhook provider
     ExternalDns(WebhookProvider),

@@ -4,10 +4,10 @@
 const JOBS: [(&str, &str); 10] = [
     ("Get started", "serve, demo, init, status"),
     ("DNS and sites", "dns, site"),
-    ("Databases", "cluster, namespace, shard, node, failover, event"),
+    ("Databases", "cluster, namespace, shard, node, failover"),
     ("Move slots", "migrate, migration, rebalance, slot-plan"),
     ("Keys and values", "kv"),
-    ("Alerts, history", "webhook, timeline, incident, availability, audit, search"),
+    ("History, alerts", "timeline, incident, availability, audit, search, webhook"),
     ("State in files", "export, diff, apply, schema"),
     ("Run the group", "group, member, config, backup, restore, recover, tls, key"),
     ("Access", "token, role, whoami, context"),

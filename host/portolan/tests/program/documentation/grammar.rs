@@ -44,10 +44,7 @@ fn broken(path: &str, command: &Command) -> Vec<&'static str> {
             "the verbs are list, show, set and delete",
         ),
         (command.get_visible_aliases().next().is_none(), "a command has one name"),
-        (
-            !verbs.contains(&"list") || verbs.contains(&"show") || name == "event",
-            "what is listed can be shown",
-        ),
+        (!verbs.contains(&"list") || verbs.contains(&"show"), "what is listed can be shown"),
         (
             verbs.is_empty() || command.get_positionals().next().is_none(),
             "a verb follows its noun at once",
