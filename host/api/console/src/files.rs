@@ -130,6 +130,3 @@ pub(crate) static ASSETS: &[(&str, &str, &str)] = &[
     ("console.js", "text/javascript; charset=utf-8", include_str!("../assets/console.js")),
     ("icon.svg", "image/svg+xml", include_str!("../assets/icon.svg")),
 ];
-
-/// Lines of the form `English => Chinese`.
-pub(crate) static CHINESE: &str = include_str!("../chinese.txt");

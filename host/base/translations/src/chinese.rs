@@ -7,9 +7,10 @@ use fluent_bundle::{FluentArgs, FluentResource};
 use portolan_types::Message;
 use portolan_types::messages::{Argument, Meaning, SEQUENCE, WORD};
 
-pub(super) const FILES: [&str; 8] = [
+pub(super) const FILES: [&str; 9] = [
     include_str!("../zh/api.ftl"),
     include_str!("../zh/clusters.ftl"),
+    include_str!("../zh/console.ftl"),
     include_str!("../zh/dns.ftl"),
     include_str!("../zh/group.ftl"),
     include_str!("../zh/plugins.ftl"),
@@ -51,6 +52,11 @@ pub fn translate(message: &Message) -> String {
             || !text[at..].trim_start().starts_with(is_wide)
     };
     text.char_indices().filter(is_needed).map(|it| it.1).collect()
+}
+
+/// Translates a text of the console's own pages. Returns None if the catalogue lacks the id, or `values` lack an argument.
+pub fn translate_text(id: &str, values: &[(&str, String)]) -> Option<String> {
+    formatted(id, &values.iter().map(|(name, value)| (*name, value.as_str())).collect())
 }
 
 fn sentence(Meaning { id, args }: &Meaning) -> Option<String> {

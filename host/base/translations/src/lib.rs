@@ -4,13 +4,15 @@
 
 mod chinese;
 #[cfg(test)]
+mod console_tests;
+#[cfg(test)]
 mod tests;
 
 use portolan_types::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use self::chinese::{BEGINS_FOREIGN, ENDS_FOREIGN, translate};
+pub use self::chinese::{BEGINS_FOREIGN, ENDS_FOREIGN, translate, translate_text};
 
 /// A language that messages can be shown in.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -69,10 +69,11 @@ fn in_sources() -> BTreeMap<String, Names> {
 
 /// The id of each translation, with the arguments that it uses.
 fn translated() -> Vec<(String, Names)> {
+    let is_message = |entry: &&str| !entry.starts_with("word-") && !entry.starts_with("ui-");
     let mut all = Vec::new();
     for file in FILES {
         assert!(FluentResource::try_new(file.to_owned()).is_ok(), "{}", &file[..20]);
-        for entry in file.replace("\n ", " ").lines().filter(|it| !it.starts_with("word-")) {
+        for entry in file.replace("\n ", " ").lines().filter(is_message) {
             let Some((id, chinese)) = entry.split_once(" =") else { continue };
             let used = chinese.split("{ $").skip(1).filter_map(|it| words(it).next());
             all.push((id.to_owned(), used.map(str::to_owned).collect()));
