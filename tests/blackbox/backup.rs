@@ -193,7 +193,8 @@ async fn a_damaged_backup_is_refused_and_secrets_without_their_key_are_named() {
     let file = home.path().join("all.backup");
     let shown = file.display();
     done(&group, &format!("backup {shown}")).await;
-    done(&group, &format!("backup --verify {shown}")).await;
+    let verified = done(&group, &format!("backup --verify {shown}")).await;
+    assert!(verified.contains("The backup is intact."), "{verified}");
 
     let mut new = Daemon::new(home.path(), 1).plugins(&built_plugins());
     let (data, address) = (new.data().to_owned(), new.address());

@@ -35,7 +35,8 @@ impl Run for Backup {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         if let Some(file) = self.verify {
             let summary = read_file(&file, |_, _, _| ()).map_err(broken(&file))?;
-            return show(session, &file, &summary);
+            show(session, &file, &summary)?;
+            return if session.json() { Ok(()) } else { session.line("The backup is intact.") };
         }
         let file = self.file.unwrap_or_else(|| PathBuf::from("-"));
         let is_piped = file == Path::new("-");

@@ -93,6 +93,7 @@ impl DaemonError {
                 | Self::NobodyCouldAdminister { .. }
                 | Self::Certificates(_)
                 | Self::Secret(_)
+                | Self::SentinelPassword(_)
                 | Self::Checks(_)
                 | Self::Outbound(_)
         )

@@ -41,5 +41,25 @@ impl Pull {
 fn write(file: &Path, package: &Package) -> io::Result<()> {
     fs::write(file, &package.component)?;
     let beside = Package::signature_file(file);
-    package.signature.as_ref().map_or(Ok(()), |text| fs::write(beside, text))
+    match &package.signature {
+        Some(text) => fs::write(beside, text),
+        // The signature of an earlier version would make this one look forged.
+        None if beside.exists() => fs::remove_file(beside),
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unsigned_plugin_removes_the_signature_of_the_file_that_it_replaces() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("acme.wasm");
+        for signature in [None, Some("signed".to_owned()), None] {
+            write(&file, &Package { component: vec![1], signature: signature.clone() }).unwrap();
+            assert_eq!(fs::read_to_string(Package::signature_file(&file)).ok(), signature);
+        }
+    }
 }

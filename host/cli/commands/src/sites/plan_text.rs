@@ -182,8 +182,8 @@ fn next_commands(PlanView { plan, forecast }: &PlanView) -> Vec<(&'static str, S
     let has_risks = !plan.force && forecast.as_ref().is_some_and(|it| !it.risks.is_empty());
     let force = ("To accept the risks:", format!("{} --force", planning(plan)));
     match plan.state {
-        PlanState::Proposed if has_risks => vec![("Once the risks are gone:", act("apply")), force],
-        PlanState::Proposed => vec![("To carry it out:", act("apply"))],
+        PlanState::Proposed if has_risks => vec![("Once the risks are gone:", act("start")), force],
+        PlanState::Proposed => vec![("To carry it out:", act("start"))],
         PlanState::Running => vec![("To follow it:", act("show") + " --follow")],
         PlanState::AwaitingApproval => {
             vec![("To approve:", at_step("approve")), ("To reject:", at_step("reject"))]

@@ -81,10 +81,11 @@ pub(super) async fn run(
         return Err(InvalidField::new("import.nodes", reason).into());
     }
     let shards = &context.state.shards;
-    match shards.namespaces.create_namespace(namespace).await {
-        Ok(()) | Err(ShardsError::Exists(_)) => {}
+    let is_new_namespace = match shards.namespaces.create_namespace(namespace).await {
+        Ok(()) => true,
+        Err(ShardsError::Exists(_)) => false,
         Err(error) => return Err(error.into()),
-    }
+    };
     let nodes = NewNodes {
         nodes: seeds.nodes,
         username: seeds.username.unwrap_or_default(),
@@ -98,6 +99,10 @@ pub(super) async fn run(
             Box::pin(shards.provisioner.import_cluster(namespace, name, request)).await.map(drop)
         }
     };
+    if imported.is_err() && is_new_namespace {
+        // The error of the import is the one to report. A namespace that has got a cluster meanwhile stays.
+        let _ = shards.namespaces.delete_namespace(namespace).await;
+    }
     imported.map_err(|error| match error.kind() {
         ErrorKind::Store => error.into(),
         _ => {
