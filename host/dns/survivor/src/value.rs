@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_counts_under_its_own_name_with_its_own_key_and_unchanged_alone() {
+    fn a_value_is_rejected_with_another_site_zone_key_or_any_change() {
         let setup = Setup::of_two();
         let (plan, site) = (setup.plan(0), &setup.sites[0]);
         let text = value().write(&setup.key, &plan, site);
