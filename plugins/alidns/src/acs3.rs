@@ -63,7 +63,7 @@ impl<'a> Unsigned<'a> {
     /// The string that is signed with the AccessKey secret.
     ///
     /// # Errors
-    /// If a header is `{{session-token}}`, and the daemon does not hash that.
+    /// If a header is `{{session-token}}` and the daemon refuses to hash that credential.
     pub fn string_to_sign(&self, host: &dyn Host) -> Result<String, CredentialError> {
         let hash = sha256_hex_with(host, &self.canonical_request(), "session-token")?;
         Ok(format!("{ALGORITHM}\n{hash}"))

@@ -79,7 +79,7 @@ impl<'a> Unsigned<'a> {
     /// The string that is signed with the secret access key.
     ///
     /// # Errors
-    /// If a header is `{{session-token}}`, and the daemon does not hash that.
+    /// If a header is `{{session-token}}` and the daemon refuses to hash that credential.
     pub fn string_to_sign(&self, host: &dyn Host) -> Result<String, CredentialError> {
         let date = self.headers.iter().find(|(name, _)| *name == DATE);
         let date = date.map_or("", |(_, date)| date);

@@ -106,7 +106,7 @@ impl<'a> Unsigned<'a> {
     /// The string to sign.
     ///
     /// # Errors
-    /// If a header is `{{session-token}}`, and the daemon does not hash that.
+    /// If a header is `{{session-token}}` and the daemon refuses to hash that credential.
     pub fn string_to_sign(
         &self,
         host: &dyn Host,

@@ -51,7 +51,7 @@ pub fn sha256_hex(data: &[u8]) -> String {
 /// as a session token. The daemon then computes the hash with the real value, so the credential needs the use `digest`.
 ///
 /// # Errors
-/// If the daemon refuses that.
+/// If the daemon refuses to hash the credential.
 pub fn sha256_hex_with(
     host: &dyn Host,
     canonical_request: &str,

@@ -33,7 +33,7 @@ impl Certificates {
     /// Loads the certificates, including the operator's files if any are configured.
     ///
     /// # Errors
-    /// The option and the file that is missing or damaged.
+    /// If a TLS file is missing or damaged. The error names the option and the file.
     pub fn open(group: Tls, files: TlsFiles) -> Result<Self, TlsError> {
         let pem = files.read()?;
         let config = configure(&group, &pem.clients)?;

@@ -78,7 +78,7 @@ impl SentinelServer {
     /// Creates the server. It knows no replica sets until its [`Follower`](crate::Follower) runs.
     ///
     /// # Errors
-    /// If the registry has its metrics already.
+    /// If the Sentinel port's metrics are already registered.
     pub fn new(
         member: Member,
         options: &SentinelOptions,

@@ -21,7 +21,7 @@ const ATTEMPTS: u32 = 2;
 /// The caller must check that the server may be contacted.
 ///
 /// # Errors
-/// Why there is no response, in a few words.
+/// A short reason if no response arrives.
 pub async fn exchange(
     server: SocketAddr,
     query: &DnsMessage,
@@ -33,7 +33,7 @@ pub async fn exchange(
 /// Like [`exchange`], but through the interface or from the source address of `egress`.
 ///
 /// # Errors
-/// Why there is no response, in a few words.
+/// A short reason if no response arrives.
 pub async fn exchange_from(
     egress: &Egress,
     server: SocketAddr,

@@ -160,7 +160,7 @@ impl Outbound {
     /// byte received.
     ///
     /// # Errors
-    /// [`SetupError::Client`].
+    /// [`SetupError::Client`] if the HTTP client cannot be built.
     pub fn client(&self, reach: Reach, timeout: Duration) -> Result<reqwest::Client, SetupError> {
         let client = self.builder(reach, timeout).build();
         client.map_err(|error| SetupError::Client(Message::verbatim(error)))

@@ -66,7 +66,7 @@ impl TlsFiles {
     /// Reads the files.
     ///
     /// # Errors
-    /// The option and the file that cannot be read.
+    /// If a file cannot be read. The error names the option and the file.
     pub fn read(&self) -> Result<OperatorPem, TlsError> {
         let read = |option, path: &Option<PathBuf>| {
             let file = path.as_deref().map(|path| PemFile::read(option, path));
@@ -91,7 +91,7 @@ impl PemSet {
     /// Parses the certificates and the key in the files.
     ///
     /// # Errors
-    /// The option and the file that is damaged, also when certificate and key do not belong together.
+    /// If a file is damaged, or the certificate and the key do not match. The error names the option and the file.
     pub fn parse(&self) -> Result<CertificateSet, TlsError> {
         let mut set = CertificateSet::default();
         if let (Some(chain), Some(key)) = (&self.certificate, &self.key) {

@@ -41,7 +41,7 @@ impl TraceOptions {
     /// Checks the options, and returns where spans are sent.
     ///
     /// # Errors
-    /// The option that is wrong.
+    /// If an export option is invalid. The error names the option.
     pub fn url(&self) -> Result<Option<Url>, ExportError> {
         if self.sample_percent > 100 {
             return Err(ExportError::Percent(self.sample_percent));

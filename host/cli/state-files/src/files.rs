@@ -74,7 +74,7 @@ impl StateFiles {
     /// Reads files and directories; `-` is stdin.
     ///
     /// # Errors
-    /// One for each file that cannot be read.
+    /// One error for each file that cannot be read.
     pub fn read(paths: &[PathBuf]) -> Result<Self, Vec<Mistake>> {
         let mut walk = Walk::default();
         let mut mistakes = Vec::from_iter(paths.iter().filter_map(|path| walk.add(path).err()));
@@ -94,7 +94,7 @@ impl StateFiles {
     /// Adds the text of a file.
     ///
     /// # Errors
-    /// If it is not of its format, or a document in it is no map.
+    /// If the text is not valid in the file's format, or one of its documents is not a map.
     pub fn add(&mut self, path: &Path, text: &str) -> Result<(), Mistake> {
         let wrong = |line: usize, message: &str| Mistake {
             line: Some(line),

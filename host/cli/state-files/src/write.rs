@@ -36,7 +36,7 @@ const SHORT: usize = 100;
 /// The text of a state that the API has exported. Its secrets become references to variables.
 ///
 /// # Errors
-/// For TOML, if the settings of a plugin have a value that it cannot hold.
+/// If the format is TOML and a plugin's settings have a value that TOML cannot represent.
 pub fn write(
     state: Map<String, Value>,
     schema: &Value,

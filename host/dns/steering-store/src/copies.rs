@@ -170,7 +170,8 @@ impl CopyIndex {
     /// Parses the provider filter of a request, and checks that the provider serves the zone.
     ///
     /// # Errors
-    /// If it does not serve the request's zone, or no zone at all. An empty answer would look like good news.
+    /// If the provider does not serve the requested zone, or serves no zone at all. An empty answer would look as if
+    /// nothing were wrong.
     pub fn provider(
         &self,
         name: Option<&str>,

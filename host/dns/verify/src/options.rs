@@ -39,7 +39,7 @@ impl VerifyOptions {
     /// Checks the rules that the types cannot express.
     ///
     /// # Errors
-    /// The name of an option that must not be 0.
+    /// If an option that must be positive is 0. The error is the option's name.
     pub fn check(&self) -> Result<(), &'static str> {
         match (self.interval_ms, self.queries_per_second) {
             (0, _) => Err("interval_ms"),

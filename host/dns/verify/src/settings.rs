@@ -46,7 +46,7 @@ impl VerifySettings {
     /// Checks the values.
     ///
     /// # Errors
-    /// The path of the wrong field, and a message.
+    /// If a field is invalid. The error has the field's path and the reason.
     pub fn check(&self) -> Result<(), InvalidField> {
         let counts = [
             ("servers", self.servers.len(), MOST_SERVERS),

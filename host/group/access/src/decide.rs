@@ -28,7 +28,7 @@ pub enum MissingRight {
 /// Whether a role allows a request.
 ///
 /// # Errors
-/// The kind of right that the role lacks.
+/// If the role does not permit the request. The error is the kind of right that the role lacks.
 pub fn decide(
     role: &Role,
     scope: Scope,

@@ -109,7 +109,7 @@ impl Identity {
     /// Checks that the client may use `verb` on `target` in `scope`.
     ///
     /// # Errors
-    /// [`Refusal`]: a sentence with the command that would allow it.
+    /// [`Refusal`] if the client lacks the right. The message names the command that would grant it.
     pub fn may(&self, scope: Scope, verb: Verb, target: Target<'_>) -> Result<(), Refusal> {
         decide(&self.role, scope, verb, target).map_err(|missing| {
             let refused = self.refused(scope, verb, target, missing);

@@ -147,7 +147,7 @@ impl Permit {
     /// Converts the permit of a request into that of an event stream, which may last for days.
     ///
     /// # Errors
-    /// [`TooManyRunning`], if the client has as many streams as it may.
+    /// [`TooManyRunning`], if the client has reached its limit of open streams.
     pub fn into_stream(mut self) -> Result<Self, TooManyRunning> {
         let limits = Arc::clone(&self.limits);
         let limit = limits.options.streams;

@@ -77,7 +77,7 @@ impl Backups {
     /// Sets up the automatic backups of this member. [`Backups::run`] writes them.
     ///
     /// # Errors
-    /// When `registry` has their metric already.
+    /// If the backup metric is already in `registry`.
     pub fn new(
         member: Member,
         options: BackupOptions,

@@ -43,7 +43,7 @@ impl BackupFile {
     /// Reads the whole file back, and renames it to its final path if it is a complete backup.
     ///
     /// # Errors
-    /// The system's, or what is wrong with the backup.
+    /// Any I/O error, or an error that says why the backup is invalid.
     pub fn finish(self) -> Result<Summary, BackupError> {
         self.file.sync_all()?;
         let summary = read_file(&self.temporary, |_, _, _| ())?;

@@ -88,7 +88,7 @@ impl Reader {
     /// passed, so use them only once [`Reader::finish`] has succeeded.
     ///
     /// # Errors
-    /// [`BackupError`], with the place.
+    /// [`BackupError`] if the backup is damaged, with the position of the damage.
     pub fn push(
         &mut self,
         bytes: &[u8],

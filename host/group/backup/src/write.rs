@@ -50,7 +50,7 @@ impl Backup {
     /// Begins a backup that has everything that was acknowledged before this call.
     ///
     /// # Errors
-    /// Without a leader, and on a standby.
+    /// If the group has no leader, or this daemon is a standby.
     pub async fn of(member: &Member) -> Result<Self, Error> {
         let contents = member.contents().await?;
         let rows = Space::ALL.map(|space| (space, contents.keys(space)));

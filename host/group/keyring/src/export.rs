@@ -60,7 +60,7 @@ pub enum ExportError {
 /// Encrypts keys with a passphrase.
 ///
 /// # Errors
-/// [`ExportError::Stretching`], on a machine without memory for it.
+/// [`ExportError::Stretching`] if there is not enough memory to derive a key from the passphrase.
 pub fn export(key: &ClusterKey, passphrase: &str) -> Result<String, ExportError> {
     export_at(COST, key, passphrase)
 }

@@ -88,7 +88,8 @@ impl Keyring {
     /// them to the members that it does not wait for.
     ///
     /// # Errors
-    /// [`KeyringError::InProgress`] if that changes nothing, and [`KeyringError::NotAMember`].
+    /// [`KeyringError::InProgress`] if a rotation is under way and `without` adds no member to skip;
+    /// [`KeyringError::NotAMember`] if `without` has an id that is not in the group.
     pub async fn rotate(&self, without: &BTreeSet<MemberId>) -> Result<(), KeyringError> {
         let key = self.member.cluster_key().ok_or(KeyringError::NoKey)?;
         let members = self.member.addresses();

@@ -55,7 +55,7 @@ impl Keyring {
     /// The keys, the secrets that they seal, and the progress of a rotation.
     ///
     /// # Errors
-    /// Without a leader, and on a member without a key.
+    /// If the group has no leader, or this member has no cluster key.
     pub async fn status(&self) -> Result<KeyStatus, KeyringError> {
         let key = self.member.cluster_key().ok_or(KeyringError::NoKey)?;
         let plan = self.load(Consistency::Linearizable).await?;

@@ -70,7 +70,7 @@ fn complete(
 /// Reads a command line, whose first word is the program.
 ///
 /// # Errors
-/// What is wrong with it, or the help that it asks for.
+/// If the command line is invalid or asks for help. The error has the text to print.
 pub fn parse(line: &[OsString]) -> Result<Cli, Error> {
     let mut root = tree();
     let matches = match root.try_get_matches_from_mut(line) {

@@ -241,7 +241,7 @@ impl SiteResource {
 /// otherwise they are ordered by name.
 ///
 /// # Errors
-/// The names of those that wait for one another.
+/// If the `after` lists form a cycle. The error has the names of the resources that wait for one another.
 pub fn in_order<'a>(
     all: impl IntoIterator<Item = &'a SiteResource>,
 ) -> Result<Vec<&'a str>, Vec<&'a str>> {

@@ -57,7 +57,8 @@ impl Plugin {
     /// Validates a binding's connection settings for this plugin, without sending anything.
     ///
     /// # Errors
-    /// The field that is wrong. That includes a file of credentials that this member has never been able to read.
+    /// If a field is invalid, or refers to a credentials file that this member has never been able to read. The error
+    /// names the field.
     pub fn check_access(&self, grants: &Grants) -> Result<(), AccessError> {
         let setup = &self.inner.sandbox.http;
         grants.access.limits.check()?;

@@ -117,7 +117,7 @@ impl HostGrant {
     /// such grants, and no request can match them.
     ///
     /// # Errors
-    /// If it is no list of texts and objects.
+    /// If the value is not a list of strings and objects.
     pub fn stored<'de, D: Deserializer<'de>>(list: D) -> Result<Vec<Self>, D::Error> {
         let given = Vec::<WrittenGrant>::deserialize(list)?.into_iter();
         Ok(given.filter_map(|it| it.try_into().ok()).collect())

@@ -189,7 +189,7 @@ impl Manifest {
     /// Checks the name and the version of a plugin.
     ///
     /// # Errors
-    /// A sentence for the author.
+    /// If the name or the version is invalid. The message is for the plugin's author.
     pub fn check_identity(name: &str, version: &str) -> Result<(), String> {
         let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
         if !name.starts_with(plain)

@@ -67,7 +67,7 @@ impl Plugin {
     /// holds the connections, tokens and cache.
     ///
     /// # Errors
-    /// If it is no notifier, or the settings and credentials do not match its manifest.
+    /// If the plugin is not a notifier, or the settings and credentials do not match its manifest.
     pub fn notifier(&self, grants: Arc<Grants>) -> Result<NotifierPlugin, BindingError> {
         self.check_as(PluginKind::Notifier, &grants)?;
         Ok(NotifierPlugin(BoundPlugin::new(self, self.bind(grants, Ok(())))))

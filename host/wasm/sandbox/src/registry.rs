@@ -186,7 +186,7 @@ impl Plugins {
     /// Returns the package if it meets this member's signature requirements.
     ///
     /// # Errors
-    /// [`LoadError::Unsigned`] if it needs another one.
+    /// [`LoadError::Unsigned`] if the package lacks a signature that this member accepts.
     pub fn check_signature(&self, package: Package) -> Result<Package, LoadError> {
         self.shared.check_signature(package)
     }

@@ -57,7 +57,7 @@ impl Plugin {
     /// connections, tokens and cache.
     ///
     /// # Errors
-    /// If it is of another kind, or the settings and credentials do not match its manifest.
+    /// If the plugin is not a resource plugin, or the settings and credentials do not match its manifest.
     pub fn resource(&self, grants: Arc<Grants>) -> Result<ResourcePlugin, BindingError> {
         self.check_as(PluginKind::SiteResource, &grants)?;
         Ok(ResourcePlugin(BoundPlugin::new(self, self.bind(grants, Ok(())))))

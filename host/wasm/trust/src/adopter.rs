@@ -22,7 +22,8 @@ impl Adopter {
     /// so that the group runs only the version that the user was checked with.
     ///
     /// # Errors
-    /// That of the store, or else the `refusal` of a sentence for the operator. The plugin must not be used then.
+    /// Any error of the store, or the error that `refusal` makes from a message for the operator. The plugin must not
+    /// be used after either.
     pub async fn adopt<E: From<DocumentError>>(
         &self,
         plugin: &str,

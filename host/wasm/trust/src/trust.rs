@@ -111,7 +111,7 @@ impl PluginTrust {
     /// Checks that plugins are managed through the API, not as files.
     ///
     /// # Errors
-    /// [`PluginsError::Directory`] if not.
+    /// [`PluginsError::Directory`] if plugins are managed as files in a directory.
     pub fn check_mode(&self) -> Result<(), PluginsError> {
         match self.mode {
             TrustMode::Accepted => Ok(()),
@@ -230,7 +230,7 @@ impl PluginTrust {
     /// deleted.
     ///
     /// # Errors
-    /// [`PluginsError::InUse`] with its users.
+    /// [`PluginsError::InUse`] if the plugin is in use. The error lists its users.
     pub async fn remove(&self, name: &str) -> Result<(), PluginsError> {
         self.check_mode()?;
         // After this linearizable read, this member knows every user of the plugin that was acknowledged earlier.

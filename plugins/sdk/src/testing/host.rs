@@ -82,7 +82,7 @@ impl TestHost {
     /// Declares the credentials of a manifest, with their uses and tokens. Call it before [`Self::credential`].
     ///
     /// # Errors
-    /// What is wrong with them.
+    /// If the manifest is not JSON, or its `credentials` are invalid.
     pub fn manifest(mut self, manifest: &str) -> serde_json::Result<Self> {
         let manifest: Value = serde_json::from_str(manifest)?;
         let asks = serde_json::from_value(manifest["credentials"].clone())?;

@@ -11,7 +11,7 @@ use crate::text::SecretText;
 /// `#`.
 ///
 /// # Errors
-/// The system's error, or what is wrong with the file or the field.
+/// Any I/O error, or an error that says why the file or the field is invalid.
 pub fn read_secret(reference: &Path) -> io::Result<SecretText> {
     match with_field(reference) {
         None => SecretText::read(reference),

@@ -42,7 +42,7 @@ pub fn tree_bytes(json: &[u8]) -> usize {
 /// `collections`, and their ancestors, may be larger. In those paths, `*` matches any name.
 ///
 /// # Errors
-/// The path of the field with too many values.
+/// If a field has too many values. The error is the field's path.
 pub fn bounded_tree_bytes(json: &[u8], collections: &[&[&str]]) -> Result<usize, Vec<String>> {
     weigh(json, |path, is_dense| {
         let leads_to = |it: &&[&str]| {

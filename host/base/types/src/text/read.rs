@@ -10,7 +10,7 @@ use crate::text::encoding::{BOM, refuse_nul, to_unicode};
 /// Reads a file as [`decode`] does.
 ///
 /// # Errors
-/// The system's error, or those of [`read_bytes`] and [`decode`].
+/// Any I/O error, and the errors of [`read_bytes`] and [`decode`].
 pub fn read(path: &Path, kind: Kind) -> io::Result<String> {
     decode(read_bytes(File::open(path)?, kind)?, kind)
 }
@@ -18,7 +18,7 @@ pub fn read(path: &Path, kind: Kind) -> io::Result<String> {
 /// Reads a stream to its end.
 ///
 /// # Errors
-/// The system's error, or [`ErrorKind::FileTooLarge`] as soon as the limit of the kind is passed.
+/// Any I/O error, or [`ErrorKind::FileTooLarge`] as soon as the size limit of `kind` is exceeded.
 pub fn read_bytes(stream: impl Read, kind: Kind) -> io::Result<Vec<u8>> {
     read_at_most(stream, kind.limit(), kind.name())
 }

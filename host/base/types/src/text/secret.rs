@@ -22,7 +22,7 @@ impl SecretText {
     /// Reads a file.
     ///
     /// # Errors
-    /// The system's error, or why the file is too large or not text.
+    /// If the file cannot be read, is too large or is not text.
     pub fn read(path: &Path) -> io::Result<Self> {
         Self::read_from(File::open(path)?)
     }
@@ -30,7 +30,7 @@ impl SecretText {
     /// Reads a stream to its end.
     ///
     /// # Errors
-    /// The system's error, or why the stream is too long or not text.
+    /// If the stream cannot be read, is too long or is not text.
     pub fn read_from(stream: impl Read) -> io::Result<Self> {
         let bytes = read_bytes(stream, Kind::Secret)?;
         let verbatim = str::from_utf8(&bytes).ok();

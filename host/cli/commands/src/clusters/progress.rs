@@ -24,7 +24,7 @@ const BAR: &str = "{prefix}  [{bar:32}] {percent:>3}%  {msg}";
 /// Waits until all of these migrations are over, and prints how they ended.
 ///
 /// # Errors
-/// [`ClientError::Failed`] when one of them failed or was cancelled.
+/// [`ClientError::Failed`] if one of the migrations failed or was cancelled.
 pub(super) async fn wait(
     session: &Session,
     cluster: &ClusterRef,

@@ -58,7 +58,7 @@ pub struct DemoArgs {
 /// that polls this future exits.
 ///
 /// # Errors
-/// If it cannot start, if a command of `--play` fails, or if its data cannot be removed.
+/// If the demo cannot start, a command of `--play` fails, or the demo's data cannot be removed.
 pub async fn run(args: DemoArgs) -> anyhow::Result<()> {
     match args {
         DemoArgs { janitor: true, .. } => directory::run_janitor(),

@@ -46,7 +46,7 @@ impl AccessFlags {
     /// The account fields that these flags change. A null value removes the field.
     ///
     /// # Errors
-    /// The flag or the file that is wrong.
+    /// If a flag or a file is invalid. The error says which.
     pub fn fields(self) -> Result<Map<String, Value>, ClientError> {
         let mut fields = Fields::new();
         let mut proxy = given([

@@ -29,7 +29,7 @@ impl CredentialSources {
     /// The credentials by name.
     ///
     /// # Errors
-    /// The file or the variable that has none.
+    /// If a file or an environment variable yields no credential. The error names the file or the variable.
     pub fn read(self) -> Result<BTreeMap<String, SecretString>, ClientError> {
         let mut credentials = BTreeMap::new();
         for (name, file) in self.credential_file {

@@ -14,7 +14,7 @@ use crate::plugin_index::{IndexEntry, IndexError, Location};
 /// links to directories, are passed over.
 ///
 /// # Errors
-/// If one of them is no plugin: an index that silently lacks it would look complete.
+/// If a `*.wasm` file is not a plugin. Skipping the file would give an index that only looks complete.
 pub fn entries_in(directory: &Path) -> Result<Vec<IndexEntry>, IndexError> {
     let entry = |file: PathBuf| {
         let relative = file.strip_prefix(directory).ok().and_then(Path::to_str);

@@ -44,7 +44,7 @@ impl PluginIndex {
     /// Builds an index of these entries. If a component appears several times, only the first copy is listed.
     ///
     /// # Errors
-    /// If there are too many, or two components claim to be the same version of a plugin.
+    /// If there are too many entries, or two components claim to be the same version of a plugin.
     pub fn new(
         mut plugins: Vec<IndexEntry>,
         created: Timestamp,
@@ -112,7 +112,7 @@ impl PluginIndex {
     /// Serializes the index to the content of its file.
     ///
     /// # Errors
-    /// If that is too large for readers.
+    /// If the serialised index exceeds the size that its readers accept.
     pub fn to_bytes(&self) -> Result<Vec<u8>, IndexError> {
         let file = serde_json::to_vec_pretty(self);
         let mut file = file.map_err(|error| IndexError::Invalid(error.to_string()))?;

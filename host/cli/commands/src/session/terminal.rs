@@ -50,7 +50,7 @@ pub fn print_data(bytes: &[u8]) -> io::Result<()> {
 /// Asks on the terminal whether to go on in spite of a warning.
 ///
 /// # Errors
-/// Unless the answer is yes; so always without a terminal.
+/// If the user does not answer yes, or there is no terminal to ask on.
 pub fn confirm(warning: &str) -> Result<(), ClientError> {
     let terminal = Term::stderr();
     if terminal.is_term() {

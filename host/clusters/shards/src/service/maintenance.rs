@@ -23,7 +23,8 @@ impl Failovers {
     /// without a loss. `node` is an id or an address.
     ///
     /// # Errors
-    /// Those of [`Self::fail_over`], unless `force` drains a master that stays one.
+    /// The errors of [`Self::fail_over`], unless `force` is set: a master that cannot hand over is then drained and
+    /// stays master.
     pub async fn drain_node(
         &self,
         namespace: &str,
@@ -69,7 +70,8 @@ impl Failovers {
     /// Ends the drain of a node once it has caught up, or at once with `force`.
     ///
     /// # Errors
-    /// [`ShardsError::Unavailable`] with the reason if it has not within `timeout`. It stays drained then.
+    /// [`ShardsError::Unavailable`] with the reason if the node has not caught up within `timeout`. The node then stays
+    /// drained.
     pub async fn resume_node(
         &self,
         namespace: &str,

@@ -160,7 +160,7 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
     /// Cancels, pauses or resumes a migration.
     ///
     /// # Errors
-    /// [`ShardsError::Conflict`] if it is too late for that.
+    /// [`ShardsError::Conflict`] if the migration has gone too far for `action`.
     pub async fn change_migration(
         &self,
         namespace: &str,

@@ -12,7 +12,8 @@ impl Configurator {
     /// settings from their next request on.
     ///
     /// # Errors
-    /// Without `force`, [`ShardsError::Conflict`] if a node that is up does not take them, or no node answers.
+    /// Without `force`, [`ShardsError::Conflict`] if a node that is up cannot be reached with the new settings, or no
+    /// node answers.
     pub async fn set_tls(
         &self,
         namespace: &str,

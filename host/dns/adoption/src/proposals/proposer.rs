@@ -103,7 +103,7 @@ impl Proposer {
     /// Proposes a service for the record sets of one name, even if all its lines have the same addresses.
     ///
     /// # Errors
-    /// If no service can stand for any of them, or a choice is wrong.
+    /// If none of the record sets can be expressed as a service, or `choices` is invalid.
     pub(crate) fn of_name(
         &mut self,
         zone: &ZoneName,

@@ -71,7 +71,7 @@ impl Providers for PluginProviders {
 /// Connects a provider binding to the given version of its plugin, which need not be the active version.
 ///
 /// # Errors
-/// The field of the binding that does not fit the plugin.
+/// If the binding does not match the plugin. The error names the field.
 pub fn connect_to(
     plugin: &Plugin,
     unsealed: UnsealedBinding,

@@ -81,7 +81,7 @@ impl Policies {
     /// a missing plugin does not block other changes of the service.
     ///
     /// # Errors
-    /// The field that is wrong, or that the plugin cannot be asked now.
+    /// If a field is invalid (the error names it), or the plugin is unavailable.
     pub async fn check(
         &self,
         service: &Service,

@@ -31,7 +31,7 @@ impl ZoneVerifier {
     /// `deadline`. With `force`, refused record sets may stay as they are.
     ///
     /// # Errors
-    /// [`SteeringError::Unavailable`] with what is still missing, or the provider's.
+    /// [`SteeringError::Unavailable`], which says what is still unconfirmed, or any error of the provider.
     pub async fn confirm(
         &self,
         copy: &ZoneCopy,

@@ -107,7 +107,7 @@ fn majority_has(sets: &[BTreeSet<MemberId>], amount_of: impl Fn(MemberId) -> u64
 /// Checks, as the leader, that a write of this size would reach a majority in time.
 ///
 /// # Errors
-/// [`Error::LinkTooSlow`].
+/// [`Error::LinkTooSlow`] if the write would not arrive in time.
 pub(crate) async fn check(leader: &Member, bytes: u64) -> Result<(), Error> {
     let waiting = || leader.0.write_gate.waiting_bytes();
     if bytes <= SMALL || bytes + waiting() <= UNMEASURED {
@@ -123,7 +123,7 @@ pub(crate) async fn check(leader: &Member, bytes: u64) -> Result<(), Error> {
 /// sent there.
 ///
 /// # Errors
-/// [`Error::LinkTooSlow`].
+/// [`Error::LinkTooSlow`] if the write would not arrive in time.
 pub(crate) async fn check_ahead(member: &Member, bytes: u64) -> Result<(), Error> {
     if bytes <= UNMEASURED {
         return Ok(());

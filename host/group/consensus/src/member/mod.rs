@@ -139,7 +139,7 @@ impl Member {
     /// has answered.
     ///
     /// # Errors
-    /// A sentence that says what to do: see [`StartError`].
+    /// [`StartError`] if the member cannot start. The message tells the operator what to do.
     pub async fn start(options: Options) -> Result<Member, StartError> {
         Self::start_as(options, Versions::default()).await
     }
@@ -303,8 +303,8 @@ impl Member {
     ///
     /// # Errors
     /// [`Error::GuardFailed`] when a guard did not hold; [`Error::TooLarge`], [`Error::EmptyKey`] and
-    /// [`Error::StoreFull`] for what may not be stored; [`Error::NoLeader`] and [`Error::LinkTooSlow`] when it
-    /// certainly did not happen; [`Error::UnknownOutcome`] when it may have.
+    /// [`Error::StoreFull`] when the data may not be stored; [`Error::NoLeader`] and [`Error::LinkTooSlow`] when the
+    /// transaction was certainly not committed; [`Error::UnknownOutcome`] when it may have been committed.
     pub async fn txn(&self, mut txn: Txn) -> Result<Committed, Error> {
         for op in &mut txn.ops {
             if let Op::Put { space, value, .. } = op

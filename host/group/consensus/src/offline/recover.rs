@@ -37,7 +37,7 @@ impl Recovery {
     /// Reads what the directory holds; changes nothing.
     ///
     /// # Errors
-    /// As for a start: when a daemon holds the directory, when it is damaged, or when it holds no member.
+    /// If a daemon is using the directory, or the directory is damaged or holds no member.
     pub async fn examine(data: &Path) -> Result<Self, StartError> {
         let (dir, file) = DataDir::open_member(data)?;
         if let Some(features) = &file.features {

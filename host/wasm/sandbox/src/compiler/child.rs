@@ -17,8 +17,8 @@ const LAST: i32 = 19;
 /// Call this before the process starts threads, because they would keep their priority.
 ///
 /// # Errors
-/// If nobody sends a component, or nobody wants the code any more. A component that cannot be compiled
-/// is an answer, not an error.
+/// If the parent process sends no component, or has stopped waiting for the compiled code. A compilation failure is
+/// sent to the parent as the answer, and is not an error.
 pub fn compile_for_parent() -> io::Result<()> {
     limit_itself();
     let mut head = String::new();

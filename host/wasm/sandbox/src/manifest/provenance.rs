@@ -34,7 +34,8 @@ impl Provenance {
     /// Checks the form of the fields.
     ///
     /// # Errors
-    /// A sentence for the author. It quotes no value, because a URL may have a password.
+    /// If a field is invalid. The message is for the plugin's author, and quotes no value, because a URL may have a
+    /// password.
     pub fn check(&self) -> Result<(), String> {
         for (field, url) in [("homepage", &self.homepage), ("source", &self.source)] {
             if url.as_deref().is_some_and(|url| !is_web_url(url)) {

@@ -68,7 +68,7 @@ impl Plugins {
     /// so none is offered if signatures are required.
     ///
     /// # Errors
-    /// If one of them is no plugin.
+    /// If one of the components is not a plugin.
     pub fn include(&self, components: &'static [IncludedComponent]) -> Result<(), LoadError> {
         if self.shared.signers.are_required {
             return Ok(());

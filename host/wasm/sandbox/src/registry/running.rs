@@ -14,7 +14,8 @@ impl Plugins {
     /// The running version of a plugin, once it is compiled.
     ///
     /// # Errors
-    /// Why none runs. If there is no such plugin, it names the others of this `kind`.
+    /// The reason why the plugin is not running. If there is no such plugin, the message lists the plugins of this
+    /// `kind`.
     pub async fn once_ready(&self, name: &str, kind: PluginKind) -> Result<Plugin, Message> {
         let mut changes = self.changes();
         let waiting = async {

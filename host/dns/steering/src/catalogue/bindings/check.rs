@@ -27,7 +27,7 @@ impl Bindings {
     /// Lists the zones of a provider's account, and compares them with its bound zones.
     ///
     /// # Errors
-    /// The provider's, if the service cannot be reached or refuses the credentials.
+    /// The provider's error, if its API cannot be reached or refuses the credentials.
     pub async fn check(&self, name: &str) -> Result<AccountZones, SteeringError> {
         let name = binding_name(name)?;
         let binding = self.store.load_binding(&name, Consistency::Linearizable).await?;
