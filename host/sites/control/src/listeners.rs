@@ -75,7 +75,8 @@ pub(crate) fn discovery(
     }));
     let none_left = needs.is_empty().then(|| Dependency::new(kind, subject, Proof::Failed, message!(
         "site-only-members-clients-find-no",
-        "only members at {site} have it, so clients would find no master: set `sentinel.listen` on one elsewhere")));
+        "only members at {site} have a Sentinel port, so clients would find no master: \
+         set `sentinel.listen` on one elsewhere")));
     Some(Evidence { needs, decided: Vec::from_iter(none_left), unknowable: Vec::new() })
 }
 

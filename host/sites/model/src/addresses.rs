@@ -53,7 +53,11 @@ impl AddressBook {
     ) -> Option<Dependency> {
         let is_localhost = |it: IpAddr| it == Ipv4Addr::LOCALHOST || it == Ipv6Addr::LOCALHOST;
         (self.is_at(address, site) && !address_in(address).is_some_and(is_localhost)).then(|| {
-            let message = message!("site-taken-outlive-address-one-correct", "it is taken to outlive {site}, and its address {address} is one of that site's: correct one of the two");
+            let message = message!(
+                "site-taken-outlive-address-one-correct",
+                "it is assumed to be outside {site}, but its address {address} belongs to that site: \
+                 correct its site or its address"
+            );
             Dependency::new(DependencyKind::Placement, subject, Proof::Unproven, message)
         })
     }

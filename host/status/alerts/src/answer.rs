@@ -99,7 +99,7 @@ fn judge_code(
     let Some(code) = code else {
         return Err(Rejection::Permanent(message!(
             "webhook-not-answer-like-such-bot",
-            "it does not answer like such a bot; check url and format{body}",
+            "its answer is not that of a DingTalk or Feishu bot; check url and format{body}",
             body = shown(body, mask)
         )));
     };
@@ -168,7 +168,7 @@ mod tests {
                 "error 310000: sign not match",
             ),
             (Feishu, r#"{"code":19021,"msg":"sign match fail"}"#, "error 19021: sign match fail"),
-            (Feishu, "<html>", "does not answer like such a bot"),
+            (Feishu, "<html>", "is not that of a DingTalk or Feishu bot"),
         ];
         for (format, body, sentence) in rejected {
             match judge(format, StatusCode::OK, body) {

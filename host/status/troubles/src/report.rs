@@ -78,7 +78,7 @@ impl Report {
             not_ready: not_ready.unwrap_or_else(|| {
                 Some(message!(
                     "status-not-find-out-time-whether",
-                    "it does not find out in time whether it is"
+                    "its readiness check timed out"
                 ))
             }),
             removed: member.lifecycle().removed().map(|it| it.to_message()),

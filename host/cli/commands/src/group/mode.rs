@@ -130,7 +130,10 @@ impl Subject {
             }
             Self::Resource(_) => (
                 json!({}),
-                format!("Plans, orders and its rule for a loss may move the {self}.").into(),
+                format!(
+                    "Site plans, `site resource move` and the --on-loss rule may move the {self}."
+                )
+                .into(),
             ),
             Self::Hook(_) => {
                 (json!({}), format!("Portolan calls the {self} when it is due.").into())

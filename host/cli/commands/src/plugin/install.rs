@@ -109,7 +109,10 @@ fn upgrade_text(running: &PluginView, plugin: &Inspected, changes: &VersionDiff)
     let (old, new) = (&running.status, &plugin.manifest);
     let from = version_text(old.version.as_ref(), old.digest.as_ref());
     if old.digest.as_ref() == Some(&plugin.digest) {
-        return facts::block(&format!("{} {from} is this very component", new.name), []);
+        return facts::block(
+            &format!("{} {from} is already installed with the same digest", new.name),
+            [],
+        );
     }
     let mut lines = facts::changes(changes);
     if lines.is_empty() {

@@ -22,7 +22,8 @@ pub(crate) fn loss(forecast: &Forecast, layout: Layout) -> String {
     };
     let evacuated = match forecast.last_evacuated_ms {
         Some(at_ms) => format!("It was last evacuated at {}.", time(at_ms)),
-        None => "Only an evacuation proves everything, and none is on record.".to_owned(),
+        None => "No evacuation is on record, and only an evacuation tests the whole recovery."
+            .to_owned(),
     };
     paragraphs([
         format!("If {} died now, {outcome}.\n{evacuated}", forecast.scenario.site),
@@ -299,7 +300,7 @@ mod tests {
     fn a_loss_says_what_moves_how_long_it_takes_and_what_stays_down() {
         let expected = "\
 If sh died now, NOT everything would recover.
-Only an evacuation proves everything, and none is on record.
+No evacuation is on record, and only an evacuation tests the whole recovery.
 
 Lines: clients keep the old answer for up to 66.2s
   ZONE    LINE  SERVICES              MOVES     DETECTION + PROVIDER + TTL

@@ -262,7 +262,9 @@ fn describe(cluster_state: ClusterState) -> Message {
     match cluster_state {
         ClusterState::At(version) => message!("cluster-at-version", "at version {version}"),
         ClusterState::Outside => message!("cluster-in-no", "in no cluster"),
-        ClusterState::Gossip => message!("cluster-not-as-it-should-be", "not as it should be"),
+        ClusterState::Gossip => {
+            message!("cluster-not-as-it-should-be", "out of step with the stored topology")
+        }
     }
 }
 

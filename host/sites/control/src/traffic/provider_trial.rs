@@ -151,7 +151,7 @@ async fn write(
         Some(Outcome::Applied) => Ok(()),
         _ => Err(ProviderError::Transient(message!(
             "site-not-show-what-sent",
-            "it does not show what it was sent"
+            "the provider does not return the record that was just written"
         ))),
     }
 }

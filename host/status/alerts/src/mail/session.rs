@@ -83,7 +83,7 @@ impl Session {
             {
                 return Err(Transient(message!(
                     "webhook-unexpected-smtp-reply",
-                    "the mail server's reply is out of turn"
+                    "the mail server sent an unexpected reply"
                 )));
             }
             served.append(&mut accepted);

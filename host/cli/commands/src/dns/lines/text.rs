@@ -64,7 +64,8 @@ pub(super) fn explanation(lookup: &LineLookup, width: Option<u16>) -> String {
     }
     if lookup.follows_resolver {
         parts.push(
-            "it is private, so as a client subnet it gets the line of its resolver".to_owned(),
+            "the address is private, so a query with it as client subnet gets the resolver's line"
+                .to_owned(),
         );
     }
     let rows = lookup.matches.iter().enumerate().map(|(place, it)| {

@@ -306,7 +306,7 @@ pub(crate) fn given_up(
     let text = match lost {
         Some(0) => message!(
             "cluster-all-seen-sequence",
-            "; it has all that was seen there (sequence {sequence})"
+            "; it has all writes that were seen on the old master (sequence {sequence})"
         ),
         Some(lost) => message!(
             "cluster-least-given-up-sequence",

@@ -117,7 +117,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             let text = match compared.is_empty() {
                 true => message!(
                     "cluster-master-shard-restarted",
-                    "{addr}, the master of shard {index}, was restarted; it has all that was seen there"
+                    "{addr}, the master of shard {index}, was restarted; it has all writes that were seen \
+                     before the restart"
                 ),
                 false if compared.values().any(|it| !it.keys.is_complete) => message!(
                     "cluster-master-restarted-uncompared",

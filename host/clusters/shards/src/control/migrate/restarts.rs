@@ -157,7 +157,7 @@ impl Migrator<'_> {
                 let cause = message!(
                     "cluster-both-ends-migration-restarted-replaced",
                     "both ends of migration {id} were restarted or replaced; if the slots {slots} had just arrived, what \
-                     it accepted for them is gone, and otherwise nothing",
+                     the target accepted for them is lost; otherwise nothing is lost",
                     id = job.id,
                     slots = job.slots
                 );

@@ -44,7 +44,7 @@ pub(super) async fn add(
     if all.is_empty() {
         let message = message!(
             "site-no-fixed-record-outlive-leads",
-            "no fixed record that has to outlive it leads there"
+            "no fixed record that must survive the site's loss points to the site"
         );
         all.push(
             Dependency::new(
