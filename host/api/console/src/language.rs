@@ -25,7 +25,9 @@ fn translate(state: &State, id: &str, english: &str, values: Kwargs) -> Result<S
     let values = values.collect::<Result<Vec<_>, Error>>()?;
     let chinese = (of(state) == Language::Chinese).then(|| translate_text(id, &values));
     Ok(chinese.flatten().unwrap_or_else(|| {
-        let fill = |text: String, (name, value): &(&str, String)| text.replace(&format!("{{{name}}}"), value);
+        let fill = |text: String, (name, value): &(&str, String)| {
+            text.replace(&format!("{{{name}}}"), value)
+        };
         values.iter().fold(english.to_owned(), fill)
     }))
 }

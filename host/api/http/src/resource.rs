@@ -182,7 +182,8 @@ async fn patch<R: Patchable, G: Rights<R>>(
     let (write, domains, patch) =
         (WriteRequest::new(&state, &client, &name), &state.desired(), &patch);
     let merge = |revision| async move {
-        let expected = G::check(WriteRequest { revision, ..write }, WriteKind::Patch(patch)).await?;
+        let expected =
+            G::check(WriteRequest { revision, ..write }, WriteKind::Patch(patch)).await?;
         let before = write.audited::<R>().await;
         let (view, revision) =
             R::merge(domains, write.name, patch.clone(), expected, options).await?;

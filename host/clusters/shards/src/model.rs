@@ -137,11 +137,9 @@ impl Loss {
     pub fn amount(&self) -> Message {
         match self.count {
             0 => unknown_amount(),
-            count => message!(
-                "cluster-at-least-count-unit",
-                "at least {count} {unit}",
-                unit = self.unit
-            ),
+            count => {
+                message!("cluster-at-least-count-unit", "at least {count} {unit}", unit = self.unit)
+            }
         }
     }
 }

@@ -27,9 +27,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
 
 use futures_util::future::join_all;
-use portolan_engine::{NoAnswer, 
-    ClusterMode, Engine, EngineKind, Engines, FailoverSettings, Inspection, NodeAccess, NodeError,
-    NodeId, Peer, SlotRange, SlotSet, Transfer,
+use portolan_engine::{
+    ClusterMode, Engine, EngineKind, Engines, FailoverSettings, Inspection, NoAnswer, NodeAccess,
+    NodeError, NodeId, Peer, SlotRange, SlotSet, Transfer,
 };
 use portolan_types::{Message, ToMessage as _, message};
 use tokio::time::timeout;

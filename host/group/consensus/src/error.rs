@@ -140,10 +140,7 @@ pub enum Error {
          member>`, empty this directory and join again without an id"
     )]
     #[message("group-member-added-another-data-directory")]
-    Replaced {
-        id: MemberId,
-        addr: String,
-    },
+    Replaced { id: MemberId, addr: String },
     /// A membership change was refused, because the new voters could not commit without a member that is down or lags.
     /// Nothing was changed.
     #[error("member {id} {progress}, and without it the voters could not commit writes. Nothing was changed. Start it \
@@ -468,20 +465,14 @@ pub enum StartError {
     },
     /// `member.json` cannot be read.
     #[error("{} is damaged: {reason}; restore it from a backup, or empty the data directory and join the group again", path.display())]
-    BadMemberFile {
-        path: PathBuf,
-        reason: Message,
-    },
+    BadMemberFile { path: PathBuf, reason: Message },
     /// The key file is missing or damaged.
     #[error(
         "{} is missing or damaged: {reason}; copy it from another member (every member holds the same key), or \
          put an exported key back with `portolan key import`",
         path.display()
     )]
-    BadKeyFile {
-        path: PathBuf,
-        reason: Message,
-    },
+    BadKeyFile { path: PathBuf, reason: Message },
     /// The log is damaged.
     #[error(transparent)]
     DamagedLog(LogError),
@@ -519,9 +510,7 @@ pub enum StartError {
          that has stopped",
         path.display()
     )]
-    NothingToRecover {
-        path: PathBuf,
-    },
+    NothingToRecover { path: PathBuf },
     /// The named member is not in the group.
     #[error(
         "member {id} is not in the group of {}, whose members are {members:?}",
@@ -540,9 +529,7 @@ pub enum StartError {
         "{} is not empty: a new group needs a data directory of its own, so that no data is lost",
         path.display()
     )]
-    NotEmpty {
-        path: PathBuf,
-    },
+    NotEmpty { path: PathBuf },
     /// The group refused this member.
     #[error("the group at {addr} refuses this member: {reason}")]
     Refused {
@@ -593,9 +580,7 @@ pub enum StartError {
          with `insecure = true`, and without `access.required`, until `portolan tls show` lists a certificate for \
          each. Then start them as now"
     )]
-    Uncertified {
-        id: MemberId,
-    },
+    Uncertified { id: MemberId },
     /// Options that contradict each other or openraft's rules.
     #[error("raft settings: {0}")]
     Options(String),

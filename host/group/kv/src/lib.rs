@@ -26,7 +26,7 @@ mod position;
 mod txn;
 mod watcher;
 
-pub use batch::{KeyChange, Changes};
+pub use batch::{Changes, KeyChange};
 pub use error::KvError;
 pub use gzip::{Deflated, GzipStream};
 pub use item::Item;

@@ -8,7 +8,7 @@ use prometheus::IntGauge;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::batch::{Batch, KeyChange, Changes, Piece};
+use crate::batch::{Batch, Changes, KeyChange, Piece};
 use crate::error::KvError;
 use crate::feed::{Feed, QUIET, RecentBatches};
 use crate::kv::Kv;

@@ -73,10 +73,18 @@ pub(crate) fn discovery(
         claim: message!("site-member-answers-at", "member {id} answers at {address}"),
         trial: Trial::Port { owner: Some(id), address, zone: None },
     }));
-    let none_left = needs.is_empty().then(|| Dependency::new(kind, subject, Proof::Failed, message!(
-        "site-only-members-clients-find-no",
-        "only members at {site} have a Sentinel port, so clients would find no master: \
-         set `sentinel.listen` on one elsewhere")));
+    let none_left = needs.is_empty().then(|| {
+        Dependency::new(
+            kind,
+            subject,
+            Proof::Failed,
+            message!(
+                "site-only-members-clients-find-no",
+                "only members at {site} have a Sentinel port, so clients would find no master: \
+         set `sentinel.listen` on one elsewhere"
+            ),
+        )
+    });
     Some(Evidence { needs, decided: Vec::from_iter(none_left), unknowable: Vec::new() })
 }
 

@@ -76,10 +76,7 @@ impl Report {
         found.add(Conditions::of(&CredentialFiles(&domains.steering), id).await);
         Self {
             not_ready: not_ready.unwrap_or_else(|| {
-                Some(message!(
-                    "status-not-find-out-time-whether",
-                    "its readiness check timed out"
-                ))
+                Some(message!("status-not-find-out-time-whether", "its readiness check timed out"))
             }),
             removed: member.lifecycle().removed().map(|it| it.to_message()),
             divergence: member.lifecycle().divergence(),

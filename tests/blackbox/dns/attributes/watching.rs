@@ -56,8 +56,7 @@ async fn a_watched_name_is_compared_with_what_others_do_and_moves_only_after_the
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn apply_sets_watch_mode_before_records_and_keeps_the_mode_if_omitted()
-{
+async fn apply_sets_watch_mode_before_records_and_keeps_the_mode_if_omitted() {
     let account = cloudflare(&[]).await;
     let file = tempfile::NamedTempFile::with_suffix(".json").unwrap();
     let apply = async |mut zone: Value, address: &str| {

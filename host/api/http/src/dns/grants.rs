@@ -9,7 +9,7 @@ use portolan_types::ErrorKind;
 use serde_json::{Value, json};
 
 use crate::ApiError;
-use crate::resource::{WriteKind, Rights, WriteRequest};
+use crate::resource::{Rights, WriteKind, WriteRequest};
 
 pub(super) struct Grants;
 

@@ -15,7 +15,7 @@ use portolan_steering::Services;
 use portolan_types::{ErrorKind, Message, message};
 
 use crate::identity::Client;
-use crate::resource::{WriteKind, Rights, WriteRequest, hidden};
+use crate::resource::{Rights, WriteKind, WriteRequest, hidden};
 use crate::{ApiError, ApiState};
 
 pub(super) struct ByZone;

@@ -13,7 +13,7 @@ use http::HeaderMap;
 use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::kv::Item;
 use portolan_consensus::Revision;
-use portolan_kv::{KeyChange, Deflated, GzipStream, Position, WatchUpdate, Watcher};
+use portolan_kv::{Deflated, GzipStream, KeyChange, Position, WatchUpdate, Watcher};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

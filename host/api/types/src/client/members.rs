@@ -177,7 +177,11 @@ fn of_all(failed: Vec<(&str, CallError)>) -> CallError {
         Some((_, CallError::Refused { status, code, .. })) => {
             CallError::Refused { status, code, message: format!("no member can answer: {causes}") }
         }
-        _ => CallError::Unreachable { server: "any member".to_owned(), reason: causes, is_port_closed: false },
+        _ => CallError::Unreachable {
+            server: "any member".to_owned(),
+            reason: causes,
+            is_port_closed: false,
+        },
     }
 }
 

@@ -102,12 +102,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         }
         Verdict::Lost((count, unit)) => {
             restart.trust(plan);
-            record(
-                inputs,
-                shard.index,
-                Loss::new(count, unit, restart.why_lost()),
-                plan,
-            );
+            record(inputs, shard.index, Loss::new(count, unit, restart.why_lost()), plan);
         }
         Verdict::Whole => {
             restart.trust(plan);

@@ -5,8 +5,8 @@ mod placement;
 
 use std::time::Duration;
 
-use portolan_engine::{DataUnit, 
-    ClusterState, EngineKind, Lineage, LogComparison, NodeError, Probe, Role, SinceStart,
+use portolan_engine::{
+    ClusterState, DataUnit, EngineKind, Lineage, LogComparison, NodeError, Probe, Role, SinceStart,
     WriteRefusal,
 };
 use portolan_types::Message;

@@ -7,7 +7,9 @@
 //! Until a restarted master has accepted a write, a failover costs nothing, so the master must prove that it has its
 //! data. Afterwards a failover would lose the new writes, so the replica must prove the master's loss.
 
-use portolan_engine::{DataUnit, KeyComparison, Lineage, PING_BYTES, Probe, SHORTEST_WRITE, SinceStart};
+use portolan_engine::{
+    DataUnit, KeyComparison, Lineage, PING_BYTES, Probe, SHORTEST_WRITE, SinceStart,
+};
 
 use crate::control::health::DataReading;
 
@@ -45,7 +47,9 @@ impl Restarted<'_> {
         let lost = match self.retained(&was.id) {
             // Fewer keys alone can be expiry or deletion, and a shorter append-only file alone can be a rewrite. Both
             // together are a loss.
-            None if self.cut_off(was).is_some() => (was.keys.saturating_sub(is.keys), DataUnit::Keys),
+            None if self.cut_off(was).is_some() => {
+                (was.keys.saturating_sub(is.keys), DataUnit::Keys)
+            }
             None if keys.0 * 2 > was.keys
                 && keys.0 > self.activity().removals
                 && !self.has_migrated =>
@@ -102,7 +106,9 @@ impl Restarted<'_> {
             // the master has lost over half of its keys.
             None => keys.filter(|_| self.now.keys * 2 < was.keys),
             Some(0) if theirs.keys == 0 && self.now.keys == 0 => None,
-            Some(retained) if sequence > retained => keys.or(Some((sequence - retained, DataUnit::Bytes))),
+            Some(retained) if sequence > retained => {
+                keys.or(Some((sequence - retained, DataUnit::Bytes)))
+            }
             Some(0) => keys,
             Some(_) => None,
         }

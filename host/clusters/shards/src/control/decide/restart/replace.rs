@@ -154,10 +154,8 @@ pub(super) fn refuse(
                 addr = master.addr
             ),
         };
-        plan.cluster.shards[index].loss = Some(Loss {
-            kept_by: Some(keeper.addr.clone()),
-            ..Loss::new(count, unit, reason)
-        });
+        plan.cluster.shards[index].loss =
+            Some(Loss { kept_by: Some(keeper.addr.clone()), ..Loss::new(count, unit, reason) });
     }
     let text = message!(
         "cluster-the-master-of-shard-and-is-not",

@@ -81,7 +81,8 @@ fn a_held_replica_that_stalls_still_replaces_a_master_with_less_data() {
 fn a_held_replica_keeps_the_writes_whose_loss_new_writes_have_masked() {
     let mut leader = Leader::of(1);
     leader.cluster.shards[0].nodes[1].require_resync();
-    leader.cluster.shards[0].loss = Some(crate::model::Loss::new(60, DataUnit::Writes, "masked".into()));
+    leader.cluster.shards[0].loss =
+        Some(crate::model::Loss::new(60, DataUnit::Writes, "masked".into()));
     let seen = [master("first", 120), held(100)];
     assert_eq!(leader.round(&seen).repairs, []);
     leader.cluster.shards[0].loss.as_mut().unwrap().is_accepted = true;
