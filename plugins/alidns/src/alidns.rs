@@ -149,8 +149,8 @@ impl Records for AliDns {
         set: &RecordSet,
         value: &RecordValue,
     ) -> Result<(), Failure> {
-        // Write the content before the weight, so that the old content is never served. Skip the update if nothing
-        // changes, because the service would reject it.
+        // Write the content before the weight, so that raising the weight cannot start serving the old content. Skip
+        // the update if nothing changes, because the service rejects such updates.
         if standing.is_none_or(|it| it.value.content != value.content || it.ttl != set.ttl) {
             self.put(host, zone, standing, set, value)?;
         } else if let Some((record, remark)) = standing.zip(new_remark(standing, set, value)) {
@@ -161,8 +161,8 @@ impl Records for AliDns {
             return Ok(());
         };
         let answered = match self.set_weight(host, record, PLAIN_WEIGHT) {
-            // The account may not set weights, or this record cannot have one now. Recreate the record instead, which
-            // gives it the weight 1.
+            // The service refused the weight: the account lacks the permission, or the record cannot have a weight now.
+            // Delete and recreate the record instead, which gives it the weight 1.
             Err(Failure::Other(Error::Auth(_) | Error::Invalid(_))) => self
                 .delete(host, zone, record)
                 .and_then(|()| self.put(host, zone, None, set, value)),
@@ -171,8 +171,8 @@ impl Records for AliDns {
         answered.map_err(|failure| failure.after("while replacing the weight 0"))
     }
 
-    /// Sets the weights of a record set after its records are written. New records have the default weight, and a
-    /// record that used to be alone may still have a stale one.
+    /// Sets the weights of a record set after its records are written. This is needed because new records get the
+    /// default weight, and a record that was the only one in its set may have kept an old weight.
     fn finish(&self, host: &dyn Host, zone: &str, set: &RecordSet) -> Result<(), Failure> {
         let RecordKey { name, rtype, line, .. } = &set.key;
         if !takes_weight(rtype) || set.values.iter().filter(|it| it.enabled).count() < 2 {
@@ -232,8 +232,8 @@ fn new_remark(standing: Option<&Record>, set: &RecordSet, value: &RecordValue) -
 }
 
 impl AliDns {
-    /// Lists records, with their weights if weighting is enabled. Unless `needs_switch` is set, default weights may be
-    /// returned even when weighting is disabled.
+    /// Lists records with their weights. With `needs_switch`, a record has a weight only if weighting is enabled for
+    /// its set. Without it, a request may be saved, and default weights may appear even if weighting is disabled.
     fn listed(
         &self,
         host: &dyn Host,
@@ -250,8 +250,9 @@ impl AliDns {
         {
             return Ok(exact);
         }
-        // Only the zone listing says whether weighting is enabled. How its search treats `@` and `*` is undocumented,
-        // so list the whole zone if the counts differ.
+        // Search the zone for the name, because only DescribeDomainRecords says whether weighting is enabled. How that
+        // search treats `@` and `*` is undocumented, so list the whole zone if it finds a different number of records
+        // than the exact lookup.
         let found = self.pages(host, zone, name, Some(("RRKeyWord", rr)))?;
         if found.len() == exact.len() { Ok(found) } else { self.pages(host, zone, name, None) }
     }

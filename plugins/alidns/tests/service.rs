@@ -172,12 +172,12 @@ async fn cname_is_replaced_by_an_address_in_one_apply() {
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_identical_write_is_not_an_error() {
     let bench = bench().await;
-    // The record is written, but the answer says that it already existed, as after a race.
+    // Simulate a race: the stub stores the record, but answers that it already exists.
     bench.vendor.fail_after_next("AddDomainRecord", 400, "DomainRecordDuplicate");
     let wanted = www(&["192.0.2.1"]);
     assert_eq!(bench.apply(vec![create(wanted)]), [Ok(Outcome::Already)]);
 
-    // The answer says that it already exists, but it does not: the change must not count as made.
+    // The stub answers that the record already exists but does not store it, so the change must not count as made.
     bench.vendor.fail_next("AddDomainRecord", 400, "DomainRecordDuplicate");
     let other = address("other.example.com", "192.0.2.1");
     let results = bench.apply(vec![create(other)]);

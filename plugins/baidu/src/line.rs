@@ -3,11 +3,12 @@
 
 use portolan_plugin::{dns::DnsLine, lines::Codes};
 
-/// Baidu's codes for the shared lines. The code of its overseas line is unknown, so `OverSea` maps to a line group of
-/// that name.
+/// Baidu's codes for the lines that mean the same at every provider. The code of its overseas line is unknown, so
+/// `OverSea` maps to a line group of that name.
 const LINES: Codes = Codes(["default", "ct", "cnc", "cmnet", "edu", "OverSea"]);
 
-/// The lines of every edition. The first three are divided by province in the enterprise edition.
+/// The lines that every edition of Baidu's DNS service has. The enterprise edition also divides the first three by
+/// province.
 const BASIC: [(&str, &str); 5] = [
     ("ct", "China Telecom"),
     ("cnc", "China Unicom"),

@@ -31,7 +31,7 @@ pub(crate) struct Apply<'a> {
 }
 
 impl Apply<'_> {
-    /// Applies the units in batches, as far as the service accepts them.
+    /// Applies all changes in batches. Each unit is a group of changes that must be in the same batch.
     pub(crate) fn all(&mut self, units: &[Unit]) {
         let mut rest = units;
         while !rest.is_empty() {
@@ -42,7 +42,8 @@ impl Apply<'_> {
         }
     }
 
-    /// Applies these units in one transaction. If the service refuses it, retries each half separately, recursively.
+    /// Applies these groups of changes in one transaction. If the service refuses it, splits the groups into two halves
+    /// and retries each, recursively.
     fn together(&mut self, units: &[Unit]) {
         let changes: Vec<&Planned> = units.iter().flatten().collect();
         let (size, most) = (size(units), self.service_zone.batch_size());
@@ -104,7 +105,7 @@ impl Apply<'_> {
         }
     }
 
-    /// Handles a unit of changes that the service refused even when it was sent alone.
+    /// Handles a group of inseparable changes that the service refused even when the group was sent alone.
     fn refused(&mut self, unit: &Unit, failure: Failure) {
         let (going, coming): (Vec<&Planned>, Vec<&Planned>) =
             unit.iter().partition(|change| change.goes());
@@ -114,7 +115,8 @@ impl Apply<'_> {
                 self.refuse(&[one], failure);
             }
             [] | [_] => self.refuse(&unit.iter().collect::<Vec<_>>(), failure),
-            // Several sets replace a CNAME. Delete the CNAME together with the first of them that the service accepts.
+            // Several record sets replace a CNAME. Try them one by one, and delete the CNAME in the same transaction as
+            // the first set that the service accepts.
             [first, ..] => {
                 let mut left = going;
                 for change in &coming {
@@ -143,8 +145,8 @@ impl Apply<'_> {
         }
     }
 
-    /// Resolves a duplicate error: `Already` if another writer has just written the desired set, and otherwise the
-    /// error.
+    /// Handles the service's "record already exists" error. Returns `Already` if another writer has just written the
+    /// desired set, and otherwise the error.
     fn duplicate(&self, change: &Planned, error: &Error) -> Result<Outcome, Error> {
         let current = (self.look)(change)?;
         match standing(change.change, current.as_ref()) {
@@ -153,8 +155,8 @@ impl Apply<'_> {
         }
     }
 
-    /// Reports the deletions as conflicts, because the set that replaces them could not be written. The old answer is
-    /// better than none.
+    /// Leaves the sets in `going` undeleted and reports each as a conflict, because their replacement could not be
+    /// written. Serving the old answer is better than serving none.
     fn keep(&mut self, going: &[&Planned], successor: &Planned) {
         let successor = successor.change.show();
         for change in going {

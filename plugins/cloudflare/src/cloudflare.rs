@@ -38,8 +38,8 @@ impl Provider for Cloudflare {
 
     fn describe() -> Caps {
         Caps {
-            // The feature `comment` is omitted, because the service has a comment per record, not per set.
-            // `atomic-zone` is omitted, because the valid changes of a refused batch are still applied.
+            // Do not declare the feature `comment`, because the service has a comment per record, not per set. Do not
+            // declare `atomic-zone`, because this plugin still applies the valid changes of a refused batch.
             features: Features::ATOMIC_RRSET,
             // Limit a set to the free plan's batch size, so that one batch can change it on every plan.
             max_values: u32::try_from(FREE_BATCH).unwrap_or(u32::MAX),
@@ -92,7 +92,8 @@ impl Provider for Cloudflare {
         };
         let service_zone = ZoneHandle(self.zone_handle(host, zone)?);
         let at = (zone, service_zone.id());
-        // Records behind the proxy have no TTL of their own, so the proxied ones are looked up.
+        // Look up which records are behind Cloudflare's proxy, because those always have the automatic TTL, whatever
+        // TTL is desired.
         let can_be_proxied = |set: &RecordSet| PROXIABLE.contains(&set.key.rtype.as_str());
         let mut proxied = Vec::new();
         if wanted.iter().any(can_be_proxied) {

@@ -107,12 +107,12 @@ pub(crate) fn units(planned: Vec<Planned>) -> Vec<Unit> {
     units
 }
 
-/// The number of records that these units touch together.
+/// The number of records that these groups of changes touch in total.
 pub(crate) fn size(units: &[Unit]) -> usize {
     units.iter().flatten().map(Planned::size).sum()
 }
 
-/// How many units from the start of the list fit into one batch. Always at least one.
+/// How many groups of changes from the start of the list fit into one batch. Always at least one.
 pub(crate) fn fitting(units: &[Unit], most: usize) -> usize {
     let fits = |count: &usize| size(&units[..*count]) <= most;
     let count = (1..=units.len()).take_while(fits).count();

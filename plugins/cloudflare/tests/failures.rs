@@ -97,12 +97,12 @@ async fn cname_is_kept_if_its_replacements_are_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_identical_write_is_not_an_error() {
     let bench = bench().await;
-    // The record is written, but the answer says that it already existed, as after a race.
+    // Simulate a race: the stub stores the record, but answers that it already exists.
     bench.vendor.disguise_next(400, 81058);
     let wanted = address("www.example.com", "192.0.2.1");
     assert_eq!(bench.apply(vec![wanted]), [Ok(Outcome::Already)]);
 
-    // The answer says that it already exists, but it does not: the change must not count as made.
+    // The stub answers that the record already exists but does not store it, so the change must not count as made.
     bench.vendor.refuse_next(400, 81057);
     let results = bench.apply(vec![address("other.example.com", "192.0.2.1")]);
     assert!(matches!(results[0], Err(Error::Conflict(_))), "{results:?}");
@@ -205,7 +205,8 @@ async fn a_transaction_is_made_wholly_or_not_at_all() {
     }
     let before = bench.only("www.example.com");
     let after = www(&["192.0.2.3", "192.0.2.4", "192.0.2.5"]);
-    // The third record exceeds the quota. The two records to update stay as they are.
+    // Fill the zone so that the set's third record exceeds the quota. The updates of its other two records must then
+    // fail too.
     for n in 0..998 {
         bench.vendor.insert(CloudflareRecord::new(&format!("n{n}.example.com"), "A", "192.0.2.1"));
     }

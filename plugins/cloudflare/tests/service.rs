@@ -277,8 +277,8 @@ async fn zone_that_changes_between_pages_fails_the_read() {
             bench.vendor.insert(record)
         })
         .collect();
-    // A record of the first page is deleted after that page was read, so that another moves there. The
-    // first read looks up the zone.
+    // Delete a record of the first page after that page was read, so that a record moves from the second page to the
+    // first. Skip one read, which only looks up the zone.
     let host = bench.after(When::Reads, 1, || bench.vendor.remove(&ids[0]));
     let read = bench.provider.read(&host, ZONE, None, None);
     assert!(

@@ -144,7 +144,8 @@ fn host_to_service(host: &str) -> Result<String, String> {
     }
 }
 
-/// The value of a CAA content, which the service stores as a host name.
+/// Extracts the value of a CAA record, or says why the service cannot store it. The service treats the value like a
+/// host name.
 fn authority(tag: &str, content: &str) -> Result<String, String> {
     if !TAGS.contains(&tag) {
         return Err(format!("the tag `{tag}` is not one of {}", TAGS.join(", ")));

@@ -112,8 +112,8 @@ impl Provider for Dnspod {
         name: Option<&str>,
         _: Option<&str>,
     ) -> Result<RecordPage, Error> {
-        // Check for a paused zone only on a full read. Reads of one name keep working, so that the records are up to
-        // date when the zone is served again.
+        // Fail for a paused zone only when the whole zone is read. Reads of a single name must keep working, so that
+        // its records can be kept up to date for when the zone is resumed.
         if name.is_none() {
             self.check_status(host, zone)?;
         }

@@ -101,7 +101,7 @@ fn weight(rtype: &str, written: u64) -> Option<u32> {
     u32::try_from(written).ok().filter(|_| counts)
 }
 
-/// The remark of a record. An update has to send it again.
+/// The record's remark (its comment), which must be sent again with every update to keep it.
 pub(crate) fn remark(record: &Record) -> Option<String> {
     record.attribute(REMARK).map(AttributeValue::into_text)
 }

@@ -15,8 +15,8 @@ const SHARED: [Shared; 6] = [
     ("OverSea", "3=0", "境外"),
 ];
 
-/// The service's name for one of our lines, and its id if it is known. The service's own lines go by
-/// their names.
+/// Converts Portolan's line code to DNSPod's line name, and to DNSPod's line id if that is known. For a line that only
+/// DNSPod has, the code is used unchanged.
 pub(crate) fn to_service(code: &str) -> (&str, Option<&str>) {
     match SHARED.iter().find(|(ours, ..)| *ours == code) {
         Some((_, id, name)) => (name, Some(id)),
@@ -24,8 +24,8 @@ pub(crate) fn to_service(code: &str) -> (&str, Option<&str>) {
     }
 }
 
-/// Our code for one of the service's lines. The service's own lines are called by their names, or by
-/// their ids if the name cannot be their code.
+/// Converts a DNSPod line to Portolan's line code. A line that only DNSPod has gets its name as the code, or its id if
+/// the name is not a valid code.
 pub(crate) fn from_service<'a>(id: &'a str, name: &'a str) -> &'a str {
     match SHARED.iter().find(|(_, theirs, _)| *theirs == id) {
         Some((ours, ..)) => ours,

@@ -24,11 +24,11 @@ fn wanted(n: u32) -> Change {
 async fn concurrent_identical_write_is_not_an_error() {
     let bench = bench().await;
     let exists = || DnspodStub::refusal("InvalidParameter.DomainRecordExist", "记录已经存在");
-    // The record is written, but the answer says that it already existed, as after a race.
+    // Simulate a race: the stub stores the record, but answers that it already exists.
     bench.vendor.next(When::Writes, Fault::Disguise(exists()));
     assert_eq!(bench.apply(vec![wanted(1)]), [Ok(Outcome::Already)]);
 
-    // The answer says that it already exists, but it does not: the change must not count as made.
+    // The stub answers that the record already exists but does not store it, so the change must not count as made.
     bench.vendor.next(When::Writes, Fault::Refuse(exists()));
     let results = bench.apply(vec![wanted(2)]);
     assert!(matches!(results[0], Err(Error::Conflict(_))), "{results:?}");

@@ -120,8 +120,8 @@ impl Drain {
     }
 }
 
-/// The shares for apportioning slots: the shards being emptied give up every movable slot, and the other shards keep
-/// all of theirs.
+/// For each shard, its weight and the number of slots that it must keep. A shard being emptied has the weight 0 and
+/// keeps only its immovable slots; any other shard keeps all of its slots.
 fn shares(map: &SlotMap, leaving: &[usize]) -> Vec<Share> {
     let shards = map.shards().iter().enumerate();
     shards

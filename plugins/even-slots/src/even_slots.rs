@@ -202,7 +202,7 @@ impl EvenSlots {
     }
 }
 
-/// The number of slots that shards have above their goals.
+/// The total number of slots by which shards exceed their target slot counts.
 fn astray(map: &SlotMap, goals: &[usize]) -> usize {
     let shards = goals.iter().enumerate();
     shards.map(|(shard, &goal)| map.owned(shard).saturating_sub(goal)).sum()

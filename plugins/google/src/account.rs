@@ -59,7 +59,7 @@ impl Account {
         })
     }
 
-    /// The managed zone that the settings name for a zone.
+    /// The name of the Google Cloud managed zone that the settings select for a DNS zone, if they select one.
     pub(crate) fn chosen(&self, zone: &str) -> Option<&str> {
         let mut all = self.managed_zones.iter();
         let (_, managed) = all.find(|(name, _)| to_a_labels(&without_dot(name)) == zone)?;

@@ -19,8 +19,8 @@ const NAMES_READ_SINGLY: usize = 8;
 struct Write<'a> {
     /// The index of the change in the call.
     index: usize,
-    /// The change's domain name, if a CNAME and other records replace each other there. Writes with the same name here
-    /// succeed or fail together.
+    /// Set to the change's domain name if the change is part of replacing a CNAME with other records, or the reverse.
+    /// Writes with the same value succeed or fail together.
     exchange: Option<&'a str>,
     /// The set to delete, exactly as the service returned it. The write succeeds only if it still matches.
     deletion: Option<&'a Value>,

@@ -26,7 +26,8 @@ impl Google {
         Api { account: &self.0, host }
     }
 
-    /// The DNS name and the name of a managed zone, if it is public or the settings choose it.
+    /// Returns a managed zone's DNS name and its Google Cloud name, if the plugin may use it. If the settings select a
+    /// managed zone for that DNS name, only that one is usable; otherwise any public one is.
     fn usable<'a>(&self, managed: &'a Value) -> Option<(String, &'a str)> {
         let zone = without_dot(managed["dnsName"].as_str()?);
         let name = managed["name"].as_str()?;

@@ -246,7 +246,8 @@ impl Api {
         let path = format!("{}{}", rrsets_path(zone), step.path);
         host.log(Level::Debug, "changing a record set", &[("request", &path)]);
         let request = match &step.body {
-            // Labels are not part of DNS, so they change at once and without an action.
+            // A change of labels takes effect at once. Labels are not part of DNS, so Hetzner starts no asynchronous
+            // action for it.
             Some(body @ Body { name: None, labels: Some(_), .. }) => {
                 self.send(host, &self.request(Method::Put, &path).json(body), Effect::Write, what)?;
                 return Ok(Action { id: 0, status: "success".into(), error: None });

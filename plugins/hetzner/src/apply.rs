@@ -90,7 +90,7 @@ impl<'a> Apply<'a> {
 
     /// Starts applying the changes. Returns one result per change, which may be pending.
     pub(crate) fn all(mut self, mut changes: Vec<Change>) -> Vec<Result<Outcome, Error>> {
-        // The results that need no request, and `None` for the changes to make.
+        // One entry per change: its result if it needs no request, or `None` if it still has to be made.
         let mut results: Vec<Option<Result<Outcome, Error>>> =
             changes.iter_mut().map(|change| self.judge(change)).collect();
         let (mut numbers, mut jobs) = (Vec::new(), Vec::new());

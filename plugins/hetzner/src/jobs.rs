@@ -16,11 +16,11 @@ use crate::{
     failure::Failure,
 };
 
-/// The maximum number of changes in one call. Even if they run one by one, at the usual four seconds each, the last one
-/// starts within [`SENDS_FOR`].
+/// The maximum number of changes in one call. It is small enough that the last change starts within [`SENDS_FOR`] even
+/// if they run one by one, at the usual four seconds each.
 pub(crate) const CHANGES_PER_CALL: u32 = 8;
-/// A write is sent at most this many seconds after the zone was read. The daemon polls for a minute, and an action can
-/// take 17 s.
+/// A write is sent at most this many seconds after the zone was read. That leaves time for Hetzner to carry it out (up
+/// to 17 s) before the daemon stops polling after a minute.
 const SENDS_FOR: u64 = 40;
 /// The polling interval in milliseconds. It matches the rate limit, which refills by one request per second.
 const POLL_MS: u32 = 1_000;
@@ -30,11 +30,12 @@ const POLL_MS: u32 = 1_000;
 pub(crate) struct Job {
     /// Describes the change in messages: "creating www.example.com A".
     what: String,
-    /// The id of this job's running action, if there is one.
+    /// The id of the asynchronous action that Hetzner is running for this job, if there is one.
     action: Option<u64>,
     /// How many steps have ended.
     done: usize,
-    /// Whether the service has refused a step while an action ran.
+    /// Whether this job must wait for Hetzner's running asynchronous actions, because Hetzner refused a request while
+    /// one of them ran.
     was_locked_out: bool,
     /// The deadline for sending another step, in seconds since 1970.
     until: u64,
@@ -100,7 +101,7 @@ pub(crate) fn advance(
     let mut order: Vec<usize> = (0..jobs.len()).collect();
     order.sort_unstable_by_key(|&index| jobs[index].turn.rank);
     let mut results = vec![Ok(Outcome::Applied); jobs.len()];
-    // The names with a change that has failed, or is pending.
+    // The domain names that have a failed change, and those that have a pending one.
     let (mut failed, mut pending) = (Vec::new(), Vec::new());
     for index in order {
         let job = &mut jobs[index];
@@ -137,12 +138,12 @@ struct Pass<'a> {
     api: &'a Api,
     host: &'a dyn Host,
     zone: &'a str,
-    /// How many actions of these jobs are not known to have ended.
+    /// How many of the asynchronous actions that these jobs started at Hetzner may still be running.
     running: usize,
-    /// Whether an action was seen still running in this pass. Later actions are then not checked, because they rarely
-    /// finish sooner.
+    /// Whether this pass has found one of Hetzner's asynchronous actions still running. If so, actions that started
+    /// later are not polled, because they rarely finish sooner.
     is_busy: bool,
-    /// Whether the service has refused a step while an action ran.
+    /// Whether Hetzner has refused a request in this pass because another asynchronous action was running in the zone.
     is_locked: bool,
     /// The error after which no more requests are sent, such as throttling or a rejected token.
     stopped: Option<Error>,
@@ -174,7 +175,8 @@ impl Pass<'_> {
                 self.stopped = Some(error);
                 None
             }
-            // The service accepted the change, so its outcome is unknown, whatever this error is.
+            // Hetzner has already accepted the change, so a failure to poll its progress makes the outcome unknown,
+            // whatever the error is.
             Err(error) => {
                 let text =
                     format!("{}: its action could not be followed: {}", job.what, error.text());

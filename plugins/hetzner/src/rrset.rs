@@ -57,7 +57,8 @@ pub(crate) fn read(zone: &str, rrset: &RrSet, default_ttl: u32) -> Option<Record
     )
 }
 
-/// The labels that a desired set names.
+/// Parses the desired set's attribute `labels`, whose entries are `name=value`. `None` if the set does not have that
+/// attribute.
 pub(crate) fn labels(wanted: &RecordSet) -> Option<BTreeMap<String, String>> {
     let mut all = BTreeMap::new();
     for entry in wanted.shared_attribute("labels")?.into_texts() {

@@ -45,7 +45,8 @@ async fn a_large_zone_is_read_over_all_its_pages() {
         let count = numbers.len();
         let results = bench.apply(numbers.map(wanted).collect());
         assert_eq!(results, vec![Ok(Outcome::Applied); count]);
-        // Count only the reads: subtract each change's write and the one check of its action.
+        // Count only the requests that read the zone, by subtracting two for each change: its write, and one poll of
+        // its progress.
         bench.now() - since - 2 * count
     };
     assert_eq!(apply(0..1), 1);
@@ -67,7 +68,8 @@ async fn zone_that_changes_between_pages_fails_the_read() {
         bench.provider.read(&meddling, ZONE, None, None)
     };
     let fewer = read_with(|service| service.remove("n000", "A"));
-    // The total stays the same, but a set that was already read moves to the next page.
+    // Add one set and remove another between two pages. The total stays the same, but a set that was already read moves
+    // to the next page.
     let shifted = read_with(|service| {
         service.insert(HetznerRrSet::new("a", "A", &["192.0.2.1"]));
         service.remove("n249", "A");

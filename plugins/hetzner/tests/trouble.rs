@@ -59,7 +59,8 @@ async fn an_action_that_fails_says_why() {
     for (code, expected) in [
         ("invalid_input", "Invalid"),
         ("resource_limit_exceeded", "Quota"),
-        // For these codes the action had started, so it is unknown how far it got.
+        // These codes give an unknown outcome, because the service had started to apply the change and does not say how
+        // far it got.
         ("conflict", "UnknownOutcome"),
         ("server_error", "UnknownOutcome"),
     ] {
@@ -74,7 +75,8 @@ async fn an_action_that_fails_says_why() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_action_is_followed_through_failures_unless_the_service_denies_it() {
     let bench = bench().await;
-    // The first read of the call is for the name, the second for the action.
+    // Inject the fault into the call's second read, which polls the change's progress. The first read fetches the
+    // record sets.
     let checked =
         |name, fault| apply_with(&bench, (1, When::Reads, fault), vec![create(address(name))]);
     assert_eq!(checked("x", refusal(503, "unavailable")), [Ok(Outcome::Applied)]);
@@ -115,7 +117,7 @@ async fn an_error_between_contents_and_ttl_never_claims_that_nothing_was_changed
             matches!(&results[0], Err(Error::UnknownOutcome(text)) if text.starts_with("after 1 of 2 steps")),
             "{results:?}"
         );
-        // The contents are already right, and the next attempt continues from there.
+        // The set's values were written before the error. If its TTL was not, a second attempt completes the change.
         let standing = bench.only(&new.key.name);
         assert_eq!(standing.values, new.values);
         if standing.ttl != new.ttl {

@@ -157,7 +157,7 @@ impl HotSlots {
             }
             return false;
         };
-        // If the idlest shard cannot take a range without becoming hot, no other can.
+        // Try only the idlest shard as the target. If it cannot take a range without becoming hot, no other shard can.
         let Some(to) = balance.idlest(map, from) else {
             let text = format!("{hot}, but no other shard can take any load");
             draft.reject(map, hottest.0, from, None, "no-target", text);

@@ -113,7 +113,8 @@ pub(crate) struct Reply {
     pub(crate) recordsets: Option<Vec<Set>>,
     pub(crate) lines: Option<Vec<Entry>>,
     pub(crate) metadata: Option<Metadata>,
-    // The service uses `code`, the gateway in front of it `error_code`.
+    // The error code. The DNS service calls this field `code`, and the API gateway in front of it calls it
+    // `error_code`.
     #[serde(alias = "error_code")]
     code: String,
     #[serde(alias = "error_msg")]

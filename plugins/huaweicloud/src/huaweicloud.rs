@@ -102,8 +102,8 @@ impl Provider for HuaweiCloud {
     ) -> Result<RecordPage, Error> {
         let account = self.account(host);
         let found = account.zone(zone)?;
-        // Check for a paused zone only on a full read. Reads of one name keep working, so that the records are up to
-        // date when the zone is served again.
+        // Fail for a paused zone only when the whole zone is read. Reads of a single name must keep working, so that
+        // its records can be kept up to date for when the zone is resumed.
         if name.is_none() {
             zones::check_status(account, zone)?;
         }

@@ -14,8 +14,8 @@ pub(crate) enum Plan<'a> {
     Settled(Outcome),
     /// Add a set.
     Create,
-    /// Write new values and a new TTL to this set, enable it, or both. Writing comes first, so that the set never
-    /// serves its old values again.
+    /// Update an existing set: write its new values and TTL, enable it, or both. The write comes first, so that
+    /// enabling a paused set does not serve its old values.
     Update { set: &'a Set, write: bool, enable: bool },
     /// Delete this set.
     Delete(&'a Set),

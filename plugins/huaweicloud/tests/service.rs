@@ -243,7 +243,7 @@ async fn paused_set_gets_its_new_values_before_it_is_enabled() {
     bench.vendor.insert(paused);
     let before = bench.only("www.example.com");
     let after = address("www.example.com", "192.0.2.2");
-    // The set is still pending from the first step (the write) when the second step (enabling) arrives.
+    // Make the stub slow, so that it is still processing the new values when the request to enable the set arrives.
     bench.vendor.changes_take(2);
     let results = bench.apply(vec![update(before, after.clone())]);
     assert!(

@@ -91,7 +91,8 @@ async fn an_answer_that_is_lost_cut_or_nonsense_leaves_a_write_unknown() {
 async fn a_reply_without_its_list_is_not_an_empty_zone() {
     let bench = bench().await;
     let empty = Answer::json(200, &serde_json::json!({}));
-    // The first read looks up the zone.
+    // Send the empty reply to the first read, which looks up the zone, and then to the second, which lists its record
+    // sets.
     for reads in [1, 2] {
         if reads == 2 {
             let zones = serde_json::json!({
@@ -112,11 +113,11 @@ async fn concurrent_identical_write_is_not_an_error() {
     let clash = serde_json::json!({
         "code": "DNS.0312", "message": "This record set already exists.",
     });
-    // The set is written, but the answer says that it already existed, as after a race.
+    // Simulate a race: the stub stores the set, but answers that it already exists.
     bench.vendor.next(When::Writes, Fault::Disguise(Answer::json(400, &clash)));
     assert_eq!(bench.apply(vec![wanted(1)]), [Ok(Outcome::Already)]);
 
-    // The answer says that it already exists, but it does not: the change must not count as made.
+    // The stub answers that the set already exists but does not store it, so the change must not count as made.
     bench.vendor.next(When::Writes, Fault::Refuse(Answer::json(400, &clash)));
     let results = bench.apply(vec![wanted(2)]);
     assert!(matches!(results[0], Err(Error::Conflict(_))), "{results:?}");
@@ -173,8 +174,8 @@ async fn zone_that_changes_between_pages_fails_the_read() {
             bench.vendor.insert(HuaweiSet::new(&name, "A", &["192.0.2.1"]))
         })
         .collect();
-    // The newest set is deleted after the first page, so that another moves from the second page to the
-    // first. The read before it looks up the zone.
+    // Delete the newest set after the first page was read, so that a set moves from the second page to the first. Skip
+    // one read, which only looks up the zone.
     let host = bench.after(When::Reads, 1, || bench.vendor.remove(&ids[599]));
     let read = bench.provider.read(&host, ZONE, None, None);
     assert!(

@@ -13,8 +13,8 @@ use portolan_plugin::{
 };
 use serde::{Deserialize, Deserializer, de::Visitor};
 
-/// JD Cloud's numbers for the shared lines. The number of the education network is unknown, so `CNEdu` stays
-/// untranslated.
+/// JD Cloud's numbers for the lines that mean the same at every provider. The number of the education network is
+/// unknown, so `CNEdu` stays untranslated.
 pub(crate) const LINES: Codes = Codes(["-1", "1", "2", "3", "CNEdu", "4"]);
 
 /// The longest TXT value, in bytes.

@@ -175,8 +175,8 @@ impl Status {
             && self.refusal("nosync", "sync_priority").is_none()
     }
 
-    /// Returns the tag that rules this member out, if any: the boolean tag `switch`, or the tag `priority` with a value
-    /// of 0 or less. `switch` takes precedence if it is set.
+    /// Returns the Patroni tag that disqualifies this member, if any. `switch` names a boolean tag, which disqualifies
+    /// if true. If that tag is absent, the tag named by `priority` disqualifies if it is 0 or less.
     fn refusal(&self, switch: &str, priority: &str) -> Option<String> {
         match self.tags.get(switch).filter(|it| !it.is_null()) {
             Some(Value::Bool(true)) => Some(switch.to_owned()),
@@ -194,8 +194,8 @@ impl Status {
     pub(crate) fn store_age(&self) -> Option<u64> {
         let age =
             (self.time_of_day? + DAY_SECONDS - self.dcs_last_seen? % DAY_SECONDS) % DAY_SECONDS;
-        // An age of almost a full day is really slightly negative: the member may have reached the DCS after it wrote
-        // the `Date` header.
+        // The age is computed modulo one day, so a slightly negative age looks like almost a day; count it as 0. It
+        // occurs when the member reaches the DCS just after writing the `Date` header.
         Some(if age + 2 >= DAY_SECONDS { 0 } else { age })
     }
 }

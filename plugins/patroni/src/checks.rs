@@ -86,8 +86,8 @@ pub(crate) fn replay(
     Ok(Some(Finding::new("replay", Proof::Unproven, reason)))
 }
 
-/// Checks that enough quorum standbys would be left to elect a successor. With quorum commit, a candidate needs enough
-/// votes that at least one voter has every commit.
+/// Checks that enough quorum standbys would be left to elect a new primary. With quorum commit, Patroni promotes a
+/// standby only if it can reach enough others to be sure that no commit is lost.
 pub(crate) fn votes(
     primary: &Status,
     others: &[&Status],

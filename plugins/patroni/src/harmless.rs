@@ -1,5 +1,5 @@
-//! The allowlist of Patroni settings, tags and states that cannot keep a replica from being elected, or that `checks`
-//! evaluates. Any other one makes readiness unproven.
+//! Lists the Patroni settings, tags and states that are known not to block the promotion of a replica, or that the
+//! module `checks` evaluates. If a cluster has any other, its readiness is reported as unproven.
 
 use portolan_plugin::resource::{Finding, Proof};
 use serde_json::Value;

@@ -141,8 +141,8 @@ fn instance(host: &dyn Host, node: &Node, written: Option<u64>) -> Result<Instan
         lag: positions
             .filter(|_| role == Role::Standby)
             .map(|(written, has)| written.saturating_sub(has))
-            // Report a lag of 0 only if a primary's position is known, because nothing else proves that a replica is up
-            // to date.
+            // Report a lag of 0 only if the primary's WAL position is known, because a comparison with other replicas
+            // cannot prove that a replica is up to date.
             .filter(|lag| *lag > 0 || host.cached(WRITTEN).is_some()),
         note,
     })
@@ -279,8 +279,8 @@ false => store::quorum(host, &self.store_sites, &self.store_health, site)?,
             may_lose_data: is_loss
                 && !target.is_primary()
                 && !(is_synchronous && target.sync_standby),
-            // Do not claim fencing: without a watchdog, PostgreSQL keeps running after Patroni dies, and the API does
-            // not show whether there is a watchdog.
+            // Report that Patroni does not fence a lost primary. Without a watchdog, PostgreSQL keeps running after
+            // Patroni dies, and the API does not show whether there is a watchdog.
             fences: false,
             recovery_ms: (!target.pause).then(|| u32::try_from(lease_ms).unwrap_or(u32::MAX)),
         })

@@ -151,7 +151,7 @@ impl Api {
         }
         let response = self.request(Method::Get, url).send(host)?;
         let mut contents: Contents = checked(&response, &what)?.json(&what)?;
-        // PowerDNS 4.7 accepts this type as `TYPE65400`, but returns it as `ADDR`.
+        // PowerDNS 4.7 returns records that were written as `TYPE65400` with the type `ADDR`, so convert the type back.
         for rrset in contents.rrsets.iter_mut().filter(|it| it.rtype == "ADDR") {
             "TYPE65400".clone_into(&mut rrset.rtype);
         }

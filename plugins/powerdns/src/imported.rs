@@ -1,20 +1,20 @@
 //! Stores the daemon's imported line data (which client addresses belong to which line) in the zone.
 //!
-//! The line data is too large to repeat in every record that needs it, because the server compiles a Lua record for
-//! each query. So the zone holds the data once, in Lua records that answer no query. A record includes two of them: the
-//! index, and the part with the client's address.
+//! The line data is too large to repeat in every Lua record that needs it, because the server compiles a Lua record for
+//! each query. So the data is split into parts and stored once, with an index, in Lua records that answer no query. A
+//! record that does answer loads the index and then the part that has the client's address.
 //!
 //! ```text
 //! _portolan-lines    LUA "portolan='4:0 46f0a:1'"
 //! 0._portolan-lines  LUA "portolan='4:default 4010001:CT-fj,CT 4010004:default'"
 //! ```
 //!
-//! Each entry starts with the first address of a range: `4` or `6` for the family, then hexadecimal digits without
-//! trailing zeros. After the colon comes the part's number in the index, or the range's lines, most specific first, in
-//! a part.
+//! Each entry has the form `ADDRESS:VALUE`. The address is the start of an IP range: `4` or `6` for the family, then
+//! hexadecimal digits without trailing zeros. In the index record, the value is the number of a data record. In a data
+//! record, it lists the range's lines, most specific first.
 //!
-//! The daemon sees the parts of the line data as the values of one record set of the pseudo-type `LINES`. Only a read
-//! of that name returns it.
+//! The daemon reads and writes the line data as one record set of the pseudo-type `LINES`, with one value for each
+//! part. The set is returned only when its own name is read, not with the whole zone.
 
 use portolan_plugin::{
     dns::{Change, Error, RecordKey, RecordSet, RecordValue},

@@ -137,8 +137,8 @@ impl Lines {
             code.push_str(&format!(" if netmask({networks}) then return {answer} end"));
         };
         if let Some((outermost, nested)) = self.by_depth.split_first() {
-            // Test the nested networks first, even those of a line without a set, so that their clients do not get the
-            // answer for the enclosing network.
+            // Make the Lua code test nested networks before the networks that enclose them. Do so even for a line that
+            // has no record set, so that its clients do not get the enclosing network's answer.
             for group in nested.iter().rev().flatten() {
                 branch(group, nearest(&group.line).as_ref().unwrap_or(&default));
             }

@@ -61,7 +61,8 @@ pub(crate) fn read_names(
 fn search(api: &Api, host: &dyn Host, zone: &str, name: &str) -> Option<Vec<Found>> {
     // In a search pattern, `*` matches any text and `?` one character, so use `?` for a literal asterisk.
     let mut found = api.search(host, &name.replace('*', "?"), MOST_FOUND).ok()?;
-    // Tell an empty result from a backend that cannot search: such a backend does not even find the zone's SOA.
+    // If nothing was found, search for the zone's own name too. Every zone has an SOA record, so a second empty result
+    // means that the backend cannot search.
     let can_search = !found.is_empty() || !api.search(host, zone, 1).ok()?.is_empty();
     if !can_search || found.len() >= MOST_FOUND {
         return None;
@@ -76,8 +77,8 @@ fn add_disabled(rrsets: &mut Vec<RrSet>, found: Vec<Found>) {
         match rrsets.iter_mut().find(|rrset| rrset.rtype == record.rtype) {
             Some(rrset) if rrset.records.iter().any(|it| it.content == disabled.content) => {}
             Some(rrset) => {
-                // A set that has only comments has no TTL. Otherwise use the shortest TTL, as a read of the whole zone
-                // does.
+                // A set that has only comments has no TTL yet, so it takes the record's. Any other set takes the
+                // shorter of the two TTLs, as in a read of the whole zone.
                 rrset.ttl = match rrset.records.is_empty() {
                     true => record.ttl,
                     false => rrset.ttl.min(record.ttl),

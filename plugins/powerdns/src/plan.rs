@@ -21,13 +21,13 @@ pub(crate) struct Portion {
 }
 
 impl Portion {
-    /// Whether the portion writes records, rather than only deleting them.
+    /// Whether this group of writes stores any records, rather than only deleting them.
     pub(crate) fn replaces(&self) -> bool {
         let mut writes = self.writes.iter();
         writes.any(|write| write.changetype == ChangeType::Replace)
     }
 
-    /// The portion's domain name and record types, for messages.
+    /// The domain name and record types of this group of writes, for messages.
     pub(crate) fn show(&self) -> String {
         let name = self.writes.first().map_or("", |write| &write.name);
         let types: Vec<&str> = self.writes.iter().map(|write| &*write.rtype).collect();
@@ -128,8 +128,8 @@ fn split(name: &str, changes: &[&(usize, Change)], zone: &Zone, lines: &Lines) -
     }
     let stands = zone.rrset(name, LUA);
     if !code.is_empty() {
-        // All Lua records of a name share one TTL. Never raise it for other people's records: use the shorter of theirs
-        // and ours.
+        // All Lua records of a name share one TTL. If the name also has Lua records that this plugin did not write, use
+        // the shorter TTL, so that theirs is never raised.
         let theirs = (!others.is_empty()).then_some(stands).flatten();
         let ours = (!computed.is_empty()).then(|| shared_ttl(&computed));
         let ttls = theirs.map(|rrset| rrset.ttl).into_iter().chain(ours);
@@ -147,7 +147,7 @@ fn split(name: &str, changes: &[&(usize, Change)], zone: &Zone, lines: &Lines) -
     Portion { changes: changes.iter().map(|(number, _)| *number).collect(), writes }
 }
 
-/// The portions of each name, in the order in which the names first appear.
+/// Groups the planned writes by domain name, in the order in which the names first appear.
 pub(crate) fn by_name(portions: &[Portion]) -> Vec<Vec<&Portion>> {
     grouped(portions, |one, other| one.name() == other.name())
 }
@@ -162,7 +162,7 @@ pub(crate) fn in_order<'a>(portions: &[&'a Portion]) -> Vec<&'a Write> {
     of_kind(true).chain(of_kind(false)).collect()
 }
 
-/// Whether the two portions conflict because they have the same name and only one of them is a CNAME.
+/// Whether two groups of writes conflict because they have the same name and only one of them is a CNAME.
 pub(crate) fn exclude_each_other(one: &Portion, other: &Portion) -> bool {
     let has_cname = |portion: &Portion| portion.writes.iter().any(|it| it.rtype == "CNAME");
     one.name() == other.name() && has_cname(one) != has_cname(other)

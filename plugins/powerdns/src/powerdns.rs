@@ -225,8 +225,8 @@ impl PowerDns {
         }
     }
 
-    /// Writes all portions of one name together, since they may depend on each other. If the server
-    /// refuses that, writes portion by portion.
+    /// Sends all writes for one name together, since they may depend on each other. If the server refuses that, sends
+    /// each inseparable group of writes separately.
     fn write_name(&self, host: &dyn Host, zone: &str, portions: &[&Portion]) -> Failures {
         match self.api.patch(host, zone, &in_order(portions)) {
             Ok(()) => return Failures::new(),
@@ -269,7 +269,7 @@ impl PowerDns {
     }
 }
 
-/// Assigns the same error to every change of these portions.
+/// Assigns the same error to every change in these groups of writes.
 fn all(portions: &[&Portion], error: &Error) -> Failures {
     let changes = portions.iter().flat_map(|portion| &portion.changes);
     changes.map(|index| (*index, error.clone())).collect()

@@ -96,7 +96,8 @@ impl Apply<'_> {
         }
         let wanted = change.after.as_ref().map(|after| {
             let data = |content: &str| {
-                // If only the spelling differs, the existing data is kept.
+                // If the server already has this value, reuse its RDATA, which may differ in spelling, such as the case
+                // of a host name.
                 let values =
                     current.iter().flat_map(|stood| stood.set.values.iter().zip(&stood.data));
                 let same = values.into_iter().find(|(value, _)| value.content == content);
@@ -199,8 +200,8 @@ impl Apply<'_> {
             Standing::AsBefore if stood.iter().any(|other| other.code == CNAME) => {
                 conflict("is a CNAME, which stands alone")
             }
-            // The prerequisite failed but the name is unchanged now, so the conflicting record has already disappeared
-            // again.
+            // The update's prerequisite failed, but a reread shows no conflict, so the conflicting record has been
+            // removed since. Report the change as stale.
             Standing::AsBefore => Ok(Outcome::Stale),
         }
     }

@@ -119,8 +119,8 @@ impl<'a> Update<'a> {
         }
     }
 
-    /// Adds a prerequisite that the set consists of exactly the records named this way. Call it once for each record.
-    /// TTLs are not compared.
+    /// Adds one record to the prerequisite "the set consists of exactly these records". Call it once for each record of
+    /// the set. TTLs are not compared.
     pub(crate) fn require(&mut self, name: &str, code: u16, data: &[u8]) {
         self.prerequisite(name, code, INTERNET, data);
     }
@@ -188,7 +188,8 @@ impl Section {
         ttl: u32,
         data: &[u8],
     ) -> Option<()> {
-        // Encode the whole name first, because encoding it in parts would not detect that it is too long.
+        // Encode the whole name once only to check its length. The message stores it as labels plus a pointer to the
+        // zone's name, which would hide that it is too long.
         name::encode(name)?;
         match relative(name, zone)? {
             APEX => {}

@@ -133,7 +133,8 @@ fn require_room(update: &mut Update, write: &Write, writes: &[&Write]) {
     if leaving.is_empty() {
         return update.require_free(write.name());
     }
-    // No prerequisite can say "nothing is left after these deletions", so require the absence of each other type.
+    // A new CNAME must be alone at its name. DNS UPDATE has no prerequisite for "nothing remains after these
+    // deletions", so require the absence of each type that is not being deleted.
     let others = types().filter_map(code).chain(OTHER_CODES);
     for code in others.filter(|code| *code != CNAME && !goes(*code)) {
         update.require_none(write.name(), code);

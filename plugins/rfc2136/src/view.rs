@@ -86,9 +86,9 @@ impl View {
     /// Reads the sets of one name and these types, with one query per type, because not all servers
     /// answer queries for all types at once.
     ///
-    /// A query's answer does not show whether it comes from a wildcard, and a server has no answer for names below a
-    /// delegation. So an update that has only prerequisites checks whether the records exist at exactly this name. If
-    /// anything is unclear, the whole zone is read.
+    /// Queries alone are not reliable: an answer may come from a wildcard, and names below a delegation get no answer.
+    /// So the result is verified with a DNS UPDATE that has only prerequisites and changes nothing. If doubt remains,
+    /// the whole zone is transferred.
     pub(crate) fn name(
         &self,
         host: &dyn Host,

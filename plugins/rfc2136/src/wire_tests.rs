@@ -213,7 +213,7 @@ fn oversized_or_out_of_zone_update_builds_no_message() {
 }
 
 proptest! {
-    // Failures are printed, not kept in a file.
+    // Print failing cases instead of saving them in a regression file.
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]

@@ -342,7 +342,8 @@ async fn tsig_errors_of_the_server_are_passed_on() {
     }
 }
 
-/// Tries a wrong secret and an unknown key. Their errors must contain these words.
+/// Checks the authentication errors for a wrong TSIG secret and for an unknown key name. They must contain `of_secret`
+/// and `of_name` respectively.
 fn keys_are_told(bench: Bench, [of_secret, of_name]: [&str; 2]) {
     let binding = bench.vendor.wrong_binding();
     let wrong = bench.with(&binding);

@@ -91,8 +91,8 @@ impl<'a> Apply<'a> {
         plan.units
     }
 
-    /// Writes units of changes in one transaction. If the service refuses it, splits it in two, until a
-    /// bad unit is alone.
+    /// Writes groups of changes, one group per domain name, in one transaction. If the service refuses it, retries each
+    /// half separately until the bad group is isolated.
     fn write(&mut self, mut units: Vec<Unit>) {
         match self.send(&units) {
             Ok(()) => {}
@@ -122,8 +122,8 @@ impl<'a> Apply<'a> {
         result
     }
 
-    /// Stops sending requests. Later changes fail with a definite error, because a change that was not sent was
-    /// certainly not made.
+    /// Stops sending requests after `error`. The remaining changes fail with that error, or with a transient one if it
+    /// is an unknown outcome, because they were certainly not made.
     fn stop(&mut self, error: &Error) {
         self.stopped = Some(match error {
             Error::UnknownOutcome(text) => {

@@ -126,8 +126,8 @@ fn writes(group: &[Due], zone: &[RrSet]) -> (Vec<RrSet>, Vec<RrSet>) {
     let wanted: Vec<(&RecordSet, Option<&RrSet>)> =
         group.iter().filter_map(|due| Some((due.change.after.as_ref()?, due.current))).collect();
 
-    // A name and type has either one simple set or geolocation sets. Geolocation sets stay so, even if only `default`
-    // remains.
+    // Route 53 allows either one simple set or geolocation sets for a name and type, never both. Once geolocation is in
+    // use, keep it, even if only the line `default` remains.
     let is_geo = |set: &RrSet| matches!(set.routing, Routing::Geo { .. });
     let by_place = staying.iter().any(|set| is_geo(set))
         || wanted
@@ -152,7 +152,8 @@ fn writes(group: &[Due], zone: &[RrSet]) -> (Vec<RrSet>, Vec<RrSet>) {
     (deletes, creates)
 }
 
-/// Groups units into portions that fit into one request. A unit that is too large gets its own.
+/// Divides the per-name groups of changes into batches that each fit into one request. A group that is too large gets a
+/// batch of its own.
 pub(crate) fn portions(units: Vec<Unit>) -> Vec<Vec<Unit>> {
     let mut portions: Vec<Vec<Unit>> = Vec::new();
     let (mut records, mut characters) = (0, 0);

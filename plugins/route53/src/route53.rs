@@ -65,7 +65,7 @@ impl Provider for Route53 {
             features: Features::LINES | Features::ATOMIC_RRSET,
             max_values: MAX_VALUES,
             changes_per_call: 1_000,
-            // Lists show changes at once, even before the service's name servers have them.
+            // No settling time is needed: the API lists a change at once, even before Route 53's name servers serve it.
             settle_ms: 0,
             ..Caps::of(RECORD_TYPES)
         }

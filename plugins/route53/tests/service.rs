@@ -226,7 +226,7 @@ async fn a_large_zone_is_read_over_all_its_pages() {
     assert_eq!(bench.now(), 1 + 6);
     assert_eq!(bench.read(Some("a.example.com")).len(), 300);
 
-    // A set that is deleted between two pages does not hide another one.
+    // Deleting a set between the reads of two pages must not make the read miss another set.
     let first = bench.provider.read(&bench.host, ZONE, None, None).unwrap();
     bench.vendor.remove(ZONE, "n100.example.com", "A").await;
     let rest = bench.provider.read(&bench.host, ZONE, None, first.next.as_deref()).unwrap();

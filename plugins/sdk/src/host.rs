@@ -62,8 +62,8 @@ pub trait Host {
     /// Caches a value of up to 4 KiB for later calls of this binding, for `ttl_seconds`.
     fn cache(&self, key: &str, value: &str, ttl_seconds: u32);
 
-    /// What [`Provider::find_zone`](crate::Provider::find_zone) has returned for the zone of this call, if the host
-    /// knows it.
+    /// The zone's id or other handle that [`Provider::find_zone`](crate::Provider::find_zone) returned earlier for the
+    /// zone of this call, if the host has cached it.
     fn zone_handle(&self) -> Option<&str> {
         None
     }

@@ -135,7 +135,8 @@ impl Request {
             Err(SendError::Denied(text)) => Err(Error::Denied(text)),
             Err(SendError::Invalid(text)) => Err(Error::Invalid(text)),
             Err(SendError::NotSent(text)) => Err(Error::Transient(text)),
-            // A limit can be hit before the request leaves or while its response arrives.
+            // Treat an exceeded limit like a lost response, because the limit may have been hit after the request was
+            // sent.
             Err(SendError::Limit(text) | SendError::Interrupted(text)) => Err(effect.lost(text)),
         }
     }

@@ -34,7 +34,7 @@ fn failed(error: MessageError, effect: Effect) -> Error {
             (Effect::Read, REFUSED) => Error::Auth(refusal.message),
             _ => effect.lost(refusal.message),
         },
-        // A limit can be hit before the message leaves or while its answer arrives.
+        // Treat an exceeded limit like a lost answer, because the limit may have been hit after the message was sent.
         MessageError::Limit(text)
         | MessageError::Interrupted(text)
         | MessageError::BadSignature(text) => effect.lost(text),

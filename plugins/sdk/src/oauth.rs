@@ -50,7 +50,7 @@ fn log_in(host: &dyn Host, grant: &dyn Grant) -> Result<(), Error> {
         headers: vec![("content-type".to_owned(), vec![form.into()])],
         body: grant.form(host)?,
     };
-    // Send the login as a read: it changes no zone, so a lost response is no unknown outcome.
+    // Send the login as `Effect::Read`. It changes no zone, so after a lost response it can simply be retried.
     let response = Request::send_parts(host, &request, Effect::Read)?;
     let what = format!("logging in at {url}");
     if response.is_success() {

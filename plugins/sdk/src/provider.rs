@@ -43,7 +43,8 @@ pub trait Provider: Sized {
         Ok(String::new())
     }
 
-    /// The result of [`Provider::find_zone`] for the zone of this call. In the daemon, this takes no request.
+    /// The zone's id or other handle, as [`Provider::find_zone`] returns it. The daemon caches the handle, so this
+    /// sends no request there.
     fn zone_handle(&self, host: &dyn Host, zone: &str) -> Result<String, Error> {
         match host.zone_handle() {
             Some(handle) => Ok(handle.to_owned()),

@@ -47,8 +47,9 @@ pub fn sha256_hex(data: &[u8]) -> String {
     hex(&Sha256::digest(data))
 }
 
-/// The SHA-256 in hexadecimal of a canonical request that may have a header whose whole value is `{{credential}}`, such
-/// as a session token. The daemon then computes the hash with the real value, so the credential needs the use `digest`.
+/// The SHA-256 of a canonical request, in hexadecimal. If a header's whole value is `{{credential}}`, such as a session
+/// token, the daemon computes the hash with the real value. The manifest must then list `digest` among that
+/// credential's uses.
 ///
 /// # Errors
 /// If the daemon refuses to hash the credential.

@@ -16,8 +16,8 @@ const MAX_BYTES: usize = 385_000;
 /// The size limit in bytes for providers that handle all record types.
 const MAX_BYTES_ALL_TYPES: usize = 490_000;
 const ALL_TYPES: [&str; 6] = ["powerdns", "cloudflare", "google", "hetzner", "rfc2136", "route53"];
-/// The size limit in bytes for providers that sign with a variant of Signature Version 4, and have weights and
-/// editions.
+/// The size limit in bytes for the providers that need more code, for signing requests, record weights and the limits
+/// of paid plans.
 const MAX_BYTES_WEIGHTS: usize = 410_000;
 const WEIGHTS: [&str; 3] = ["alidns", "volcengine", "jdcloud"];
 /// The extra bytes allowed for a component that has the code for attributes and facts.

@@ -1,10 +1,10 @@
 //! Tracks which sites serve the clients of each line, and improves that by shedding and returning load.
 //!
-//! Each line's demand is divided into a hundred parts. With `spread` they move one by one, and otherwise all together.
-//! Starting from the current owners, parts *return* to the sites of the built-in rule as long as those stay below the
-//! margin. Parts are *shed* from sites over their limit to the first candidate with room. No move takes a site over its
-//! limit. The process ends, because shedding lowers the total overload, and a return lowers the number of displaced
-//! parts without raising the overload.
+//! Each line's demand is divided into a hundred parts, which move one by one with the setting `spread`, and otherwise
+//! all together. A site over its limit *sheds* parts to the first candidate site with room. Parts *return* to the site
+//! that Portolan's default steering would choose, as long as that site stays a margin below its limit. No move takes a
+//! site over its limit. The process terminates, because shedding lowers the total overload, and a return lowers the
+//! number of displaced parts without raising the overload.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -37,11 +37,12 @@ pub(crate) struct PlacedLine<'s> {
     /// The demand of one part, which is a hundredth of the line's demand.
     part: Units,
     parts: Vec<u32>,
-    /// How many parts the built-in rule gives each candidate site.
+    /// How many hundredths of the line's demand each candidate site gets from Portolan's default steering, without this
+    /// policy.
     usual: Vec<u32>,
 }
 
-/// Parts of a line that go from one of its candidates to another.
+/// A move of some hundredths of a line's demand from one candidate site to another.
 #[derive(Clone, Copy)]
 struct Move {
     line: usize,
@@ -53,7 +54,7 @@ struct Move {
 pub(crate) struct Placement<'s> {
     pub(crate) lines: Vec<PlacedLine<'s>>,
     sites: BTreeMap<&'s str, Gauge>,
-    /// The fewest parts that can move.
+    /// The smallest amount that can move, in hundredths of a line's demand.
     step: u32,
 }
 
@@ -84,7 +85,7 @@ impl<'s> Placement<'s> {
         Ok(Self { lines, sites, step })
     }
 
-    /// Moves parts until none can return, and no site can shed any.
+    /// Moves demand between sites until no overloaded site can shed any more, and none can return to its default site.
     pub(crate) fn settle(&mut self) {
         loop {
             let mut has_moved = false;
@@ -118,7 +119,8 @@ impl<'s> Placement<'s> {
         gauge.limit.map_or(0, |limit| gauge.carried - limit)
     }
 
-    /// How many parts of a line, up to `most`, a candidate can take within one of its limits.
+    /// How many hundredths of a line's demand, up to `most`, a candidate site can take without exceeding the limit that
+    /// `limit` selects.
     fn room(
         &self,
         line: &PlacedLine<'_>,
@@ -187,7 +189,8 @@ impl<'s> Placement<'s> {
 }
 
 impl<'s> PlacedLine<'s> {
-    /// Places the line at those of its current owners that are still candidates, or else as the built-in rule says.
+    /// Starts the line at the sites that serve it now and are still candidates, or else at the sites that Portolan's
+    /// default steering chooses.
     fn new(line: &'s Line, spread: bool) -> Option<Self> {
         let usual = parts_of(line, &line.built_in)?;
         let present = parts_of(line, &line.owners).filter(|it| spread || it.contains(&PARTS));
@@ -204,7 +207,7 @@ impl<'s> PlacedLine<'s> {
         &self.line.candidates[candidate].site
     }
 
-    /// The first site that has less of the line than the built-in rule would give it.
+    /// The first site that serves less of the line than Portolan's default steering would give it.
     pub(crate) fn displaced_from(&self) -> Option<&'s str> {
         let lacking = (0..self.parts.len()).find(|&it| self.parts[it] < self.usual[it]);
         lacking.map(|it| self.site(it))
@@ -225,8 +228,8 @@ impl<'s> PlacedLine<'s> {
     }
 }
 
-/// Divides the line's hundred parts among its candidates in proportion to `shares`. `None` if the shares name no
-/// candidate.
+/// Divides a line's demand, in hundredths, among its candidate sites in proportion to `shares`. `None` if the shares
+/// name no candidate.
 fn parts_of(line: &Line, shares: &[Share]) -> Option<Vec<u32>> {
     let weight = |site: &str| shares.iter().find(|it| it.site == site).map_or(0, |it| it.weight);
     let weights = Vec::from_iter(line.candidates.iter().map(|it| weight(&it.site)));

@@ -12,7 +12,8 @@ use serde_json::json;
 portolan_plugin::manifest!("manifest.json");
 portolan_plugin::export_notifier!(Telegram);
 
-/// Telegram takes 4,096 characters. No text has more characters than bytes.
+/// The maximum length of a message, in bytes. Telegram allows 4,096 characters, and a text of this many bytes never has
+/// more.
 const MAX_TEXT_BYTES: u32 = 4_096;
 
 /// A bot in one chat.

@@ -38,7 +38,8 @@ pub(crate) struct Zone {
 }
 
 impl Zone {
-    /// Converts a listed zone. Its `edition` is the highest level of lines that the zone can use.
+    /// Converts a listed zone to the SDK's form. `edition` is set to the highest tier of DNS lines that the zone's paid
+    /// plan allows.
     pub(crate) fn hosted(self) -> HostedZone {
         let (edition, min_ttl) = match self.trade_code.as_deref() {
             Some("ultimate_exclusive_inner") => (5, 1),

@@ -127,7 +127,8 @@ impl Records for Volcengine {
             Ok((total, listed.map(|it| it.into_record(zone)).collect()))
         })?;
 
-        // Every record has a weight, which counts only among several records whose set has load balancing.
+        // The service returns a weight for every record. Keep it only if the set has several records and load balancing
+        // is on, because it has no effect otherwise.
         let mut balanced: Option<Vec<RecordKey>> = None;
         records::hide_weights(&found, &mut |set| {
             if set.len() > 1 && balanced.is_none() {

@@ -21,7 +21,8 @@ pub(crate) trait ConditionSource {
     /// Why the source cannot be read.
     type Error: Display;
 
-    /// Reads the source's view, troubles and warnings. `member` is the id of the local member.
+    /// Reads this source. Returns the data that the status shows for it, and its troubles and warnings. `member` is the
+    /// id of the local member.
     async fn conditions(&self, member: MemberId) -> Result<(Self::View, Conditions), Self::Error>;
 }
 
@@ -34,7 +35,8 @@ pub(crate) struct Conditions {
 }
 
 impl Conditions {
-    /// Reads a source. If the read fails or times out, returns no view and one trouble that reports the failure.
+    /// Reads a source's status data, troubles and warnings. If the read fails or times out, returns no data and one
+    /// trouble that reports the failure.
     pub(crate) async fn of<S: ConditionSource>(
         source: &S,
         member: MemberId,
@@ -57,7 +59,8 @@ impl Conditions {
         (None, Self::from_iter([unknown]))
     }
 
-    /// Merges in the troubles and warnings of another source, and returns that source's view.
+    /// Merges in the troubles and warnings of another source, and returns the data that the status shows for that
+    /// source.
     pub(crate) fn add<V>(&mut self, (view, other): (V, Self)) -> V {
         self.troubles.extend(other.troubles);
         self.warnings.extend(other.warnings);

@@ -8,7 +8,8 @@ use portolan_types::{MemberId, Trouble, TroubleKind};
 
 use crate::domains::clusters::nodes;
 
-/// The members that an operator may switch off: their site's evacuation is done, and has moved the leadership.
+/// The members that an operator may switch off, because the evacuation of their site has finished and has moved the
+/// Raft leadership elsewhere.
 pub(crate) fn evacuated_members(sites: &SitesStatus) -> BTreeSet<MemberId> {
     match &sites.evacuation {
         Some(it) if it.is_complete && it.phases.contains(&Phase::Leadership) => {
@@ -27,8 +28,8 @@ pub(crate) fn silence_members(troubles: &mut Vec<Trouble>, members: &BTreeSet<Me
     });
 }
 
-/// Removes the outage troubles of the evacuated members, and returns those members. Without a quorum it removes
-/// nothing, because the group needs them back.
+/// Removes the outage troubles of members at an evacuated site, and returns those members. If the group has no quorum,
+/// nothing is removed, because those members are then needed.
 pub(crate) fn silence_group(
     troubles: &mut Vec<Trouble>,
     sites: &SitesStatus,

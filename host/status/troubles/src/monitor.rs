@@ -211,8 +211,9 @@ impl StatusMonitor {
         }
     }
 
-    /// The troubles that a follower counts in its gauges. An evacuated follower omits its own outage: when cut off, it
-    /// cannot know whether the others have a quorum, so they report the outage.
+    /// The troubles that a follower counts in its gauges. A follower at an evacuated site omits its own outage, because
+    /// when cut off it cannot tell whether the group still has a quorum. The other members report that outage if it
+    /// matters.
     async fn own_troubles(&self) -> Vec<Trouble> {
         let mut troubles = group::own(&Report::own(&self.domains).await);
         if let (Some(sites), _) =
@@ -229,7 +230,8 @@ impl StatusMonitor {
         let lasting = self.lasting.lock().clone();
         let confirmed = self.domains.steering.troubles().await?;
         let sites = site_alarms::read(&self.domains.sites).await;
-        // Read the incidents last, so that they cover every trouble read above that belongs to one.
+        // Read the incidents after the troubles, so that every trouble that belongs to an incident finds that incident
+        // in the list.
         let bulletin = self.recorder.bulletin().await;
         Ok(Findings { confirmed, sites, lasting, bulletin })
     }

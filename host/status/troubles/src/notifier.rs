@@ -27,7 +27,7 @@ pub(crate) struct Notifier {
     notifications: IntCounterVec,
     /// The names of the webhooks whose previous round of sending is still running.
     busy: Mutex<BTreeSet<String>>,
-    /// When the heartbeat of each webhook was last due.
+    /// For each webhook, when its periodic heartbeat message was last due.
     beats: Mutex<BTreeMap<String, Instant>>,
 }
 
@@ -195,7 +195,8 @@ mod tests {
         assert_eq!(fired["subject"], "shop at sh");
         assert_eq!(notify(&[], None).await, [1, 1]);
 
-        // While `lasting` is `None`, the alarms of domains other than steering neither fire nor resolve.
+        // Passing `None` as the list of lasting troubles means "unknown": alarms outside DNS steering then neither fire
+        // nor resolve.
         let disk = Trouble::new(TroubleKind::Disk, 2, "member 2 cannot write".into()).since(5);
         let all = json!({"url": hook.url(), "allow_private": true});
         webhooks.put("all", all, None).await.unwrap();

@@ -14,8 +14,8 @@ pub(crate) const LASTS_MS: u64 = 15_000;
 /// and begun again.
 const REMEMBERED_MS: u64 = 30_000;
 
-/// Whether steering or `site_alarms` already confirms troubles of this kind, so that webhooks get them without the
-/// usual delay.
+/// Whether troubles of this kind have already passed a confirmation delay, in DNS steering or in `site_alarms`.
+/// Webhooks get such troubles without a further delay.
 pub(crate) fn is_confirmed(kind: &str) -> bool {
     TROUBLES.iter().any(|it| it.name() == kind) || is_of_sites(kind)
 }

@@ -58,8 +58,8 @@ const BRIDGED_MS: u64 = 5_000;
 /// How long the notifier waits for the recorder's next step.
 const STEP_WITHIN: Duration = Duration::from_secs(10);
 
-/// Trouble kinds that are not copied from the status: the recorder detects their start and end sooner itself, or
-/// records them from plans.
+/// Trouble kinds that the timeline recorder does not copy from the status, because it detects them sooner itself or
+/// takes them from evacuation plans.
 const OWN_KINDS: [TroubleKind; 8] = [
     TroubleKind::ResourceDown,
     TroubleKind::SiteDown,
@@ -74,7 +74,7 @@ const OWN_KINDS: [TroubleKind; 8] = [
 pub(crate) struct Recorder {
     presence: Presence,
     inheritance: Inheritance,
-    /// The latest bulletin, and the time at which the recording step that made it began.
+    /// The latest summary of incidents for the webhook notifier, and the start time of the recording step that made it.
     bulletin: watch::Sender<(Instant, Arc<Bulletin>)>,
 }
 
@@ -106,7 +106,8 @@ impl Recorder {
     /// it.
     pub(crate) fn unobserved_ms(&self, member: &Member) -> Option<u64> {
         let last = self.presence.last(member);
-        // After a restart, keep reporting the gap until the leader's first step has stored it.
+        // After a restart, keep reporting the unobserved period until the leader's first recording step has stored it
+        // in the timeline.
         let observes = last.leader.is_some() && leads_with_quorum(member);
         (now_ms().saturating_sub(last.until_ms) > BRIDGED_MS && !observes).then_some(last.until_ms)
     }
@@ -173,7 +174,8 @@ impl Recorder {
                 recording = None;
             }
             if recording.is_none() {
-                // Nothing is being recorded. Publish an empty bulletin, so that webhooks get each trouble separately.
+                // The timeline is not being recorded, so publish an empty summary of incidents. Webhooks then get each
+                // trouble separately.
                 self.bulletin.send_replace((began, Arc::default()));
             }
             sleep(INTERVAL.max(took * REST_FACTOR)).await;
@@ -193,7 +195,8 @@ impl Recorder {
             Some(mut current) => {
                 let before_ms = current.ledger.now_ms();
                 current.ledger.advance(state, clock_ms);
-                // A gap means that the clock jumped ahead or this process was suspended.
+                // A long pause since the previous recording step means that the clock jumped ahead or this process was
+                // suspended.
                 let has_gap = clock_ms > before_ms + SHORT_GAP_MS;
                 if has_gap {
                     current.ledger.add_gap(before_ms);
@@ -223,8 +226,8 @@ impl Recorder {
         if !is_bridged && ledger.written_ms() > 0 {
             ledger.add_gap(until_ms);
         }
-        // After a short gap without a leader, failures found now are dated to the start of the gap, when they may have
-        // begun.
+        // If the group was only briefly without a leader, assume that the failures found now began at the start of that
+        // period.
         let blind_ms =
             if ledger.now_ms() - until_ms <= SHORT_GAP_MS { until_ms } else { ledger.now_ms() };
         let mut services = Services::default();
@@ -252,8 +255,8 @@ impl Recording {
     async fn look(&mut self, domains: &Domains, lasting: Option<Arc<[Trouble]>>) {
         let (ledger, snapshot) = (&mut self.ledger, domains.steering.store.snapshot());
         let passing_ms = self.sites.look(ledger, &domains.steering, &snapshot);
-        // Look at the shards after reading the store's state, so that the failure behind each stored event is already
-        // known.
+        // Read the shards' probe results after the store, so that the node failure behind each stored cluster event is
+        // already known.
         let mut stalls = self.shards.look(ledger, domains);
         stalls.extend(self.resources.look(ledger, &domains.member).await);
         self.members.look(ledger, domains).await;

@@ -11,7 +11,8 @@ use tokio::time::timeout;
 use crate::domains::sites::{evacuated, moving, troubles};
 use crate::onsets::LASTS_MS;
 
-/// A plan is reported for at least this long, so that a quick plan cannot fall between two rounds of the notifier.
+/// An evacuation or return plan is reported for at least this many milliseconds, so that the notifier's periodic check
+/// cannot miss a quick plan.
 const SHORTEST_PLAN_MS: u64 = 10_000;
 /// The time limit for reading the alarms of sites, so that they do not delay the alarms of other domains.
 const READ_WITHIN: Duration = Duration::from_secs(1);

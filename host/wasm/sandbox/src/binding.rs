@@ -13,7 +13,8 @@ pub(crate) struct Binding {
     pub(crate) grants: Arc<Grants>,
     /// The settings as the JSON text that the plugin receives.
     pub(crate) settings: String,
-    /// Whether the binding fits the manifest. Checked once.
+    /// The result of checking the binding's settings and credentials against the plugin's manifest. The check runs only
+    /// once.
     pub(crate) fits: Result<(), BindingError>,
     pub(crate) guard: Guard,
     /// The storage behind the plugin interface `portolan:plugin/cache`. It is kept in memory and never written to disk.

@@ -61,8 +61,8 @@ pub(crate) enum Http {
 pub(crate) struct BoundPlugin {
     pub(crate) plugin: Plugin,
     pub(crate) binding: Arc<Binding>,
-    /// The quota account that the plugin's requests count against. Without one, they may use the binding's whole
-    /// quotas.
+    /// The share of the vendor's request quotas that the plugin's requests count against. With `None`, they may use the
+    /// binding's whole quotas.
     account: Option<Arc<QuotaAccount>>,
 }
 
@@ -75,8 +75,8 @@ impl BoundPlugin {
         Self { account: Some(account), ..self.clone() }
     }
 
-    /// Calls `function` in a fresh instance. `accept` validates the result, and also gets the reason why the call's
-    /// last denied request was denied.
+    /// Calls `function` in a fresh instance. `accept` validates the result. If the sandbox denied any network request
+    /// during the call, `accept` also gets the reason for the last denial.
     pub(crate) async fn call<R: Returned, T>(
         &self,
         function: &'static str,
@@ -168,8 +168,8 @@ async fn admitted(
     let own = slot(inner, at, &inner.slots, limit).await?;
     let limit = ("concurrency", options.concurrency);
     let shared = slot(inner, at, &inner.sandbox.slots, limit).await?;
-    // Ask the breaker last: an open one allows a single trial call, which must not be lost while
-    // waiting.
+    // Check the circuit breaker last. An open breaker allows a single trial call, which must not be wasted on a call
+    // that then times out waiting for a slot.
     inner.breakers.admit(at, Instant::now()).map_err(|open| CallError::Breaker {
         at: at.clone(),
         retry_in: open.retry_in,
@@ -326,7 +326,7 @@ fn settle(inner: &Inner, at: &CallSite, error: Option<&CallError>) {
             inner.breakers.succeeded(at);
             metrics.breaker(at, false);
         }
-        // The other errors are not the plugin's fault, so they leave the breaker unchanged.
+        // Errors that are not the plugin's fault leave the circuit breaker unchanged.
         Some(_) => {}
     }
 }

@@ -34,7 +34,8 @@ use crate::{CallError, Grants, Plugin, legacy, zone_handles};
 pub struct DnsPlugin(BoundPlugin);
 
 impl Facts {
-    /// The facts of a record set that is served exactly as it is stored.
+    /// The default for a record set that is served exactly as it is stored: not proxied, with no other TTL and no
+    /// restriction.
     pub const NONE: Self = Self { proxied: false, resolver_ttl: None, restriction: None };
 }
 

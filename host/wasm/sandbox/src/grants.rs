@@ -86,7 +86,7 @@ enum WrittenGrant {
     },
 }
 
-/// The protocols that the guard supports.
+/// The protocols that a plugin may use to reach a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Scheme {
     Http,

@@ -63,7 +63,7 @@ pub(crate) struct Guard {
     credentials: CredentialSource,
     rates: Vec<Rate>,
     rates_by_kind: Vec<KindRate>,
-    /// The default quota account, for calls that do not bring their own.
+    /// The share of the vendor's request quotas that a call uses unless the caller gives it another share.
     account: Arc<QuotaAccount>,
     setup: Arc<ClientSetup>,
     client: OnceLock<Result<Client, Message>>,

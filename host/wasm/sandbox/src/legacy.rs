@@ -1,5 +1,5 @@
-//! Support for version 0.1.0 of the plugin interfaces. Its imports are the current functions under their old names, so
-//! both versions use the same guard. [`crate::records`] has the older versions of its own types.
+//! Support for version 0.1.0 of the plugin interfaces. The imports of that version are the current host functions under
+//! their old names, so the same network checks apply. [`crate::records`] has the older versions of its own types.
 
 use std::collections::HashMap;
 

@@ -161,7 +161,8 @@ impl Manifest {
                 known = VERSION
             )));
         }
-        // Parse the bytes again, because only then do errors name the line.
+        // Parse the manifest from its bytes rather than from the JSON value, because only then does an error give the
+        // line number.
         let manifest: Self =
             serde_json::from_slice(bytes).map_err(|error| wrong(error.to_message()))?;
         manifest.check().map_err(|why| wrong(Message::verbatim(why)))?;

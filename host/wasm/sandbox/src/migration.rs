@@ -154,8 +154,9 @@ impl MigrationPolicy {
         self.0.call("validate", Refused, (settings,), accept).await
     }
 
-    /// Asks the policy for a plan and validates it. The plan must be within the budget, every range must belong to its
-    /// source shard, and every number must be finite. No slot may move twice, be in an active move, or be excluded.
+    /// Asks the policy for a plan and validates it. The plan must stay within `budget`, each moved range must belong to
+    /// its source shard, and every number must be finite. The plan may not move a slot twice, nor move one that is
+    /// already migrating or is excluded from migration.
     pub async fn plan(
         &self,
         snapshot: &Snapshot,

@@ -111,7 +111,7 @@ struct Signature {
     id: KeyId,
     signature: Vec<u8>,
     comment: String,
-    /// The signature of `signature` and `comment`.
+    /// Minisign's global signature, which covers the file's signature followed by the trusted comment.
     both: Vec<u8>,
 }
 
@@ -201,7 +201,8 @@ impl SecretKey {
         if field(ENCRYPTION) == b"Sc" {
             return Err(KeyError::Encrypted);
         }
-        // This detects a damaged key, because the public key must match the one derived from the seed.
+        // Building the key pair fails for a damaged key, because the stored public key must match the one derived from
+        // the seed.
         if let Ok(pair) = Ed25519KeyPair::from_seed_and_public_key(field(SEED), field(PUBLIC))
             && let Ok(id) = <[u8; 8]>::try_from(field(ID))
             && let Ok(key) = <[u8; 32]>::try_from(field(PUBLIC))

@@ -111,8 +111,8 @@ fn check(service: &Service) -> Result<(), String> {
     }
 }
 
-/// Maps a notifier's failure to a provider error, so that it is counted in the same way and gets the denial that the
-/// guard recorded.
+/// Converts a notifier's failure to a DNS provider's error type, so that both kinds of plugin share the code that
+/// counts failures and reports denied requests.
 impl From<Failure> for Rejection {
     fn from(failure: Failure) -> Self {
         use Failure::NoResponse;

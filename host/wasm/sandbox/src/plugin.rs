@@ -36,8 +36,8 @@ pub(crate) struct Inner {
     compiled_in: Option<Duration>,
 }
 
-/// Resets the metrics of this version's open circuit breakers. Otherwise a rarely called function would look suspended
-/// long after the plugin was replaced.
+/// Resets the metrics of this plugin version's open circuit breakers, so that they do not keep showing a function as
+/// suspended after the version is replaced.
 impl Drop for Inner {
     fn drop(&mut self) {
         for (at, _) in self.breakers.open(Instant::now()) {
@@ -169,7 +169,8 @@ impl Plugin {
         );
         let slots = sandbox.options.plugin_concurrency;
         Arc::new(Binding {
-            // Invalid settings become an empty string. That is safe, because `fits` then prevents every call.
+            // Invalid settings become an empty string. The plugin never sees it, because `fits` holds an error in that
+            // case and every call is refused.
             settings: self.settings(&grants.settings).unwrap_or_default(),
             fits,
             grants,

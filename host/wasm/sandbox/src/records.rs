@@ -1,4 +1,5 @@
-//! Providers with single records: one call for each function of `portolan:records/records`.
+//! DNS provider plugins that manage individual records instead of record sets: the functions of
+//! `portolan:records/records`.
 //!
 //! The types are generated from `wit/records-0.4.0/records.wit`, which explains their fields.
 
@@ -32,11 +33,12 @@ enum Effect {
     Write,
 }
 
-/// A provider with single records, bound to an account. Every method is one call in a fresh instance.
+/// A DNS provider plugin that manages individual records instead of record sets, bound to an account. Every method is
+/// one call in a fresh instance.
 pub struct RecordsPlugin(BoundPlugin);
 
 impl Facts {
-    /// The facts of a record that is served exactly as it is stored.
+    /// The default for a record that is served exactly as it is stored.
     pub const NONE: Self = Self { proxied: false, resolver_ttl: None, restriction: None };
 }
 

@@ -113,8 +113,8 @@ impl Plugins {
         let _ = self.shared.trust.set(trust);
     }
 
-    /// Lists the status of all plugins: each file in the directory, sorted by name, then the chosen versions without a
-    /// file, then the included plugins.
+    /// Lists the status of all plugins: each file in the directory, sorted by name, then the trusted versions that run
+    /// without a file, then the plugins included in the program.
     pub fn list(&self) -> Vec<PluginStatus> {
         let files = self.shared.files.lock();
         let holders = files::holders(&files);
@@ -126,8 +126,8 @@ impl Plugins {
             chosen.values().filter(|plugin| files::version(&files, plugin.digest()).is_none());
         let others = others.map(|plugin| {
             let mut status = PluginStatus::without_file(plugin);
-            // A chosen version that is no longer trusted runs only until the trusted one is loaded, so mark it as
-            // waiting for that.
+            // A running version that is no longer the trusted one will be replaced once the trusted version has loaded.
+            // Show that by reporting a compilation in progress.
             let is_replaced = trusted(&status.name).is_some_and(|it| it != plugin.digest());
             status.compiling_ms = is_replaced.then_some(0);
             status
@@ -241,7 +241,7 @@ impl Plugins {
         }
     }
 
-    /// Drops the chosen version of every plugin for whose name `is_kept` returns false.
+    /// Forgets the version set with `choose` for every plugin for whose name `is_kept` returns false.
     pub fn keep_chosen(&self, is_kept: impl Fn(&str) -> bool) {
         let mut chosen = self.shared.chosen.lock();
         let before = chosen.len();
@@ -284,7 +284,8 @@ impl Shared {
         versions.find(|it| it.digest() == digest).cloned()
     }
 
-    /// The `Trust` that must approve a new version of this file. `None` if no loaded version would be replaced.
+    /// The `Trust` that must approve new content of this plugin file. `None` if there is no `Trust`, or if no version
+    /// has been loaded from the file yet.
     fn admits(&self, file: &str) -> Option<Arc<dyn Trust>> {
         let files = self.files.lock();
         files.get(file)?.loaded.as_ref()?;
@@ -327,7 +328,8 @@ impl Shared {
                 continue;
             };
             let cached = match self.admits(&name) {
-                // A replacement must be tried out before it is admitted, which also happens in the background task.
+                // Skip the code cache for a file that replaces a loaded version. The `Trust` must approve it first, and
+                // that happens in the background compile task.
                 Some(_) => None,
                 None => self.sandbox.cached(&checked).await.transpose(),
             };
@@ -336,7 +338,8 @@ impl Shared {
                 None => uncompiled.push((name, checked)),
             }
         }
-        // Queue the smallest components first, because the first ones start at once, bypassing the queue's ordering.
+        // Queue the smallest components first. The queue sorts only those that have to wait, so a large component
+        // queued first would start ahead of them.
         uncompiled.sort_by_key(|(_, checked)| checked.inspected.size);
         for (name, checked) in uncompiled {
             self.compile(name, checked, Urgency::Spare);
@@ -375,7 +378,7 @@ impl Shared {
         }
         // A new version of a file keeps the file's priority over other files with the same plugin name.
         let claim = file.claim(&inspected.manifest.name).unwrap_or(next);
-        // Dropping this cancels the compilation of the file's previous content.
+        // Dropping the previous compile task cancels the compilation of the file's old content.
         file.compiling = None;
         let loaded = file.loaded.as_ref();
         if loaded.is_some_and(|it| it.plugin.digest() == inspected.digest) {
@@ -449,8 +452,8 @@ impl Shared {
         };
         match compiled {
             Ok(plugin) => {
-                // Reuse the chosen instance of this version, if there is one, so that its calls are counted in one
-                // place.
+                // If this version already runs as the trusted one, reuse that `Plugin`, so that its calls are counted
+                // in one place.
                 let plugin = self.chosen_version(plugin.digest()).unwrap_or(plugin);
                 let manifest = plugin.manifest();
                 tracing::info!(

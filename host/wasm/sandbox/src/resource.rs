@@ -130,8 +130,8 @@ fn shortened(text: &str) -> String {
     quoted(&text[..text.floor_char_boundary(MAX_TEXT_BYTES)])
 }
 
-/// Maps a resource plugin's failure to a provider error, so that it is counted in the same way and gets the denial that
-/// the guard recorded.
+/// Converts a site resource plugin's failure to a DNS provider's error type, so that both kinds of plugin share the
+/// code that counts failures and reports denied requests.
 impl From<Failure> for Rejection {
     fn from(failure: Failure) -> Self {
         use Failure::NoResponse;

@@ -183,8 +183,8 @@ pub(crate) fn engine(options: &SandboxOptions) -> wasmtime::Result<Engine> {
         .max_tables_per_component(TABLES)
         .max_memory_size(options.memory_bytes)
         .table_elements(TABLE_ELEMENTS);
-    // Where the kernel can list the pages that a call has written (Linux 6.7), resetting them is cheaper than faulting
-    // them in again.
+    // If the kernel can list the memory pages that a call has written (Linux 6.7), keep the memory resident and reset
+    // only those pages. That is cheaper than faulting them in again.
     if PoolingAllocationConfig::is_pagemap_scan_available() {
         pool.pagemap_scan(Enabled::Yes)
             .linear_memory_keep_resident(KEPT_RESIDENT)
@@ -271,8 +271,8 @@ impl Ticker {
                 if state.running.load(Ordering::Acquire) == 0 {
                     thread::park();
                 }
-                // Sleep and tick even if the call has already ended. Otherwise each short call would have to wake this
-                // thread.
+                // Sleep for one tick even if the plugin call that woke this thread has ended, so that a series of short
+                // calls does not wake the thread once per call.
                 thread::sleep(TICK);
                 engine.increment_epoch();
             }

@@ -36,7 +36,7 @@ pub(crate) struct State {
     pub(crate) meter: Meter,
 }
 
-/// Passes `wasi:http` requests to the guard.
+/// Passes a plugin's `wasi:http` requests to the `Guard`, which checks and sends them.
 struct Outgoing {
     binding: Arc<Binding>,
     budget: Arc<Budget>,

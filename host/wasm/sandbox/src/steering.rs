@@ -79,8 +79,8 @@ impl Plugins {
                 Ok(plugin.steering(binding))
             }
             Some(plugin) => Err(NoSteeringPolicy::OtherKind(name.into(), plugin.kind())),
-            // Reuse the migration policy's diagnosis: the reasons why a plugin is unavailable do not depend on its
-            // kind.
+            // Get the reason why the plugin is unavailable from the lookup for migration policies, because that reason
+            // does not depend on the plugin's kind.
             None => Err(match self.policy(name, binding) {
                 Err(NoPolicy::Missing { name, .. }) => NoSteeringPolicy::Missing(name),
                 Err(broken @ NoPolicy::Broken { .. }) => NoSteeringPolicy::Broken(broken),

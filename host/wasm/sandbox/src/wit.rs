@@ -25,7 +25,7 @@ pub mod migration {
     });
 }
 
-/// The world of providers with single records.
+/// The WIT world of DNS providers that manage individual records instead of record sets.
 pub mod records {
     wasmtime::component::bindgen!({
         path: "../../../wit/records-0.4.0",

@@ -6,8 +6,8 @@ use portolan_types::{Message, ToMessage as _};
 
 use crate::{PluginTrust, PluginsError};
 
-/// Makes the group trust a plugin when a provider, webhook or other user first names it. The default value does
-/// nothing, as in a group that trusts whatever runs.
+/// Makes the group trust a plugin's running version when a provider, webhook or similar is first configured to use it.
+/// `Adopter::default()` does nothing.
 #[derive(Clone, Default)]
 pub struct Adopter(pub(crate) Option<PluginTrust>);
 
@@ -33,7 +33,8 @@ impl Adopter {
         let Some(trust) = &self.0 else {
             return Ok(());
         };
-        // Adopting has effects outside the store: it saves the component to a file and makes the sandbox run it.
+        // Run this as a side effect, which a dry run skips, because trusting a version also saves the component to a
+        // file and makes the sandbox run it.
         let Some(version) = trust.member.side_effect(|| trust.plugins.get(plugin)).flatten() else {
             return Ok(());
         };

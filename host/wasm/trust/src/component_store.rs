@@ -21,8 +21,8 @@ const EXTENSION: &str = "wasm";
 /// How many bytes of a component are sent to another member at once. Members share one connection for all traffic, so a
 /// large part would delay heartbeats.
 const PART_BYTES: u64 = 256 << 10;
-/// A component of up to this size, about that of an included plugin, is stored without a disk space check. It may use
-/// the space reserved for failovers.
+/// A component of up to this size, about that of an included plugin, is stored without checking the free disk space.
+/// Such a component may use the space that is reserved for failovers.
 const ALWAYS_KEPT: u64 = 1 << 20;
 
 /// The plugin components stored in this member's data directory.
@@ -84,7 +84,8 @@ impl ComponentStore {
     }
 
     fn write_file(&self, path: &Path, content: &[u8]) -> io::Result<()> {
-        // Do not create parent directories: a lost data directory must not reappear empty.
+        // Create only the last directory of the path, so that a data directory that has vanished is not recreated
+        // empty.
         match DirBuilder::new().mode(0o700).create(&self.dir) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
             _ => write_atomically(path, content, 0o600),

@@ -121,7 +121,7 @@ impl PluginTrust {
         let package = self.obtain(trusted.digest).await?;
         let version = match loaded {
             Some(version) => version,
-            // The component is in a file or in the program, so it is already being compiled.
+            // Nothing to load: the component is in a plugin file or in the program, so it is already being compiled.
             None if self.plugins.has_source(&digest) => return Ok(()),
             None => self.plugins.load(package).await?,
         };

@@ -1,4 +1,5 @@
-//! The differences between a plugin's running version and one that is held or about to be installed.
+//! Compares a plugin's running version with a new version that waits for an operator's approval or is about to be
+//! installed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +10,7 @@ use serde_json::Value;
 
 use crate::{BrokenUser, Trusted};
 
-/// What changes if a held version is accepted.
+/// What changes if an operator accepts a new version of a plugin.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Held")]
 pub struct VersionDiff {
@@ -21,7 +22,8 @@ pub struct VersionDiff {
     pub hosts: Vec<HostGrant>,
     /// The credentials that only the new version requests, or requests in another way.
     pub credentials: Vec<CredentialAsk>,
-    /// The tokens that the host would stop removing from responses, so that the new version could read them.
+    /// The tokens, such as session cookies, that are hidden from the running version but that the new version could
+    /// read in responses.
     #[serde(default)]
     pub uncovered_tokens: Vec<String>,
     /// The names of the settings that are added, removed or changed.

@@ -27,9 +27,9 @@ impl PluginTrust {
         });
     }
 
-    /// Accepts the new included versions that all members have. A version that does not qualify stays held for an
-    /// operator. If the previous version is lost, as after a restore, the new one is accepted even if it breaks users,
-    /// because nothing else would run.
+    /// Makes the group trust the new version of each included plugin once all members have it. A version that fails the
+    /// checks waits for an operator's approval. If the previous version is lost, as after a restore, the new one is
+    /// accepted even if it breaks providers or webhooks, because no other version can run.
     pub(crate) async fn upgrade_included(&self) -> Result<(), PluginsError> {
         if !self.member.has_feature(Feature::RecordAttributes) {
             return Ok(());

@@ -85,7 +85,7 @@ impl PluginTrust {
 
     async fn part(&self, asked: ChunkRequest) -> Option<Vec<u8>> {
         if asked.offset == 0 {
-            // Verify the component only for the first part, not for every part.
+            // Verify the component's digest only when its first part is requested, not for every part.
             self.own(asked.digest).await.ok()??;
         }
         let components = Arc::clone(&self.components);

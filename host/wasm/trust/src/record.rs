@@ -61,7 +61,8 @@ impl Trusted {
         }
     }
 
-    /// The feature that all members must support to read this record.
+    /// The feature that all members must support before this trust record may be stored, so that each of them can read
+    /// it.
     pub(crate) fn feature(&self) -> Feature {
         let has_path =
             self.asks.credentials.iter().any(|ask| ask.uses.contains(&CredentialUse::Path));

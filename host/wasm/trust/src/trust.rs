@@ -97,8 +97,8 @@ impl PluginTrust {
         let _ = self.users.set(users);
     }
 
-    /// A handle with which the users of plugins adopt them. It has no reference back to the users, so they can hold it
-    /// without a cycle.
+    /// A handle with which providers, webhooks and other users of plugins make the group trust a plugin on first use.
+    /// It does not refer back to those users, so they can hold it without a reference cycle.
     pub fn adopter(&self) -> Adopter {
         Adopter(Some(Self { users: OnceLock::new(), ..self.clone() }))
     }
@@ -125,8 +125,8 @@ impl PluginTrust {
             return self.plugins.list();
         }
         let records = self.records(Consistency::Stale).await.unwrap_or_default();
-        // Find the awaited plugins before listing. In the other order, a plugin that starts running in between would be
-        // missed by both.
+        // Find the trusted plugins that are not loaded yet before listing the loaded ones, so that a plugin that loads
+        // between the two steps is not missed.
         let awaited = Vec::from_iter(records.keys().map(|it| self.plugins.is_awaited(it)));
         let mut list = self.plugins.list();
         for ((name, trusted), is_awaited) in records.into_iter().zip(awaited) {
@@ -165,7 +165,8 @@ impl PluginTrust {
         decode(&key, &record.value).ok()
     }
 
-    /// What would change if a held version were accepted. `None` if the version is not held.
+    /// What would change if an operator accepted this plugin version. `None` unless the version is waiting for
+    /// approval.
     pub async fn held(&self, status: &PluginStatus) -> Option<VersionDiff> {
         if status.state != PluginState::Held {
             return None;
@@ -297,7 +298,8 @@ impl PluginTrust {
         let replaces_included =
             included.is_some_and(|it| it != version.digest()) && self.is_included_everywhere();
         let trusted = match &before {
-            // Accepting the version that already runs declines the included version.
+            // If the operator accepts the version that is already trusted, keep its record, and only note whether it
+            // was chosen over the version included in the program.
             Some(before) if known == Some(digest) => {
                 Trusted { replaces_included, ..before.document.clone() }
             }
@@ -317,8 +319,8 @@ impl PluginTrust {
             {
                 return Err(error);
             }
-            // Wait until this member has applied the record. Otherwise a follower would switch back to the previous
-            // version.
+            // Wait until this member has applied the new trust record, so that a follower does not read the old record
+            // and switch back to the previous version.
             let _ = self.load(name).await;
         }
         self.plugins.choose(version.clone());
@@ -410,7 +412,8 @@ impl Trust for PluginTrust {
 
     fn admit(&self, version: Plugin) -> Verdict<'_> {
         Box::pin(async move {
-            // In the mode `Accepted`, always admit the file: its version is held until an operator accepts it.
+            // In the mode `Accepted`, a changed plugin file needs no check here, because its version does not run until
+            // an operator accepts it.
             if self.mode == TrustMode::Accepted {
                 return Ok(());
             }

@@ -23,7 +23,7 @@ pub struct Why {
     pub code: &'static str,
     /// The reason in a sentence, with numbers.
     pub text: String,
-    /// By how much the move lowers the score.
+    /// By how much the move lowers the plan's score, which measures how far the cluster is from the policy's goal.
     pub gain: f64,
 }
 

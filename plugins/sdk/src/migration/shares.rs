@@ -34,8 +34,8 @@ pub fn apportion(shares: &[Share]) -> Vec<usize> {
         }
         let slots: usize = open().map(|(_, share)| share.have).sum();
         let level = level(open().map(|(_, share)| share), slots as f64);
-        // A shard that should grow but cannot take slots keeps what it has, and the others divide the rest. A shortfall
-        // of less than one slot is ignored, because it would come out differently once slots have moved.
+        // A shard that should grow but cannot take slots keeps what it has, and the others divide the rest. Ignore a
+        // shortfall of less than one slot, so that the result does not change as slots move.
         let stuck: Vec<usize> = open()
             .filter(|(_, share)| !share.takes && due(share, level) >= (share.have + 1) as f64)
             .map(|(at, _)| at)

@@ -8,8 +8,8 @@ use crate::dns::{RecordSet, RecordValue};
 /// One API call that changes a single record.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step<'a> {
-    /// Writes this value and the set's TTL to a record. The record stays enabled or disabled, as `value`
-    /// says.
+    /// Writes this value and the set's TTL to an existing record. It does not enable or disable the record:
+    /// `value.enabled` is the state that the record already has.
     Update {
         /// The existing record.
         record: &'a Record,
@@ -54,7 +54,8 @@ pub fn steps<'a>(standing: &[&'a Record], wanted: Option<&'a RecordSet>) -> Vec<
     let mut in_place = Vec::new();
     let mut to_withdraw = Vec::new();
     let mut missing: Vec<&RecordValue> = Vec::new();
-    // An update writes everything of a value except whether it is enabled.
+    // An update never enables or disables a record, so `enabled` must be the state that the record has when the update
+    // runs.
     let update = |record: &'a Record, value: &RecordValue, enabled: bool| Step::Update {
         record,
         value: RecordValue { enabled, ..value.clone() },
@@ -73,8 +74,8 @@ pub fn steps<'a>(standing: &[&'a Record], wanted: Option<&'a RecordSet>) -> Vec<
                 && crate::attributes::are_met(set, Some(&value.content), &record.extras)
         });
         if !fits_set || record.value.weight != value.weight {
-            // In-place updates run after records are enabled and before others are disabled, so the record is enabled
-            // then if either state is.
+            // Updates run after the steps that enable records and before those that disable records. So at that point
+            // the record is enabled if it is enabled either before or after the change.
             in_place.push(update(record, value, was_enabled || value.enabled));
         }
         let enabled = value.enabled;
@@ -85,7 +86,8 @@ pub fn steps<'a>(standing: &[&'a Record], wanted: Option<&'a RecordSet>) -> Vec<
         }
     }
 
-    // Reuse a spare record whose enabled state matches the new value, so that no switch is needed.
+    // For each new value, overwrite a record that is no longer needed and is already enabled or disabled as desired,
+    // which saves the call to change that state.
     missing.retain(|value| {
         let Some(at) = spare.iter().position(|record| record.value.enabled == value.enabled) else {
             return true;

@@ -133,8 +133,8 @@ impl TestHost {
         Ok(String::from_utf8_lossy(&self.credentials.join(parts, place)?).into_owned())
     }
 
-    /// Sends a request whose credentials are already inserted. `parts` are its original parts, from which the tokens to
-    /// forget after a 401 are taken.
+    /// Sends a request whose credentials are already inserted. `parts` name the credentials that it uses; if the
+    /// response is a 401, the tokens among them are forgotten.
     fn transport(
         &self,
         request: RawRequest,

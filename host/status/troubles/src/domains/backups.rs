@@ -7,7 +7,7 @@ use portolan_types::{MemberId, Trouble, TroubleKind, message};
 
 use crate::conditions::{ConditionSource, Conditions};
 
-/// The view is the time of the newest backup, in milliseconds since 1970.
+/// Reports failed automatic backups. The `View` is the time of the newest backup, in milliseconds since 1970.
 impl ConditionSource for Backups {
     const SUBJECT: &'static str = "backups";
     type View = Option<u64>;

@@ -11,8 +11,8 @@ use crate::conditions::{ConditionSource, Conditions};
 
 const HOUR_S: u64 = 3_600;
 const DAY_S: u64 = 24 * HOUR_S;
-/// A certificate is reported at most this long before it expires. Otherwise a ten-year CA certificate would be reported
-/// for a whole year.
+/// An expiring certificate is reported at most this many seconds before it expires, so that a ten-year CA certificate
+/// is not reported for a whole year.
 const EARLIEST_S: u64 = 30 * DAY_S;
 
 /// A certificate is reported in the last `1 / LAST_OF` of its lifetime. Renewal tools act earlier, when a third is

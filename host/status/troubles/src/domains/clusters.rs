@@ -19,7 +19,7 @@ use crate::conditions::{ConditionSource, Conditions};
 /// A migration is reported as stalled when it has made no progress for this long and has recorded a reason.
 const STALLED_MINUTES: u64 = 5;
 
-/// The view maps `namespace/cluster` to each cluster.
+/// Reports the troubles of database clusters. The `View` has the state of each cluster, keyed by `namespace/cluster`.
 impl ConditionSource for Shards {
     const SUBJECT: &'static str = "clusters";
     type View = BTreeMap<String, ClusterView>;
@@ -89,7 +89,8 @@ pub(crate) fn nodes(view: &ClusterView) -> impl Iterator<Item = &NodeView> {
     view.shards.iter().flat_map(|shard| &shard.nodes)
 }
 
-/// Whether no client depends on a node. A master that was drained by force still takes the writes of its shard.
+/// Whether the node is a drained replica. A drained master is not out of service, because it still takes the writes of
+/// its shard.
 fn is_out_of_service(node: &NodeView) -> bool {
     node.drained && node.role == Role::Slave
 }
@@ -189,7 +190,7 @@ fn lagging(node: &NodeView) -> Option<(TroubleKind, Message)> {
     let (Some(NodeStatus::Up(report)), Some(Outage::Behind)) = (&node.status, &node.outage) else {
         return None;
     };
-    // The stored outage is cleared one probe after the lag ends, so check the current lag too.
+    // Report the replica only if it still lags: its stored exclusion from reads is lifted one probe after the lag ends.
     report.replication.as_ref()?.lag.filter(|lag| *lag > 0)?;
     let text = message!(
         "status-replica-lags-more-than-replica",

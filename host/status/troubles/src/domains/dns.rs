@@ -13,7 +13,8 @@ use portolan_types::{Joined as _, MemberId, Message, Trouble, TroubleKind, messa
 
 use crate::conditions::{ConditionSource, Conditions};
 
-/// The source of DNS troubles: DNS steering, and the member whose store the embedded DNS server answers from.
+/// The source of DNS troubles. It reads them from DNS steering and from the zones that the embedded DNS server has in
+/// the member's store.
 pub(crate) struct Dns<'a>(pub(crate) &'a Steering, pub(crate) &'a Member);
 
 impl ConditionSource for Dns<'_> {
@@ -45,7 +46,8 @@ impl ConditionSource for Dns<'_> {
     }
 }
 
-/// The lines files as a source of troubles. The option is `None` on a member that answers no DNS queries.
+/// Reports troubles with the files that map client addresses to lines. The `Option` is `None` on a member that answers
+/// no DNS queries.
 impl ConditionSource for Option<LinesView> {
     const SUBJECT: &'static str = "lines files";
     type View = ();
@@ -99,7 +101,7 @@ fn nameless_checks(steering: &Steering) -> Option<Message> {
     ))
 }
 
-/// Zones that the embedded DNS server answers for although no provider has them.
+/// Reports the zones that were removed from every provider, but for which the embedded DNS server still answers.
 fn abandoned(served: &[ZoneName], provided: &BTreeSet<ZoneName>) -> Vec<Trouble> {
     let abandoned = served.iter().filter(|zone| !provided.contains(zone));
     abandoned
@@ -111,7 +113,7 @@ fn abandoned(served: &[ZoneName], provided: &BTreeSet<ZoneName>) -> Vec<Trouble>
         .collect()
 }
 
-/// Sites on which the voters have not reported.
+/// Reports the sites whose health is unknown because the voting members have not reported on them.
 fn unknown(sites: &[SiteView]) -> Vec<Trouble> {
     let unknown = sites.iter().filter(|site| site.state == SiteState::Unknown);
     unknown

@@ -1,4 +1,5 @@
-//! Troubles of the Raft group and its members, derived from the members' reports and the leader's view of them.
+//! Troubles of the Raft group and its members, derived from each member's status report and from what the leader knows
+//! about the members.
 
 use portolan_consensus::{GroupView, MemberId, MemberView};
 use portolan_types::{Message, Trouble, TroubleKind, message};
@@ -14,7 +15,7 @@ pub(crate) const SILENT_AFTER_MS: u64 = 10_000;
 /// reach a majority.
 const BEHIND_AFTER_MS: u64 = 30_000;
 
-/// The leader's report or, without it, that of the answering member.
+/// The leader's status report or, if that is missing, the report of the member that answers the request.
 pub(super) fn best_report<'a>(own: &'a Report, reports: &'a Reports) -> &'a Report {
     let leader = own.group.leader.and_then(|leader| reports.get(&leader));
     let leaders = leader.and_then(|report| report.as_ref().ok());
@@ -48,7 +49,7 @@ fn of_member(report: &Report) -> Vec<Trouble> {
         let text = message!("status-member-not-ready", "member {id} is not ready: {reason}");
         troubles.push(Trouble::new(TroubleKind::MemberNotReady, id, text));
     }
-    // A standby that waits for a group is not in trouble.
+    // A standby member that is still waiting to join a group is not ready, but that is not a trouble.
     if view.leader.is_none() && !view.members.is_empty() {
         let changing = changing(view);
         let text = message!(
@@ -85,7 +86,7 @@ pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
                 let theirs = of_member(report).into_iter();
                 troubles.extend(theirs.filter(|it| it.kind != TroubleKind::NoLeader));
             }
-            // A member that does not answer this one may still be up: the leader's view decides.
+            // A member that the local member cannot reach may still be up, so go by whether the leader hears from it.
             answer if !is_heard(view, member) => {
                 let reason = answer.and_then(|answer| answer.as_ref().err());
                 let reason = reason.map(|it| message!(": {it}")).unwrap_or_default();

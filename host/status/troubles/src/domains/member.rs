@@ -8,7 +8,8 @@ use portolan_types::{MemberId, Message, ToMessage as _, Trouble, TroubleKind, me
 use super::{certificate, store, workers};
 use crate::conditions::{ConditionSource, Conditions};
 
-/// The view says why the member cannot serve, if it cannot.
+/// Reports the troubles of the local member. The `View` is the reason why the member cannot serve requests, if there is
+/// one.
 impl ConditionSource for Member {
     const SUBJECT: &'static str = "the disk and the workers of this member";
     type View = Option<Message>;

@@ -31,7 +31,8 @@ impl ConditionSource for PluginTrust {
             is_new: is_new(&status.name),
             ..status.into()
         });
-        // Omit unused bundled plugins while the group has an older member, which would report them as a difference.
+        // While the group has a member on an older release, omit unused bundled plugins, because that member reports
+        // them as differing between members.
         let are_spares_known = self.is_included_everywhere();
         let facts = facts.filter(|fact| are_spares_known || !fact.is_spare);
         let installed: Vec<PluginFact> = facts.collect();
@@ -64,7 +65,7 @@ pub struct PluginFact {
 }
 
 impl PluginFact {
-    /// The digest, if this is a held version of the plugin with this name.
+    /// The plugin's digest, if the plugin has this name and this version is held back until an operator trusts it.
     pub fn held_as(self, name: &str) -> Option<String> {
         self.digest.filter(|_| self.is_held && self.name == name)
     }
@@ -169,7 +170,7 @@ pub fn short_digest(digest: &str) -> &str {
     digest.get(..12).unwrap_or(digest)
 }
 
-/// New versions of plugins that wait for an operator. Nothing is down because of them.
+/// Reports new plugin versions that are held back until an operator trusts them. This is only a notice, not an outage.
 pub(crate) fn held(members: &BTreeMap<MemberId, &[PluginFact]>) -> Vec<Trouble> {
     let mut held: BTreeMap<(&str, &str), (&str, Vec<String>)> = BTreeMap::new();
     for (id, plugins) in members {

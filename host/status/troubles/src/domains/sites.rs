@@ -93,8 +93,8 @@ pub(crate) fn evacuated(site: &str) -> Trouble {
     Trouble::new(TroubleKind::SiteEvacuated, site, text)
 }
 
-/// The notice that a plan is moving a site. It persists while the plan waits, so that webhooks see it end only when the
-/// plan ends.
+/// The notice that a plan is evacuating a site or returning it to service. The notice stays while the plan waits, so
+/// webhooks get "resolved" only when the plan ends.
 pub(crate) fn moving(plan: &Plan) -> Trouble {
     let (id, site) = (plan.id, &plan.scenario.site);
     let text = match plan.direction() {
@@ -143,7 +143,8 @@ fn halted(plan: &Plan) -> Option<Trouble> {
         }
         _ => return None,
     };
-    // Put the step in the subject, so that two consecutive approvals raise separate alarms.
+    // Put the step's name in the trouble's subject, so that two consecutive steps that wait for approval raise separate
+    // alarms.
     let step =
         plan.current().map(|(_, step)| step.name()).filter(|_| plan.state != PlanState::Paused);
     let words = Vec::from_iter([subject(plan)].into_iter().chain(step));

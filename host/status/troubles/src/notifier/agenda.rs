@@ -39,15 +39,16 @@ pub(crate) struct Findings {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ReportedAlarms {
     alarms: Alarms,
-    /// For each recent incident or notice, the number of the last announcement that the webhook received. Stored from
-    /// feature level 3.
+    /// For each recent incident or automatic action, the number of the last message about it that the webhook received.
+    /// Stored only if the group's feature level is at least 3.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     heard: BTreeMap<String, u32>,
 }
 
 impl Document for ReportedAlarms {}
 
-/// An incident or a notice. It is sent to webhooks even if it has already ended.
+/// An incident, or a notice of an automatic action outside any incident. Either is sent to webhooks even if it has
+/// already ended.
 struct Occasion<'a> {
     id: String,
     announcement: u32,
@@ -113,8 +114,8 @@ impl<'a> Agenda<'a> {
             for (at, (kind, subject)) in case.announced_as.iter().enumerate() {
                 all.push(Occasion {
                     id: format!("incident {} {at}", incident.number),
-                    // An incident's earlier kind and subject get no new announcement. They stay open only for webhooks
-                    // that already received them.
+                    // If an incident's kind or subject has changed, announce only the latest. An alarm under an earlier
+                    // kind and subject stays open only for webhooks that already received it.
                     announcement: if at + 1 == case.announced_as.len() {
                         case.announcements
                     } else {
@@ -176,8 +177,8 @@ impl<'a> Agenda<'a> {
         let due = alarms.step(&open, options, now_ms).into_iter();
         let mut due =
             Vec::from_iter(due.map(|alert| Alert { context: self.context_of(&alert), ..alert }));
-        // Webhooks read by people get no "resolved" message for a line move, and only one for an incident that had
-        // several causes.
+        // Spare webhooks that people read: send no "resolved" message for a line move, and only one for an incident
+        // that had several causes.
         let mut ended = BTreeSet::new();
         let is_needless = |it: &mut Alert| {
             it.state == MessageState::Resolved
@@ -207,8 +208,8 @@ impl<'a> Agenda<'a> {
         let is_own = |it: &Trouble, risks| {
             let is_told = self.reported.alarms.has_told(it.kind.name(), &it.subject);
             match bulletin.is_cause(it) {
-                // A trouble that causes an incident keeps its own alarm only if that was already sent, and only until
-                // the incident takes the alarm over.
+                // A trouble that causes an incident is normally sent as that incident. It stays a separate alarm only
+                // if that alarm was already sent and no incident has replaced it yet.
                 true => {
                     is_told
                         && !self

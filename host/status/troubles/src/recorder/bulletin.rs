@@ -14,10 +14,10 @@ use portolan_types::{Trouble, age_ms, now_ms};
 
 use super::services::Services;
 
-/// How long an incident still explains its troubles after they end. The status sees a trouble end later than the
-/// recorder does, and a site's risks are evaluated later still.
+/// How long a trouble still counts as part of its incident after the recorder saw it end, in milliseconds. The delay is
+/// needed because the status and the site risk checks notice the end later.
 const LINGERS_MS: u64 = 60_000;
-/// The longest that an incident which keeps changing can delay the alert about a site's risk.
+/// The alert about a site's risk waits until incidents stop changing, but at most this many milliseconds.
 const SETTLES_WITHIN_MS: u64 = 3 * LINGERS_MS;
 
 type Identity = (TroubleKind, String);
@@ -33,7 +33,7 @@ pub(crate) struct Bulletin {
     /// ended recently.
     causes: BTreeSet<Identity>,
     explained: BTreeSet<Identity>,
-    /// Until this time the risks of sites are considered unstable, because an incident has just begun or changed.
+    /// Alerts about the risks of sites are held back until this time, because an incident has just begun or changed.
     settles_ms: u64,
     snapshot: Option<Arc<SteeringSnapshot>>,
 }
@@ -44,8 +44,8 @@ impl Bulletin {
         self.causes.contains(&(trouble.kind, trouble.subject.clone()))
     }
 
-    /// Whether a risk is only the consequence of a service that has lost a server and so has no spare. The risk's
-    /// subject is the service or one of its sites.
+    /// Whether a reported risk only says that a service has no spare server, when an incident already reports that
+    /// service's failed server. The risk may name the service or one of its sites.
     fn follows_from_failed_service(&self, risk: &Risk) -> bool {
         let subject = risk.subject.as_str();
         let runs_there = |service: &str| {
@@ -91,14 +91,14 @@ impl Bulletin {
     }
 }
 
-/// Builds the bulletin for the notifier at each recording step.
+/// Builds the summary of incidents that the webhook notifier reads, at each recording step.
 #[derive(Default)]
 pub(super) struct Editor {
     last: Option<Arc<Bulletin>>,
-    /// For each trouble, the time until which it stays in the bulletin after it has ended.
+    /// For each trouble, the time until which it stays in the summary of incidents after it has ended.
     causes: BTreeMap<Identity, u64>,
     explained: BTreeMap<Identity, u64>,
-    /// When the next ended trouble expires from the bulletin, which must then be rebuilt.
+    /// When the summary of incidents must be rebuilt, because a trouble that has ended expires from it.
     again_ms: u64,
 }
 
@@ -126,8 +126,8 @@ impl Editor {
         if let Some(last) = self.last.as_ref().filter(|_| !has_news && now_ms < self.again_ms) {
             return Arc::clone(last);
         }
-        // Date incidents that ended before this leader began to the ledger's revision, so that a webhook added since
-        // then does not get them.
+        // Treat incidents that ended under an earlier leader as having ended at the timeline's last stored revision, so
+        // that a webhook added since then does not get them.
         let (last, earlier) = match &self.last {
             Some(last) => (Arc::clone(last), revision),
             None => (Arc::default(), ledger.revision()),

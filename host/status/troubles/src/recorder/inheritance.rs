@@ -1,8 +1,8 @@
 //! Tracks, on a follower, which sites served each line when the timeline was last written.
 //!
-//! A new leader may move lines before its first recording step, and the old leader may have died between a move and
-//! recording it. In both cases, only the earlier owners of the lines show which clients got the address of a dead
-//! server.
+//! The earlier assignment of lines to sites tells a new leader which clients got the address of a dead server. The
+//! current assignment cannot: the new leader may move lines before it first records, and the old leader may have died
+//! before recording a move.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use super::INTERVAL;
 use crate::monitor::Domains;
 
-/// How many changes of line owners are remembered, and for how many milliseconds.
+/// How many changes in the assignment of lines to sites are remembered, and for how many milliseconds.
 const REMEMBERED: (usize, u64) = (16, 3_600_000);
 
 /// The latest changes of the sites that serve lines, oldest first: the snapshots before and after each change, and its
@@ -47,7 +47,7 @@ impl Inheritance {
         }
     }
 
-    /// Keeps the remembered line owners up to date while another member leads. Never returns.
+    /// While another member leads, keeps track of which sites serve each line. Never returns.
     pub(super) async fn follow(&self, Domains { member, steering, .. }: &Domains) {
         let mut last = steering.store.snapshot();
         loop {

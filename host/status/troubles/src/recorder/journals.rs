@@ -60,7 +60,8 @@ pub(super) struct Journals {
 }
 
 impl Journals {
-    /// Copies new journal entries to the ledger. Returns the new what-if events about the records of watched zones.
+    /// Copies the other domains' new events to the timeline. Returns the new what-if events: the record changes that
+    /// Portolan would have made in zones that it only watches.
     pub(super) fn copy(
         &mut self,
         ledger: &mut Ledger,
@@ -160,8 +161,8 @@ fn unread(
         Source::Records => {
             let sent = Vec::from(read::<History>(key, &record.value)?.entries);
             let rounds = sent.chunk_by(|one, other| one.at_ms == other.at_ms);
-            // Find the last copied round by position rather than by comparing times, because the clock may have been
-            // set back.
+            // Find the last copied batch of record changes by its position rather than by comparing times, because the
+            // clock may have been set back.
             let last = rounds.clone().position(|it| Some(it[0].at_ms) == copied);
             let rounds = rounds.skip(last.map_or(0, |it| it + 1));
             rounds.map(|it| (it[0].at_ms, records_sent(name, it))).collect()
@@ -194,8 +195,8 @@ fn unread(
     Some(entries.into_iter().map(|it| it.1).collect())
 }
 
-/// Adds a cluster event (a failover, lost writes, or a what-if) to its incident. Returns the incident that the event
-/// belongs to.
+/// Adds a cluster event to its incident, and returns that incident's number. The event is a failover, a loss of writes,
+/// or an action that Portolan would have taken in a cluster that it only watches.
 fn tell_incident(ledger: &mut Ledger, name: &str, event: &Event) -> Option<u64> {
     if event.at_ms + RECENT_MS < ledger.clock_ms() {
         return None;
@@ -266,13 +267,13 @@ fn of_site(ledger: &mut Ledger, journal: &str, event: JournalEvent<SiteEvent>) -
     Entry { incident, ..Entry::new(event.at_ms, (kind, event.kind), name, text) }
 }
 
-/// The timeline entry for the records that one round sent to the provider. `sent` must not be empty.
+/// The timeline entry for one batch of record changes that was sent to the DNS provider. `sent` must not be empty.
 fn records_sent(zone: &str, sent: &[HistoryEntry]) -> Entry {
     let each = sent.iter().take(NAMED).map(|it| match &it.after {
         Some(data) => Message::verbatim(format!("{} → {data}", it.key)),
         None => message!("timeline-record-deleted", "{key} is deleted", key = it.key),
     });
-    // Give no count of the other records: the history keeps only the end of a large round.
+    // Say "and others" without a count, because the zone's history keeps only the last records of a large batch.
     let more = (sent.len() > NAMED).then(|| message!("timeline-and-others", "and others"));
     let records = Vec::from_iter(each.chain(more)).joined("; ");
     let text = message!("timeline-records-sent", "sent to the provider: {records}");

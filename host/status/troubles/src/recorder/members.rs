@@ -18,8 +18,8 @@ use crate::monitor::Domains;
 pub(super) struct Members {
     /// Since when this leader has been waiting for each member's first answer.
     awaited_ms: BTreeMap<MemberId, u64>,
-    /// The start of the wait for the members present at the first step: the time since which no leader has observed
-    /// them.
+    /// Since when no leader has observed the members. In its first recording step, a new leader counts a member's
+    /// silence from this time.
     blind_ms: Option<u64>,
 }
 

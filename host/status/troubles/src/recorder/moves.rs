@@ -9,8 +9,8 @@ use portolan_types::{Message, message};
 
 use super::effects::{known_as, listed};
 
-/// The line moves of one recording step. Each has its services, and a flag for whether Portolan may have chosen the
-/// move without any failure.
+/// The lines that moved between sites in one recording step. Each move has the affected services, and a flag that is
+/// set if a policy or preference, not a failure, may have caused it.
 #[derive(Default)]
 pub(super) struct Moves(BTreeMap<LineMove, (Vec<Message>, bool)>);
 

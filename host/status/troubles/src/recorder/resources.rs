@@ -32,7 +32,8 @@ impl Resources {
         }
     }
 
-    /// Records the outages of resources. Returns a stall for each resource that has gone down or come up.
+    /// Records the outages of site resources. Returns the start or end of a write interruption for each resource that
+    /// has gone down or come up.
     pub(super) async fn look(&mut self, ledger: &mut Ledger, member: &Member) -> Vec<Stall> {
         let Ok(all) = states::all(member).await else {
             return Vec::new();

@@ -54,15 +54,17 @@ pub(super) struct Victims {
 #[derive(Default)]
 pub(super) struct Services {
     pub(super) seen: Option<Arc<SteeringSnapshot>>,
-    /// The snapshot from before this leader's term. The first step compares the current line owners with it.
+    /// The DNS steering state from before this leader's term. The first recording step compares it with the current
+    /// state to find the lines that moved.
     pub(super) inherited: Option<Arc<SteeringSnapshot>>,
-    /// Earlier owners of lines, whose addresses resolvers may still have cached at this leader's first step.
+    /// The sites that served each line earlier. Resolvers may still have their addresses cached when this leader starts
+    /// recording.
     pub(super) former_owners: FormerOwners,
     exposures: BTreeMap<String, Exposure>,
     answers: Answers,
     ordered_ms: u64,
     pub(super) victims: BTreeMap<u64, Victims>,
-    /// The last incident of each name in a watched zone.
+    /// For each domain name in a zone that Portolan watches but does not change, the number of its last incident.
     watched_names: BTreeMap<String, u64>,
 }
 
@@ -174,7 +176,8 @@ impl Services {
             exposure.lead_to(servers_of(service, snapshot), replaced, is_watched, now_ms);
             let wrong_ms =
                 (!wrong.is_empty()).then(|| wrong.get(service.domain().ok()?.as_str())).flatten();
-            // A wrong answer is no new outage while the name servers are only late with a known change.
+            // If the name servers give a wrong answer only because they have not caught up with a known change, do not
+            // count a new outage.
             if let Some(since_ms) = wrong_ms.filter(|_| !exposure.awaits_name_servers()) {
                 ledger.set(&subject(name), *since_ms, Condition::Down);
                 exposure.lose(Cause::new(*since_ms, None), replaced);

@@ -24,7 +24,7 @@ pub(super) struct Stall {
 pub(super) struct EndedStall {
     pub(super) from_ms: u64,
     pub(super) until_ms: u64,
-    /// The incident that the stall belongs to. `None` if the stall was planned.
+    /// The incident that the write interruption belongs to. `None` if the interruption was planned.
     pub(super) incident: Option<u64>,
     /// Whether the master's address changed during the stall.
     pub(super) has_moved: bool,
@@ -48,7 +48,8 @@ pub(super) struct Shards {
     started_ms: u64,
     /// For each cluster, the locations of its failures that are not confirmed yet.
     doubts: BTreeMap<String, BTreeSet<String>>,
-    /// For each cluster, the shard ids from when the shards' labels were last written.
+    /// For each cluster, its shard ids in order, as they were when the timeline's labels for the shards were last
+    /// written.
     ids: BTreeMap<String, Vec<u64>>,
     /// For each shard that accepts no writes, by its label, the host of the failed master.
     failed_hosts: BTreeMap<String, String>,
@@ -98,8 +99,8 @@ impl Shards {
     pub(super) fn look(&mut self, ledger: &mut Ledger, domains: &Domains) -> Vec<Stall> {
         let mut stalls = Vec::new();
         for sighting in domains.shards.sightings().take() {
-            // An empty sighting can also mean that the leader's term ended, so accept one only if the cluster was
-            // deleted.
+            // A probe result without shards means that the cluster was deleted or that the leader's term ended. Use it
+            // only in the first case.
             if !sighting.shards.is_empty() || !exists(ledger, &sighting.cluster) {
                 self.take_in(ledger, &sighting, &mut stalls);
             }

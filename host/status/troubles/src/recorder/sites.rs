@@ -16,7 +16,8 @@ pub(super) struct Sites {
     seen: Option<Arc<SteeringSnapshot>>,
 }
 
-/// Whether both snapshots have the same addresses up and down, ignoring addresses that only a new service has checked.
+/// Whether two snapshots of DNS steering share the same sites, health results and evacuation state. Their services are
+/// not compared.
 pub(super) fn has_same_health(one: &SteeringSnapshot, other: &SteeringSnapshot) -> bool {
     one.sites.ptr_eq(&other.sites)
         && one.detected.ptr_eq(&other.detected)

@@ -109,7 +109,8 @@ impl Searcher<'_> {
             }
             HitKind::Plugin => {
                 let mut all = self.plugins.list().await;
-                // List each plugin once: a held version has the same name as the running one.
+                // List each plugin once: a new version that waits for an operator's trust has the same name as the
+                // running version.
                 all.sort_by(|one, other| one.name.cmp(&other.name));
                 all.dedup_by(|one, other| one.name == other.name);
                 let all = all.into_iter();

@@ -17,10 +17,11 @@ pub enum Outcome {
     /// The change has been made.
     #[component(name = "applied")]
     Applied,
-    /// The zone already matched `after`.
+    /// Nothing was changed, because the zone already had the requested records.
     #[component(name = "already")]
     Already,
-    /// The zone no longer matches `before`: read it again.
+    /// The change was not made, because the zone no longer has the records that the change expected. Read the zone
+    /// again.
     #[component(name = "stale")]
     Stale,
 }

@@ -1,8 +1,8 @@
 //! Adds the reason for a denied request to the error of a plugin call.
 //!
-//! A denial message ends with a command for the operator to paste, so it must be the text that the guard recorded,
-//! never text from the plugin. Many plugins could not pass it on anyway: `fetch` in JavaScript throws the same vague
-//! error for every failed request.
+//! A denial message ends with a command for the operator to paste, so its text must come from the host's own record of
+//! the denial, never from the plugin. Many plugins could not pass the text on anyway: `fetch` in JavaScript throws the
+//! same vague error for every failed request.
 
 use portolan_types::{Message, message};
 
@@ -26,8 +26,8 @@ impl CallError {
 }
 
 impl ProviderError {
-    /// Adds the reason for the call's last denied request to a provider's error. A denial that the guard did not record
-    /// becomes a transient error.
+    /// Adds the reason for the call's last denied request to a provider's error. If the plugin reports a denial that
+    /// the host has no record of, the error becomes a transient one.
     pub(crate) fn with_denial(mut self, denial: Option<&Message>) -> Self {
         let text = match &mut self {
             ProviderError::Denied(_) => {

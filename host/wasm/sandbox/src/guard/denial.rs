@@ -35,8 +35,8 @@ impl Guard {
             from = origin(from)
         );
         let is_http = matches!(to.scheme(), "http" | "https");
-        // Name the host only if masking leaves the origin unchanged. A credential that contains `/` or `:` would be
-        // split by the URL parser, and its first half shown as the host.
+        // Name the redirect's host in the error only if the origin contains no credential. The URL parser splits a
+        // credential at `/` or `:`, so its first half could leak as the host.
         let is_shown = from.join(shown).is_ok_and(|it| it.origin() == to.origin());
         HttpError::Denied(match is_http && is_shown {
             true => self.not_granted(&how, &origin(to)),

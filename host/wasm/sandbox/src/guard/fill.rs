@@ -68,8 +68,8 @@ impl Guard {
         let whole = whole.map_err(|error| self.explain(&error))?;
         exact_url(&String::from_utf8_lossy(&whole))
             .ok()
-            // Compare the origins: URL parsers skip extra slashes after the scheme, so what looks like a path may be
-            // the host.
+            // Check that the whole URL has the same origin as its part before the first credential. URL parsers skip
+            // extra slashes after the scheme, so what looks like a path may be the host.
             .filter(|whole| whole.origin() == url.origin())
             .map(|whole| (url, whole))
             .ok_or_else(|| {

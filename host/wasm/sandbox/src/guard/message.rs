@@ -34,7 +34,7 @@ impl Request {
         Ok(Self {
             method,
             url: vec![Part::Plain(url.into())],
-            // Keep one header over the limit, so that the guard still refuses a request with too many.
+            // Truncate the headers to one more than the limit, so that a request with too many is still refused later.
             headers: headers.take(MOST_HEADERS + 1).map(header).collect::<Result<_, _>>()?,
             body: vec![Part::Plain(body)],
         })

@@ -196,7 +196,8 @@ async fn first_of<'a, A, F: Future<Output = Result<Stream, Refusal>>>(
         let limit = end.saturating_duration_since(Instant::now()) / shares;
         match timeout(limit, attempt(address)).await {
             Ok(Ok(stream)) => return Ok(stream),
-            // Repeating a wrong password could lock the account.
+            // Try no further address if the proxy rejects the login, because repeating a wrong password could lock the
+            // account.
             Ok(Err(refusal @ (Refusal::NoLogin | Refusal::WrongLogin))) => return Err(refusal),
             Ok(Err(refusal)) => last = refusal,
             Err(_) => last = Refusal::Late,

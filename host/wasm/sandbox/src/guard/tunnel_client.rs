@@ -1,5 +1,5 @@
-//! An HTTP client that uses proxy tunnels. reqwest's proxy support would send the proxy a host name, which may resolve
-//! to another address than the one that was checked.
+//! An HTTP client that connects through proxy tunnels. It does not use reqwest's proxy support, which sends the proxy a
+//! host name that may resolve to an address other than the checked one.
 
 use std::error::Error;
 use std::io;

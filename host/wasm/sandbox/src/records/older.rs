@@ -137,8 +137,8 @@ impl From<DnsRecord> for super::DnsRecord {
     }
 }
 
-/// Dropping `weight` and `paused` loses nothing, because a service that declares no support for them gets no record
-/// that uses them.
+/// Converts a record to the form of interface versions 0.1.0 and 0.2.0. `weight` and `paused` can be dropped, because
+/// such plugins never get a record that uses them.
 impl From<super::DnsRecord> for DnsRecord {
     fn from(new: super::DnsRecord) -> Self {
         Self {

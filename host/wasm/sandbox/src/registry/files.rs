@@ -78,13 +78,15 @@ impl File {
         self.error = Some(error);
     }
 
-    /// The order number of this file's claim to a plugin name, if the file has such a plugin.
+    /// The position of this file among the files that have provided this plugin name; the lowest wins. `None` if the
+    /// file has no plugin of that name.
     pub(super) fn claim(&self, name: &str) -> Option<u64> {
         let mut claims = self.claims();
         claims.find_map(|(claimed, claim)| (claimed == name).then_some(claim))
     }
 
-    /// The names of the plugins that this file provides or will provide, with its claims to them.
+    /// The names of the plugins that this file provides or will provide, each with the file's order number for that
+    /// name. If two files have the same plugin name, the lower number wins.
     fn claims(&self) -> impl Iterator<Item = (&str, u64)> {
         let loaded = self.loaded.iter();
         let loaded = loaded.map(|it| (it.plugin.manifest().name.as_str(), it.claim));
@@ -180,8 +182,8 @@ pub(super) fn holders(files: &BTreeMap<String, File>) -> BTreeMap<&str, &str> {
     holders.into_iter().map(|(name, (_, file))| (name, file)).collect()
 }
 
-/// Whether a file provides the plugin, or is named after it but broken. In both cases the included version must not be
-/// used instead.
+/// Whether a plugin file provides this plugin, or has the plugin's name but is broken. Either way, the version included
+/// in the program must not run.
 pub(super) fn provide(files: &BTreeMap<String, File>, plugin: &str) -> bool {
     let named = files.get(&format!("{plugin}.{EXTENSION}"));
     named.is_some_and(|file| file.error.is_some())

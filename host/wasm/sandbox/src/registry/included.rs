@@ -163,8 +163,8 @@ impl Shared {
         included.filter_map(Included::loaded).collect()
     }
 
-    /// The status of the included versions that run, could run, or are held. A plugin file may list the same version
-    /// again.
+    /// The status of each plugin included in the program, except those that a plugin file overrides and that are not
+    /// the trusted version. The list of plugin files may have the same version too.
     pub(super) fn list_included(&self, files: &BTreeMap<String, File>) -> Vec<PluginStatus> {
         let listed = self.all_included().filter_map(|included| {
             let IncludedComponent { name, digest, .. } = *included.component;

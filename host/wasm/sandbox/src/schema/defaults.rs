@@ -9,8 +9,8 @@ use serde_json::{Map, Value};
 
 use super::setting::{parts, properties};
 
-/// By how many bytes the filled-in defaults may exceed the size of the given settings. Nested defaults multiply, and
-/// the host validates the result outside the limits of a call.
+/// By how many bytes the filled-in defaults may exceed the size of the given settings. A limit is needed because nested
+/// defaults can grow exponentially, and the host validates the result with no time or memory limit.
 const SPARE_BYTES: usize = 16 << 10;
 
 /// Fills in a schema's defaults and records where they were put.

@@ -1,4 +1,4 @@
-//! Passes the functions of `credentials` to the guard.
+//! Implements the plugin interface `credentials` by delegating to the binding's `Guard`, which holds the secrets.
 
 use std::time::Instant;
 

@@ -1,4 +1,5 @@
-//! Passes `dns-message` requests to the guard.
+//! Implements the plugin interface `dns-message` by delegating to the `Guard`, which checks and sends all network
+//! requests.
 
 use portolan_tsig::{Algorithm, Expect};
 

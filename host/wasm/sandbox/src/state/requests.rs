@@ -1,4 +1,5 @@
-//! Passes the requests of `http` and of `wasi:http` to the guard.
+//! Implements the plugin interfaces `http` and `wasi:http` by delegating to the `Guard`, which checks and sends all
+//! network requests.
 
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method};
@@ -96,8 +97,8 @@ impl WasiHttpHooks for Outgoing {
         let (binding, budget) = (self.binding.clone(), self.budget.clone());
         Box::new(async move {
             let (parts, body) = request.into_parts();
-            // Read the whole body first. If it were streamed while the plugin still writes, plugins
-            // would sometimes fail with a reset connection.
+            // Read the whole request body before sending. Streaming it while the plugin is still writing makes plugins
+            // fail at times with a reset connection.
             let body = Limited::new(body, budget.sendable())
                 .collect()
                 .await

@@ -16,7 +16,7 @@ struct List {
     writes: RefCell<Vec<String>>,
     failure: Option<(usize, Failure)>,
     reads: RefCell<Vec<Option<String>>>,
-    /// The index from which on all reads fail.
+    /// If set, the index of the last read that succeeds. All later reads fail.
     last_read: Option<usize>,
 }
 

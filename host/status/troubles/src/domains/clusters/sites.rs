@@ -1,4 +1,4 @@
-//! Compares the sites that clusters name with those of DNS steering.
+//! Finds site names that database clusters use but that are not defined in DNS steering.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,8 @@ use portolan_types::{Trouble, TroubleKind, message};
 
 use super::nodes;
 
-/// One notice for each site that is not `defined`. A group without sites in DNS steering may use any names.
+/// Returns one notice for each site that a cluster names and that is not in `defined`. If no sites are defined at all,
+/// any name is accepted.
 pub(crate) fn undefined(
     clusters: &BTreeMap<String, ClusterView>,
     defined: &BTreeSet<&str>,

@@ -3,7 +3,8 @@
 use portolan_site_model::{Plan, PlanState};
 use serde_json::{from_value, json};
 
-/// Plan 7 of the window `sunday` evacuates `sh`. It began at 1 s, and its only step is the approval `dba`.
+/// A test plan with id 7, started at 1 s by the maintenance window `sunday`. It evacuates the site `sh`, and its only
+/// step is an approval named `dba`.
 pub(crate) fn plan(state: PlanState) -> Plan {
     let hook = json!({"name": "dba", "when": "before", "phase": "data", "approval": "Ready?"});
     from_value(json!({

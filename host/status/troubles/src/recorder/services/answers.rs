@@ -14,7 +14,8 @@ use tokio::time::sleep;
 /// The pause before retrying after the check of a zone's answers failed.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// A service's name, its domain name, and the revision at which its answer was replaced.
+/// A service whose new DNS answer is awaited: its name, its domain name, and the store revision at which its answer
+/// changed.
 type Asked = (String, DomainName, Revision);
 
 /// When the new answers were first served, in milliseconds, and whether the name servers confirmed that.

@@ -10,10 +10,11 @@ use super::judge::{Cause, Served};
 use super::{is_kept, subject, ttl_ms};
 use crate::recorder::shards::Stall;
 
-/// How long a DNS answer is remembered after it expires, because a health verdict arrives later than the failure that
-/// it reports.
+/// How long a DNS answer is remembered after it expires, in milliseconds. A server is declared down only some time
+/// after it failed, and the answer may have been in use in between.
 const VERDICT_MS: u64 = 30_000;
-/// A failure is dated to the last good probe, so it may have begun this much later.
+/// The uncertainty of a failure's start time, in milliseconds. The recorded start is the last good probe, and the real
+/// start may be this much later.
 const PRECISION_MS: u64 = 2_000;
 
 /// The servers that a DNS answer points to.
@@ -22,7 +23,7 @@ pub(super) enum Servers {
     Sites(Owners),
     /// The master of a cluster, or the active instance of a resource.
     Database,
-    /// Sites of the service that only an earlier leader knew about.
+    /// Unknown sites, which served the service under an earlier leader.
     Unseen,
     /// A replaced master, or the target of a wrong DNS answer. Such a server never counts as recovered.
     Lost,
@@ -62,7 +63,7 @@ pub(super) struct Exposure {
     pub(super) former: Vec<Answer>,
     /// Whether the servers in the current answer pass their health checks.
     pub(super) is_healthy: bool,
-    /// When the latest outage ended among the answers whose servers have recovered.
+    /// When the last outage ended because the servers in a DNS answer recovered, in milliseconds since 1970.
     pub(super) recovered_ms: u64,
     /// Whether the end of an outage must be worked out again.
     pub(super) is_changed: bool,
@@ -87,8 +88,8 @@ impl Exposure {
         self.former.iter().any(|it| matches!(it.phase, Phase::Replaced(..)))
     }
 
-    /// Updates the current answer to the servers that are chosen now. In a watched zone no records change, so clients
-    /// keep getting the original servers.
+    /// Updates the current DNS answer to the servers that are chosen now. In a zone that Portolan only watches, no
+    /// records change, so clients keep getting the original servers.
     pub(super) fn lead_to(
         &mut self,
         servers: Servers,
@@ -106,8 +107,8 @@ impl Exposure {
         } else {
             let former =
                 std::mem::replace(&mut self.present, Answer::new(servers, Phase::Present, now_ms));
-            // Drop the former healthy answers that this one covers, so that a flapping service does not accumulate
-            // duplicates.
+            // Merge older healthy DNS answers into the answer being replaced if it has all their addresses, so that a
+            // flapping service does not accumulate duplicates.
             let is_covered = |it: &mut Answer| {
                 it.cause.is_none()
                     && matches!((&it.servers, &former.servers), (Servers::Sites(was), Servers::Sites(is)) if is_kept(was, is))
@@ -121,7 +122,7 @@ impl Exposure {
         }
     }
 
-    /// Adds a former answer that counts as dead until it expires.
+    /// Adds a replaced DNS answer that counts as pointing to a dead server until it expires.
     pub(super) fn lose(&mut self, cause: Cause, phase: Phase) {
         self.former.push(Answer { cause: Some(cause), ..Answer::new(Servers::Lost, phase, 0) });
     }

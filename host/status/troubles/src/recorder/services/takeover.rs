@@ -10,8 +10,9 @@ use super::{is_kept, servers_of, subject, ttl_ms};
 use crate::recorder::inheritance::FormerOwners;
 use crate::recorder::shards::Stall;
 
-/// Reconstructs a service's exposure for a new leader. `recorded` is the snapshot from when the timeline was last
-/// written. `replaced` is the phase for an answer that the name servers may still give.
+/// Reconstructs, for a new leader, the DNS answers that a service's clients may have cached. `recorded` is the DNS
+/// steering state when the timeline was last written. `replaced` is the phase given to an old answer that the name
+/// servers may still serve.
 pub(super) fn exposure<'a>(
     ledger: &Ledger,
     judge: &mut Judge<'a>,
