@@ -16,7 +16,8 @@ use portolan_types::{ToMessage as _, message};
 
 use self::hosts::HostAddresses;
 
-/// The clusters and the site resources that this daemon manages, as steering sees them.
+/// Gives DNS steering the addresses of database nodes and of site resource instances, for services whose records point
+/// to them.
 pub(crate) struct ClusterNodes {
     shards: Arc<Shards>,
     member: Member,

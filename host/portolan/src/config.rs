@@ -46,7 +46,8 @@ pub struct Config {
     pub id: Option<MemberId>,
     /// The directory of plugins, which are reloaded when they change.
     pub plugins: Option<PathBuf>,
-    /// What decides which version of a plugin runs.
+    /// Whether a new version of a plugin runs only once an operator accepts it, or as soon as it is in the plugin
+    /// directory.
     pub plugins_trust: TrustMode,
     /// The keys that are trusted to sign plugins.
     pub plugins_keys: Vec<PublicKey>,
@@ -217,13 +218,13 @@ impl Config {
         self.is_open_at(self.listen)
     }
 
-    /// Whether a listener at this address may speak in clear.
+    /// Whether a listener at this address may serve without TLS.
     pub(crate) fn is_open_at(&self, listen: SocketAddr) -> bool {
         self.insecure || listen.ip().to_canonical().is_loopback()
     }
 
-    /// Whether every client without credentials is an administrator, over TLS or not. Only such a member talks to other
-    /// members without TLS, because the members' protocol can read and change everything.
+    /// Whether every client without credentials is an administrator. Members talk to each other without TLS only in
+    /// this case, because otherwise their protocol, which can read and change everything, would bypass authentication.
     pub(crate) fn lets_all_in(&self) -> bool {
         self.is_open() && !self.access.required
     }
@@ -332,7 +333,7 @@ pub enum ConfigError {
     /// Only one of `tls.certificate` and `tls.key` is set.
     #[error("tls.certificate and tls.key belong together: set both, or neither to use the group's")]
     HalfACertificate,
-    /// A member's certificate without its key or its authority.
+    /// Only one of `tls.member_certificate` and `tls.member_key` is set, or both are set without `tls.member_ca`.
     #[error("tls.member_certificate and tls.member_key belong together, and need tls.member_ca")]
     HalfAMemberCertificate,
     /// `tls.member_ca` is set, but the members talk without TLS, so it would have no effect.

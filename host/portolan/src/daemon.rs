@@ -102,7 +102,8 @@ impl Daemon {
         let Self { mut config, registry, listener, address, store } = self;
         let follower = SettingsFollower::new(&mut config);
         let is_open = config.is_open();
-        // Print the greeting only if no token is needed, because its example commands use none.
+        // Print the first-steps message only if the API needs no token, because the message's example commands send
+        // none.
         let is_greeted = config.log.is_at_terminal() && config.lets_all_in();
         let tls = config.certificates()?;
         let certificates = Certificates::open(tls.clone(), config.tls.clone())?;
@@ -189,8 +190,8 @@ impl Daemon {
     }
 }
 
-/// Returns when one of the daemon's parts has panicked. A daemon that went on without that part would look
-/// healthy and do half of its work.
+/// Returns when one of the daemon's long-running tasks has panicked. The daemon must then exit, because without that
+/// task it would look healthy while part of its work is not done.
 async fn one_panics(parts: &mut JoinSet<()>) {
     while let Some(ended) = parts.join_next().await {
         if ended.is_err_and(|error| error.is_panic()) {
@@ -208,7 +209,7 @@ async fn answer_queries(nameserver: Option<Nameserver>, member: Member, stop: Ca
     }
 }
 
-/// Starts the parts, those of lower layers first.
+/// Starts the daemon's subsystems, each after those that it depends on.
 async fn start(
     mut config: Config,
     registry: Registry,
@@ -238,8 +239,8 @@ async fn start(
         tls,
         registry: registry.clone(),
     };
-    // Load the member on this thread, which it blocks, so that the store's threads can keep answering that the daemon
-    // is starting.
+    // Loading the member's data blocks its thread. Do it on this thread, not on the store's runtime, which must stay
+    // free to tell HTTP clients that the daemon is starting.
     let member = within(store, Member::start_as(options, versions)).await?;
     let settings = Settings::new(member.clone(), config.access.group_settings);
     let access = Access::new(member.clone(), config.access, lets_all_in, own_data.clone())?;
@@ -361,7 +362,7 @@ fn refuse_to_lock_everybody_out(config: &Config, start: &StartMode) -> Result<()
     Err(DaemonError::NobodyCouldAdminister { data: config.data.clone() })
 }
 
-/// The sandbox's options, with the defaults that only the daemon knows.
+/// Completes the plugin sandbox's options with defaults for the cache directory and the daemon's own URL.
 fn sandbox_options(options: SandboxOptions, data: &std::path::Path, url: String) -> SandboxOptions {
     let standard = SandboxOptions::default();
     let cache_dir = plugins::cache_dir(&options, data);

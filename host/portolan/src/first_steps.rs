@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use portolan_commands::session::DEFAULT_SERVER;
 use portolan_consensus::{Member, MemberId};
 
-/// A greeting with commands for another terminal. They only need a daemon that is ready.
+/// The message that the daemon prints at a terminal once it is ready, with commands to try in another terminal.
 pub(crate) struct FirstSteps {
     /// The program's path, as it was called.
     program: String,
@@ -20,7 +20,7 @@ pub(crate) struct FirstSteps {
 }
 
 impl FirstSteps {
-    /// The first steps with this member.
+    /// Builds the startup message for this member and its listen addresses.
     pub(crate) fn new(member: &Member, api: SocketAddr, dns: Option<SocketAddr>) -> Self {
         let program = env::args_os().next().unwrap_or_else(|| "portolan".into());
         Self {

@@ -1,6 +1,7 @@
 //! `portolan init`: founds a group without starting its daemon, and prints the first administrator's token.
 //!
-//! Every listener speaks TLS, so the printed lines name the group's authority, also for a member on loopback.
+//! The printed connection settings always include the group's certificate authority, because every listener accepts
+//! TLS, even on loopback.
 
 use std::io::{Write as _, stderr};
 use std::net::SocketAddr;

@@ -1,7 +1,7 @@
-//! Log lines as entries of the journal, with their fields (systemd.io/JOURNAL_NATIVE_PROTOCOL).
+//! Sends log events to systemd's journal as structured entries (systemd.io/JOURNAL_NATIVE_PROTOCOL).
 //!
-//! The fields are also appended to the message. `tracing-journald` does not do that, so `journalctl` would show that
-//! something fails, but not what or why.
+//! An event's fields are also appended to its message, so that plain `journalctl` shows what failed and why. The crate
+//! `tracing-journald` is not used because it does not do that.
 
 use std::env;
 use std::fmt::{Debug, Write as _};

@@ -339,8 +339,8 @@ impl fmt::Display for Loaded {
     }
 }
 
-/// A value as TOML. An option is masked if its name is that of a secret, whatever crate it belongs to. So is
-/// an invitation.
+/// Formats an option's value as TOML. The value is masked if the option's name ends in a word such as `secret` or
+/// `password`, or if it contains an invitation to join the group.
 fn shown(key: &str, value: &Value) -> String {
     const SECRETS: [&str; 5] = ["secret", "password", "token", "credential", "private_key"];
     let is_invitation = value.to_string().contains(Invitation::PREFIX);

@@ -182,7 +182,7 @@ fn serve(options: &Options) -> anyhow::Result<()> {
         let daemon = Daemon::from_config(loaded.config, registry, store.handle().clone()).await?;
         Ok(daemon.run(Box::pin(signals.first())).await?)
     });
-    // Work that still blocks a thread is abandoned.
+    // Wait at most a second for blocked threads, and then exit without them.
     runtime.shutdown_timeout(Duration::from_secs(1));
     store.shutdown_timeout(Duration::from_secs(1));
     outcome

@@ -108,8 +108,8 @@ impl Compile {
             bail!("there are no plugins to compile; name their files, or directories of them");
         }
 
-        // Do not create a missing data directory: it is probably the wrong one, and a backup could not be restored into
-        // it once it has a cache.
+        // Do not create a missing data directory. The path is probably wrong, and creating the cache there would block
+        // `portolan restore`, which needs an empty directory.
         if config.sandbox.cache_dir.is_none() && !config.data.is_dir() {
             let data = config.data.display();
             bail!("there is no data directory {data}; name the daemon's with --data or --config");
@@ -189,7 +189,8 @@ pub(crate) fn compiler() -> Compiler {
     Compiler::new(THIS_PROGRAM, &["plugin", "compiler"])
 }
 
-/// Puts the cache of compiled plugins under the disk budget, so that it only uses the space that the store leaves.
+/// Subjects the cache of compiled plugins to the member's disk limit, so that the cache uses only the space that the
+/// store does not need.
 pub(crate) fn put_cache_under(budget: Arc<DiskBudget>, sandbox: &Arc<Sandbox>) {
     let weak = Arc::downgrade(sandbox);
     budget.may_remove(move || weak.upgrade().map(|it| it.cached_files()).unwrap_or_default());

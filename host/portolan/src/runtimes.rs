@@ -1,7 +1,7 @@
 //! The daemon's threads.
 //!
-//! The store has a runtime of its own, so that a large plan or a hundred thousand probes cannot delay a Raft heartbeat,
-//! and a write passes through few threads.
+//! The store has its own Tokio runtime, so that heavy work, such as diffing a large zone or a hundred thousand health
+//! probes, cannot delay a Raft heartbeat. It also keeps the number of thread switches per write low.
 
 use std::io;
 use std::thread::available_parallelism;

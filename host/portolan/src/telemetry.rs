@@ -72,8 +72,8 @@ fn with_present_target(directive: &str) -> String {
 /// Starts logging. Only the first call in a process succeeds.
 pub fn start(options: &LogOptions, traces: Option<&Export>) -> Result<(), TelemetryError> {
     let lines = fmt::layer()
-        // The logger would report a failed write to stderr on stderr, and panic when that fails too. A full disk under
-        // the log would then end the first task that logs.
+        // Ignore failed writes to stderr. By default the logger reports them on stderr and panics when that fails too,
+        // so a full log disk would crash every task that logs.
         .log_internal_errors(false)
         .with_writer(stderr);
     let lines = match (options.format, Journal::of_stderr()) {

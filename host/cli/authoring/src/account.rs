@@ -1,4 +1,4 @@
-//! A plugin in a sandbox of its own, bound to the account that the flags describe.
+//! Loads a plugin into its own sandbox, with the settings, credentials and allowed hosts given on the command line.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -75,7 +75,7 @@ impl AccountFlags {
         flags::typed_settings(&plugin.manifest().settings, &self.settings)
     }
 
-    /// The account for calls that send nothing, with made-up credentials.
+    /// Builds the plugin's settings and made-up credentials, for calls that send no HTTP request.
     pub(crate) fn offline(&self, plugin: &Plugin) -> Arc<Grants> {
         let asks = plugin.manifest().credentials.iter();
         Arc::new(Grants {

@@ -13,8 +13,8 @@ use crate::error::{AuthorError, BINDING};
 use crate::output::Output;
 use crate::run::MAX_PAGES;
 
-/// How many times the benchmark loads a plugin from the cache and reads a zone. Kept small because DNS services have
-/// quotas.
+/// How many times the benchmark repeats two measurements: loading a cached plugin, and reading a zone. Kept small
+/// because DNS services have quotas.
 const FEW: usize = 5;
 const CALLS: usize = 1_000;
 

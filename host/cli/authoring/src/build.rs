@@ -1,4 +1,5 @@
-//! `portolan plugin build` and `dev`. The folder's Makefile knows the tools of its language.
+//! `portolan plugin build` and `dev`. Both run the Makefile in the plugin's folder, which calls the compiler for the
+//! plugin's language.
 
 use std::collections::BTreeMap;
 use std::io;

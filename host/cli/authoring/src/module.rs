@@ -12,8 +12,8 @@ use wasmparser::{Parser, Payload, Validator};
 use wit_component::{ComponentEncoder, StringEncoding, embed_component_metadata};
 use wit_parser::Resolve;
 
-/// Converts a core module to a component. A provider gets WASI through the standard adapter. A policy must not import
-/// clocks or randomness, so it gets stubs.
+/// Converts a WebAssembly core module to a component. Migration and steering policies must not use clocks or
+/// randomness, so they get WASI stubs. Other plugins get the standard WASI adapter.
 pub(crate) fn to_component(
     mut module: Vec<u8>,
     world: &str,

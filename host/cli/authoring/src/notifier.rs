@@ -22,7 +22,7 @@ const ODD_TEXT: &str = "a test of \"quotes\", a \\, 100% & <b>tags</b>, *stars*,
                         <@no-such-user>, 上海 🌏\nand a second line";
 /// The number of alarms in the storm test: more than fit into one message.
 const STORM: usize = 600;
-/// How many canned replies the tape holds: more than the requests of one delivery.
+/// How many canned HTTP replies to prepare for a simulated failure: more than one delivery can request.
 const REPLIES: usize = 32;
 const RETRY_AFTER: Duration = Duration::from_secs(120);
 
@@ -123,7 +123,7 @@ pub(crate) async fn test(
     live: &Arc<Sandbox>,
     tape: TapeFlags,
 ) -> Result<(), AuthorError> {
-    // A sandbox replays only one tape, so each simulated status needs its own sandbox.
+    // A sandbox replays only one list of canned replies, so each simulated HTTP status needs its own sandbox.
     let mut faulty = Vec::new();
     for (status, ..) in FAULTS {
         let own = sandbox(user_cache_dir())?;

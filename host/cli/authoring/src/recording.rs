@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 
 use crate::error::AuthorError;
 
-/// An account without its secrets, and what a plugin exchanged with its service.
+/// A plugin's recorded HTTP requests and responses, and the account's configuration without its secrets.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Recording {

@@ -21,7 +21,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(250);
 /// The HTTP statuses that a failing proxy in front of the resource's manager returns for every request.
 const FAULTS: [u16; 2] = [502, 401];
-/// How many canned replies the tape holds: more than the requests of one plugin call.
+/// How many canned HTTP replies to prepare for a simulated failure: more than one plugin call can request.
 const REPLIES: usize = 512;
 const NOBODY: &str = "no-such-instance";
 
@@ -45,7 +45,7 @@ fn role(instance: &Instance) -> &'static str {
     }
 }
 
-/// Lists the instances.
+/// Lists the instances of a site resource, such as the servers of a database.
 pub(crate) async fn observe(
     account: AccountFlags,
     sandbox: &Arc<Sandbox>,
@@ -67,7 +67,7 @@ pub(crate) async fn observe(
     account.with_account(sandbox, tape, work).await
 }
 
-/// Lists the findings for a planned move to each standby.
+/// Runs the plugin's readiness check for a planned move to each standby instance, and lists the results.
 pub(crate) async fn readiness(
     account: AccountFlags,
     sandbox: &Arc<Sandbox>,
@@ -236,7 +236,7 @@ pub(crate) async fn test(
     live: &Arc<Sandbox>,
     tape: TapeFlags,
 ) -> Result<(), AuthorError> {
-    // A sandbox replays only one tape, so each simulated status needs its own sandbox.
+    // A sandbox replays only one list of canned replies, so each simulated HTTP status needs its own sandbox.
     let mut faulty = Vec::new();
     for status in FAULTS {
         let own = sandbox(user_cache_dir())?;

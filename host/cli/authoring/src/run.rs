@@ -62,7 +62,7 @@ enum Function {
     Readiness,
 }
 
-/// The items of a result, each for people and as JSON.
+/// The items of a command's result, each as a line of text and as JSON.
 pub(crate) type Items = Vec<(String, Value)>;
 
 impl Run {
@@ -224,7 +224,8 @@ impl Test {
     }
 }
 
-/// Returns at the first Ctrl-C, so that the suite deletes its records. The second one ends the program.
+/// Returns at the first Ctrl-C, so that the test suite can delete the DNS records that it created. A second Ctrl-C ends
+/// the program.
 async fn interrupted() {
     if ctrl_c().await.is_err() {
         return std::future::pending().await;

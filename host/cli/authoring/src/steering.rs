@@ -17,7 +17,7 @@ const SERVICES: u64 = 100;
 /// How often a policy may change its own proposal before it counts as flapping.
 const ROUNDS: usize = 5;
 
-/// The proposal for the snapshot in a file, for people and as JSON.
+/// Runs a steering policy on the service snapshot in a file, and returns the policy's proposal as text and as JSON.
 pub(crate) async fn steer(
     account: &AccountFlags,
     snapshot: &Path,
@@ -34,8 +34,9 @@ pub(crate) async fn steer(
     Ok((lines.join("\n"), json!(proposal)))
 }
 
-/// The conformance suite. For each generated service, a proposal must be valid, be the same in a second call, and settle
-/// when it is carried out. A policy may call a snapshot unusable, but not all of them.
+/// Runs the conformance suite for a steering policy. For each generated service, the policy's proposal must be valid,
+/// be the same in a second call, and stop changing once it is applied. The policy may reject some of the services as
+/// unusable, but not all.
 pub(crate) async fn test(account: &AccountFlags) -> Result<(String, Value), AuthorError> {
     let plugin = account.load(&sandbox(user_cache_dir())?).await?;
     if plugin.kind() == PluginKind::DnsProvider {
@@ -107,7 +108,8 @@ async fn examine(
     Err(Fault::Flaps)
 }
 
-/// Gives the lines their proposed owners, as the daemon would. Returns whether any line changed.
+/// Assigns each line in `snapshot` to the sites that `proposal` names, as the daemon would. Returns whether any line
+/// changed.
 fn carry_out(proposal: Proposal, snapshot: &mut Snapshot) -> bool {
     let mut has_changed = false;
     for assignment in proposal.assignments {

@@ -41,7 +41,8 @@ pub(crate) enum Language {
     C,
 }
 
-/// All files but the manifest and the interfaces, the plugin's source first. None if there is no such example.
+/// The files of a new plugin, with its main source file first and without the manifest and the WIT interfaces. None if
+/// there is no template for this world and language.
 pub(crate) fn files(world: World, language: Language) -> Option<Vec<File<'static>>> {
     let own: &[Files] = match (world, language) {
         (World::RecordsProvider, Language::Rust) => {

@@ -1,4 +1,4 @@
-//! The worlds, and `portolan plugin wit`.
+//! The WIT worlds, one for each kind of plugin, and `portolan plugin wit`.
 
 use std::path::PathBuf;
 

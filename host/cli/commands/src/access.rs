@@ -14,7 +14,7 @@ use portolan_access::Rule;
 
 use crate::terminal::one_line;
 
-/// Rules as `--allow` takes them.
+/// Formats a role's permissions in the syntax of `--allow`.
 fn rules_text(rules: &[Rule], separator: &str) -> String {
     let texts = rules.iter().flat_map(Rule::texts);
     let texts: Vec<String> = texts.map(|text| one_line(&text)).collect();

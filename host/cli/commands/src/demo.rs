@@ -1,12 +1,13 @@
-//! `portolan demo`: two sites and a witness on loopback, with clients that show what a move of a site costs.
+//! `portolan demo`: runs two sites, and a third member for the Raft quorum (the witness), on loopback addresses.
+//! Simulated clients count the failed requests and lost writes while traffic moves between the sites.
 //!
 //! * `run`: the flags, and the demo from its start to its end.
-//! * `layout`, `servers`, `web`, `setup`: what runs where, and how it is configured.
+//! * `layout`, `servers`, `web`, `setup`: which servers run at which address, and how they are configured.
 //! * `process`, `directory`: child processes and data that do not outlive the demo.
-//! * `clients`: they resolve, request and write all the time, and count.
-//! * `command`, `input`, `actions`: what a user can ask for, and how it is carried out.
-//! * `narrator`, `screen`: what the terminal shows.
-//! * `proxy`: the console, with the demo's bar.
+//! * `clients`: simulated clients that keep sending DNS queries, HTTP requests and database writes, and count failures.
+//! * `command`, `input`, `actions`: the commands that a user can type, and their execution.
+//! * `narrator`, `screen`: the events that the terminal shows.
+//! * `proxy`: serves the web console with added buttons that control the demo.
 //!
 //! The members are ordinary daemons that know nothing of the demo. The demo controls them through their API and command
 //! line (`group`).

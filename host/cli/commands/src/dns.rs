@@ -103,7 +103,8 @@ pub enum DnsCommand {
     /// Show the events of sites and lines, which `portolan timeline` shows too
     #[command(subcommand, hide = true)]
     Event(DnsEventCommand),
-    /// Show the survivor mode of this member's zones, with or without a quorum
+    /// Show this member's state of survivor mode (DNS failover without a quorum) for each zone; works with or without a
+    /// quorum
     Survivor,
     /// Move from CocoaSyncer: take over its sites, services and accounts. For existing records, see `dns adopt`
     Import(Import),

@@ -1,4 +1,5 @@
-//! Prints the events of a journal or of the audit: the stored ones and, if asked to, new ones as they happen.
+//! Prints the entries of an event log or of the audit log: first the stored ones and then, if requested, new ones as
+//! they happen.
 
 use std::time::Duration;
 
@@ -48,7 +49,8 @@ impl StreamItem for Event {
     }
 }
 
-/// Prints the events of a journal and, if a path to follow is given, each new one.
+/// Prints the events in `reply`. If `follow` is the API path of an event stream, then keeps printing the new events
+/// from that stream.
 pub(crate) async fn events<A>(
     session: &Session,
     reply: &Reply<A>,
@@ -57,7 +59,8 @@ pub(crate) async fn events<A>(
     print::<Event, A>(session, reply, "events", follow).await
 }
 
-/// Prints the stored items in `field` of the reply and, if a path to follow is given, each new item of that stream.
+/// Prints the items in `field` of `reply`. If `follow` is the API path of an event stream, then keeps printing the new
+/// items from that stream.
 pub(crate) async fn print<T: StreamItem, A>(
     session: &Session,
     reply: &Reply<A>,

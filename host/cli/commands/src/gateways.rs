@@ -1,5 +1,5 @@
-//! Gateways from the protocols of other tools to the desired records of zones. They are clients of the daemon's
-//! API, so they work with every provider and never see its credentials.
+//! Gateways that let external-dns and ACME clients change the DNS records that Portolan manages. The gateways use the
+//! daemon's API, so they work with every provider and never see a provider's credentials.
 //!
 //! * `webhook`: the webhook provider of external-dns.
 //! * `acme`: DNS-01 challenges, for lego and certbot.

@@ -59,8 +59,8 @@ fn network(text: &str) -> Result<IpNet, &'static str> {
 impl Run for GroupCommand {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         let present = match session.api.call(group::settings()).await {
-            // Replace the server's message, which would suggest granting the scope `access`. That scope lets its holder
-            // take any role.
+            // Replace the server's 403 message, which suggests granting the permission `access`. That is unsafe advice,
+            // because a token with `access` can give itself any role.
             Err(error) if error.status() == Some(403) => {
                 let reason = "only an administrator may see or change the settings of the group; use a token with the role admin";
                 return Err(ClientError::refused(403, reason.to_owned()));

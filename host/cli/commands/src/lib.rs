@@ -57,7 +57,7 @@ pub use portolan_api_types::client::{
 use self::run::Run;
 use crate::session::{ClientError, Session, for_people, input, outline, table, terminal};
 
-/// The flags that describe an account, for other commands that take them.
+/// The flags that describe a DNS provider account, exported for the commands of other crates.
 pub mod flags {
     pub use crate::dns::provider_access::AccessFlags;
     pub use crate::dns::secrets::CredentialSources;

@@ -86,7 +86,7 @@ impl Run for Remove {
     }
 }
 
-/// Says which version runs now, and which members get it later.
+/// Says which version of the plugin is active now, which members have it, and why the others do not have it yet.
 fn accepted_text(accepted: Accepted) -> String {
     let (name, version, members) = (accepted.name, accepted.version, accepted.members);
     let have = members.iter().filter(|member| member.missing.is_none());

@@ -18,8 +18,8 @@ use crate::{ClientError, Session, input};
 /// A document's fields.
 pub type Fields = Map<String, Value>;
 
-/// The object fields that are merged key by key. Every other field is replaced as a whole: a mix of an old and a new
-/// check, or of an old and a new target, would make no sense.
+/// The object fields that a `set` command merges key by key. Every other field is replaced as a whole, because a mix of
+/// an old and a new health check, for example, would make no sense.
 const BY_MEMBER: [&str; 9] = [
     "mail",
     "capacity",
@@ -82,8 +82,8 @@ pub(crate) fn show_fields(session: &Session, fields: &Value) -> Result<(), Clien
 /// Replaces a document with the content of a file, or else changes the fields that were given as flags. A document
 /// that does not exist is created.
 ///
-/// A change is not a merge patch. In a merge patch, `null` removes a field, which resets it to its default, and the
-/// default of a site's `fallback` is not null.
+/// The changes are not sent as a JSON merge patch, because a merge patch cannot set a field to null. A site's
+/// `fallback` needs that: null means "never", while removing the field restores the default.
 pub(crate) async fn set<R: Resource>(
     session: &Session,
     name: &str,

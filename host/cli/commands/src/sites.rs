@@ -1,4 +1,4 @@
-//! `portolan site`: what the loss of a site would do, and the plans that move it.
+//! `portolan site`: predicts the effects of losing a site, and runs the plans that evacuate a site or bring it back.
 //!
 //! * `command`: the commands. `flags`: the parsers for their values.
 //! * `listing`, `check`, `plan`: the contents of a site, its forecast, and its plans. `follow`: waits for a plan.

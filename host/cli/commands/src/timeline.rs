@@ -80,8 +80,8 @@ impl Run for Timeline {
             }
             return follow::print::<Entry, _>(session, &reply, "entries", None).await;
         }
-        // Sort by number, because the stream resumes by number. That order differs from the order of time for entries
-        // that were noticed late.
+        // Sort the entries by sequence number, not by time, because the stream resumes after the last number. An event
+        // that was noticed late has an early time but a high number.
         let mut page = reply.json().clone();
         if let Some(entries) = page["entries"].as_array_mut() {
             entries.sort_by_key(|it| it["number"].as_u64());

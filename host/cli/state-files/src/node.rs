@@ -19,7 +19,7 @@ pub(crate) struct Node {
 pub(crate) enum Content {
     /// An unquoted YAML scalar, whose type depends on the schema of its field.
     Plain(String),
-    /// A scalar whose spelling says its type.
+    /// A scalar whose type is fixed by its syntax, such as a quoted string or a JSON number.
     Typed(Value),
     List(Vec<Node>),
     /// The fields of a map, in order. Duplicate keys are kept, and reported later with both locations.

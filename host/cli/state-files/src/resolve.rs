@@ -1,4 +1,4 @@
-//! From the tree of the files to the JSON that the server takes.
+//! Converts the parsed state files to the JSON that the server takes.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,10 +10,10 @@ use crate::secret::{EXPECTED, KEEP, SecretReference};
 use crate::shape::Shape;
 use crate::{Mistake, StateFiles};
 
-/// Gives the values of files their types, and reads their secrets.
+/// Converts the values in state files to the types that the schema expects, and reads the secrets that they refer to.
 pub struct Resolver {
     state: Shape,
-    /// The shape of each plugin's settings, by plugin name.
+    /// The field types of each plugin's settings, by plugin name.
     plugins: BTreeMap<String, Shape>,
     reads_secrets: bool,
 }

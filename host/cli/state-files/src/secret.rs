@@ -50,8 +50,9 @@ impl<'a> SecretReference<'a> {
         Some(Self { source: source?, keep_if_missing })
     }
 
-    /// The secret reference that an export writes. If the variable is missing, the stored secret is kept, so the export
-    /// applies unchanged to the group that it came from.
+    /// Builds the reference to an environment variable that `portolan export` writes in place of a secret. The
+    /// reference is optional, so the export can be applied to the same group without setting the variable, which keeps
+    /// the stored secret.
     pub(crate) fn exported(variable: &str) -> Value {
         json!({"env": variable, OPTIONAL: true})
     }

@@ -1,4 +1,4 @@
-//! What a JSON Schema says about the types of fields. It validates nothing.
+//! Extracts the types of fields from a JSON Schema. This module does not validate values.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde_json::{Number, Value};
 const MAX_PARTS: usize = 20_000;
 const MAX_DEPTH: usize = 24;
 
-/// The shape of a field that the schema does not describe.
+/// The type information for a field that the schema does not describe.
 static ANY: Shape = Shape {
     takes_text: false,
     takes_number: false,
@@ -28,7 +28,8 @@ pub(crate) struct Shape {
     takes_boolean: bool,
     /// Whether the field takes a reference to a secret (`x-secret` in the schema).
     pub(crate) is_secret: bool,
-    /// `x-plugin`: the field that names the plugin whose schema describes the field `settings`.
+    /// The schema's `x-plugin` keyword: the name of the field that holds a plugin's name. That plugin's schema
+    /// describes the sibling field `settings`.
     pub(crate) plugin_field: Option<String>,
     fields: BTreeMap<String, Shape>,
     other_fields: Option<Box<Shape>>,
@@ -86,8 +87,9 @@ impl Shape {
         self.items.as_deref().unwrap_or(&ANY)
     }
 
-    /// Converts an unquoted YAML scalar to the type that this field expects. A field that takes text gets a number only
-    /// if it takes numbers too. No digit is ever lost: `010` stays text, because YAML parsers disagree about its value.
+    /// Converts an unquoted YAML scalar to the type that this field expects. If the field takes both text and numbers,
+    /// a scalar becomes a number only if that keeps its spelling. So `010` stays text, which also avoids YAML parsers'
+    /// disagreement about its value.
     pub(crate) fn read(&self, word: &str) -> Value {
         let is_open = !(self.takes_text || self.takes_number || self.takes_boolean);
         let is_one_of = |words: &[&str]| words.iter().any(|it| it.eq_ignore_ascii_case(word));

@@ -3,7 +3,8 @@
 /// All scripts, as `build.rs` has joined them.
 const SCRIPTS: &str = include_str!(concat!(env!("OUT_DIR"), "/help.txt"));
 
-/// Each command with its example. An example begins with `## COMMAND`; its comments are for the test.
+/// Parses the help scripts into pairs of a command and its example. An example is a paragraph that begins with
+/// `## COMMAND`.
 pub(super) fn all() -> Vec<(&'static str, &'static str)> {
     let paragraphs = SCRIPTS.split("\n\n");
     let examples = paragraphs.filter_map(|it| it.trim().strip_prefix("## ")?.split_once('\n'));

@@ -13,11 +13,11 @@ use tokio::time::{Instant, sleep, timeout};
 const RESOLVE_EVERY: Duration = Duration::from_secs(2);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 const LOOKUPS_AT_ONCE: usize = 16;
-/// How long a resolved address is used before it is looked up again on demand. This matters on followers, because only
-/// the leader resolves in the background.
+/// How long the resolved address of a node's host name is cached. The limit matters only on Raft followers, because the
+/// leader refreshes the addresses in the background.
 const FRESH_FOR: Duration = Duration::from_secs(30);
-/// How often the leader is made to request all host names again. A name that was not requested for twice this time is
-/// forgotten.
+/// How often the leader must report again which host names it still needs resolved. A name that it has not asked for in
+/// twice this time is forgotten.
 const ROLL_CALL: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
@@ -40,7 +40,7 @@ impl HostAddresses {
         }
     }
 
-    /// The addresses of an IP literal or a followed name; empty if the name has never resolved.
+    /// The addresses of `name`, which is an IP literal or a host name. Empty if the name has never resolved.
     pub(super) async fn of(&self, name: &str) -> Vec<IpAddr> {
         if let Ok(address) = name.parse() {
             return vec![address];
@@ -52,8 +52,8 @@ impl HostAddresses {
         self.0.lock().get(name).map(|it| it.addresses.clone()).unwrap_or_default()
     }
 
-    /// Keeps resolving the followed host names. Returns when the addresses of one change, or after `ROLL_CALL`, so that
-    /// the caller requests its names again.
+    /// Keeps resolving the nodes' host names. Returns when a name's addresses change. Also returns after `ROLL_CALL`,
+    /// so that the caller asks again for the names that it still needs and the others expire.
     pub(super) async fn moved(&self) {
         let began = Instant::now();
         self.0.lock().retain(|_, it| it.wanted.elapsed() < 2 * ROLL_CALL);

@@ -5,8 +5,8 @@
 
 use nix::sys::resource::{Resource, getrlimit};
 
-/// The minimum number of file descriptors that the HTTP listener leaves for other uses, unless that is more than half
-/// of the limit.
+/// How many file descriptors are at least reserved for uses other than HTTP connections. Capped at half of the
+/// process's limit.
 const LEFT: usize = 512;
 
 /// The connection limit of the HTTP listener.
@@ -15,8 +15,8 @@ pub(super) fn http_connections() -> usize {
     files - (files / 4).max(LEFT.min(files / 2))
 }
 
-/// The connection limit of the HTTP listener on a member with a Sentinel port. The Sentinel port gets the rest of the
-/// HTTP share.
+/// The connection limit of the HTTP listener on a member that also has a Sentinel port: a quarter of the usual limit.
+/// The Sentinel port gets the other three quarters.
 pub(super) fn http_connections_beside_sentinel() -> usize {
     http_connections().div_ceil(4)
 }

@@ -14,7 +14,7 @@ use super::{DaemonError, descriptors};
 use crate::config::Config;
 use crate::runtimes::SentinelRuntime;
 
-/// What the port needs of the configuration.
+/// The parts of the configuration that the listener for Redis Sentinel clients needs.
 pub(super) struct SentinelPort {
     options: SentinelOptions,
     defaults: ShardsOptions,

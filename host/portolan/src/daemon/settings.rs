@@ -1,4 +1,5 @@
-//! Passes the settings of the group on to the parts that they change.
+//! Applies the group-wide settings (allowed private networks and the backup schedule) to this member whenever they
+//! change.
 
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::path::PathBuf;
@@ -20,9 +21,9 @@ pub(super) struct SettingsFollower {
 }
 
 impl SettingsFollower {
-    /// Links the configuration's private networks to the group's settings. If clients need credentials, they are not
-    /// trusted as administrators of this machine, so outbound requests may reach only the private networks that the
-    /// configuration or the settings name.
+    /// Makes the private networks in the group's settings count in addition to those in `config`. If clients must
+    /// authenticate, outbound requests may reach no other private network, because a client is then not necessarily an
+    /// administrator of this machine.
     pub(super) fn new(config: &mut Config) -> Self {
         let (group, is_closed) = (GroupNetworks::default(), !config.lets_all_in());
         for networks in [

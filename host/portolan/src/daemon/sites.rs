@@ -1,4 +1,4 @@
-//! Joins DNS steering and the clusters, so that whole sites can move.
+//! Wires the evacuation of sites to DNS steering and to the management of clusters.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,8 +16,8 @@ use portolan_steering::Steering;
 
 use super::DaemonError;
 
-/// Connects site plans to DNS steering, clusters and plugins. Hooks may reach the same networks as webhooks, and trust
-/// the same certificates.
+/// Builds the interfaces through which a site's evacuation or return reaches DNS steering, clusters and plugins. The
+/// HTTP calls of its hooks use the allowed private networks and CA certificates of webhooks.
 pub(super) fn ports(
     member: &Member,
     (steering, shards): (&Arc<Steering>, &Arc<Shards>),

@@ -1,4 +1,5 @@
-//! Gives the embedded DNS server the TSIG keys in the bindings of the provider `local`, and keeps them current.
+//! Passes the TSIG keys for zone transfers from the accounts of the built-in provider `local` to the embedded DNS
+//! server, and keeps them current.
 
 use std::time::Duration;
 
@@ -10,7 +11,8 @@ use portolan_types::Revision;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-/// The pause before credentials that could not be opened are tried again. The cluster key may still be on its way.
+/// The pause before retrying credentials that could not be decrypted. This member may not have received the group's
+/// encryption key yet.
 const AGAIN: Duration = Duration::from_secs(5);
 
 /// Runs the DNS server until `stop`. It starts serving only after the TSIG keys are loaded, so that no zone is
@@ -37,14 +39,14 @@ pub(super) async fn serve(nameserver: Nameserver, member: Member, stop: Cancella
     tokio::join!(nameserver.run(stop.clone()), following);
 }
 
-/// Loads the TSIG keys into `into`. Returns the revision to watch from, and whether all credentials could be unsealed.
+/// Loads the TSIG keys into `into`. Returns the revision to watch from, and whether all credentials could be decrypted.
 async fn load(
     store: &SteeringStore,
     into: &TransferKeys,
 ) -> Result<(Revision, bool), SteeringError> {
     let (_, revision) = store.names(keys::BINDINGS, Stale).await?;
     let all = store.list::<Binding>(keys::BINDINGS, Stale).await?;
-    // Skip a binding that cannot be read: DNS steering reports it.
+    // Skip a provider account that cannot be parsed: DNS steering reports it.
     let readable = all.into_iter().filter_map(|(name, it)| Some((name, it.ok()?.document)));
     let keyed = readable.filter(|(_, it)| it.plugin == PLUGIN && !it.credentials.is_empty());
     let keyed = keyed.map(|(name, binding)| {

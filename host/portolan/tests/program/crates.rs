@@ -75,7 +75,8 @@ fn only_consensus_imports_the_store() {
     }
 }
 
-/// The pure crates' decisions must be testable without a store, a plugin or a server.
+/// The crates with the core DNS logic must not depend on the Raft group or the plugin host, so that they can be tested
+/// without a store, a plugin or a server.
 #[test]
 fn pure_cores_do_not_import_the_group() {
     let crates = crates();

@@ -10,7 +10,8 @@ use crate::message::{Alert, Condition, MessageState};
 /// The pause after the first failed delivery of a message. It doubles with each further failure. A delivery
 /// fails only after several attempts of the sender.
 const PAUSE_MIN_MS: u64 = 30_000;
-/// The longest pause. A resolved event can be this late after a webhook works again.
+/// The longest pause between delivery attempts. After a webhook recovers, a "resolved" message can take this long to be
+/// sent.
 const PAUSE_MAX_MS: u64 = 600_000;
 
 /// When to send alarms.
@@ -42,24 +43,24 @@ pub enum Delivery {
 
 /// The alarms of one webhook. They are kept in the store, so that a new leader continues where the old one stopped.
 ///
-/// Each alarm that was sent gets exactly one resolved event when its condition ends. A message that may have
-/// arrived is sent again and counts as sent: twice is better than never. A condition that returns before its
-/// resolved event was sent is the same alarm. A condition that ends before its alarm was sent causes no
-/// message.
+/// Each alarm that was sent gets exactly one "resolved" message when its problem ends. A message that may or may not
+/// have arrived is sent again, because a duplicate is better than a loss, and its alarm counts as sent. A problem that
+/// returns before its "resolved" message was sent continues the same alarm. A problem that ends before its alarm was
+/// sent causes no message.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Alarm>", into = "Vec<Alarm>")]
 pub struct Alarms {
     alarms: BTreeMap<Identity, Alarm>,
 }
 
-/// The kind and the subject of a condition.
+/// What identifies an alarm: the kind of problem, and the name of the affected thing.
 type Identity = (String, String);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Alarm {
-    /// The condition as last seen.
+    /// The problem that the alarm reports, as last seen.
     condition: Condition,
-    /// Whether the condition persists.
+    /// Whether the problem still exists.
     open: bool,
     told: Reported,
     /// When a message last arrived. All times are milliseconds since 1970.
@@ -80,8 +81,8 @@ enum Reported {
 }
 
 impl Alarms {
-    /// Records all conditions that are open now, and returns the messages that are due. Each message stays
-    /// due until [`Alarms::record`] gets its result.
+    /// Takes the problems that exist now, and returns the messages to send. A message is returned again by each call
+    /// until [`Alarms::record`] gets its result.
     pub fn step(&mut self, open: &[Condition], options: &AlarmOptions, now_ms: u64) -> Vec<Alert> {
         self.take_in(open);
         let due = self.alarms.values().filter_map(|alarm| {
@@ -122,7 +123,7 @@ impl Alarms {
         alarm.not_before_ms = now_ms.saturating_add(pause_ms(alarm.failures));
     }
 
-    /// The conditions that were open at the last step.
+    /// The problems that existed at the last call of `step`.
     pub fn open(&self) -> impl Iterator<Item = &Condition> {
         let open = self.alarms.values().filter(|alarm| alarm.open);
         open.map(|alarm| &alarm.condition)
@@ -186,7 +187,7 @@ impl Alarm {
     }
 
     fn due(&self, options: &AlarmOptions, now_ms: u64) -> Option<MessageState> {
-        // A clock that was set back must not hold an alarm back.
+        // If the clock was set back, a start time lies in the future. That must not delay the alarm.
         let passed = |since_ms: u64| age_ms(since_ms, now_ms);
         let fires = match (self.open, self.told) {
             (false, _) => return Some(MessageState::Resolved),

@@ -11,7 +11,7 @@ use sha2::{Digest as _, Sha256};
 use crate::error::WebhookError;
 use crate::webhook::SET;
 
-/// The maximum number of credentials, and of hosts, in a binding.
+/// The maximum number of credentials, and of allowed hosts, for a webhook's plugin.
 const MAX_ITEMS: usize = 64;
 /// The maximum size in bytes of the settings as JSON, and of each credential.
 const MAX_BYTES: usize = 16 << 10;
@@ -31,7 +31,8 @@ pub struct NotifierBinding {
 }
 
 impl NotifierBinding {
-    /// Checks what does not depend on the plugin's manifest.
+    /// Checks the limits on the plugin's settings, credentials and hosts. Checks that need the plugin's manifest happen
+    /// elsewhere.
     pub(crate) fn check(&self) -> Result<(), WebhookError> {
         for (field, count) in [("credentials", self.credentials.len()), ("hosts", self.hosts.len())]
         {
@@ -85,7 +86,7 @@ impl NotifierBinding {
         secrets.into_iter().filter_map(|(field, secret)| Some((field, secret.as_ref()?)))
     }
 
-    /// A hash of the whole binding and of its plugin's digest, which changes whenever either does.
+    /// A hash of the webhook's plugin configuration and of the plugin's digest, which changes whenever either does.
     pub(crate) fn version(&self, digest: &str) -> [u8; 32] {
         let hashed = |(field, secret): (_, &SecretString)| {
             (field, Sha256::digest(secret.expose_secret()).to_vec())

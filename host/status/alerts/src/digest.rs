@@ -16,8 +16,8 @@ const LONGEST: usize = 3_000;
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Grouping {
     Alone,
-    /// Alarms share a message of at most this many bytes. It lists their summaries in the first half, and then only
-    /// subjects.
+    /// Several alarms share one message of at most this many bytes. The alarms are listed with their summaries until
+    /// half of that size is used, and the rest only by the names of the affected things.
     Together(usize),
 }
 

@@ -71,7 +71,7 @@ impl Context {
 }
 
 impl Alert {
-    /// An event without a context.
+    /// Creates an alert with a default context: no group name, link or details.
     pub fn new(state: MessageState, condition: Condition) -> Self {
         Self { state, condition, context: Context::default() }
     }

@@ -1,4 +1,4 @@
-//! A plugin that is bound to a webhook, and the notifications that it gets.
+//! A notifier plugin that is configured for one webhook, and the notifications that are passed to the plugin.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,8 @@ use crate::webhook::Webhook;
 /// The most alarms that a notification lists. They have to fit into the memory of a plugin.
 const MAX_ALARMS: usize = 500;
 
-/// One version of a plugin, bound to one version of a webhook.
+/// A notifier plugin, set up with one webhook's settings and credentials. It is replaced when the plugin or the webhook
+/// changes.
 pub struct BoundNotifier {
     plugin: NotifierPlugin,
     service: Service,
@@ -27,8 +28,8 @@ pub struct BoundNotifier {
 }
 
 impl BoundNotifier {
-    /// Checks the binding of a webhook against the plugin's manifest, and has the plugin check its settings. Sends
-    /// nothing.
+    /// Checks a webhook's settings, credentials and hosts against the plugin's manifest, and has the plugin validate
+    /// the settings. Sends nothing.
     pub async fn new(
         plugin: &Plugin,
         webhook: &str,
@@ -80,7 +81,8 @@ impl BoundNotifier {
     }
 }
 
-/// Refuses a plugin of another kind, and a credential that it does not know, which is most likely misspelt.
+/// Refuses a plugin that is not a notifier, and a credential that the plugin's manifest does not list, which is most
+/// likely misspelt.
 fn check_names(plugin: &Plugin, binding: &NotifierBinding) -> Result<(), WebhookError> {
     let name = &binding.plugin;
     if plugin.kind() != PluginKind::Notifier {

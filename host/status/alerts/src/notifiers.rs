@@ -1,4 +1,4 @@
-//! Finds the plugins of webhooks, and keeps them bound.
+//! Finds the notifier plugin of each webhook, and caches it with that webhook's settings and credentials.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,7 +9,8 @@ use crate::binding::NotifierBinding;
 use crate::error::WebhookError;
 use crate::notifier::BoundNotifier;
 
-/// The bound notifiers by webhook name, each with the hash of the component and the binding that it was made from.
+/// The configured notifier plugins by webhook name. Each has a hash of the plugin and its configuration, which shows
+/// when it is out of date.
 type Bound = HashMap<String, ([u8; 32], Arc<BoundNotifier>)>;
 
 /// The notifiers of this member.
@@ -24,8 +25,8 @@ impl Notifiers {
         Self { plugins: Some(plugins), bound: Mutex::default() }
     }
 
-    /// Returns the running version of a webhook's plugin, bound to that webhook. The result is cached, with its
-    /// connections and tokens, until the plugin or the binding changes.
+    /// Returns the running version of a webhook's plugin, set up with that webhook's settings and credentials. The
+    /// result is cached, with its connections and tokens, until the plugin or its configuration changes.
     pub(crate) async fn bound(
         &self,
         webhook: &str,

@@ -24,8 +24,8 @@ pub(crate) struct Pace {
 }
 
 impl Pace {
-    /// The rate limit for a webhook with a URL. It stays below the service's limit, which leaves room for the first
-    /// messages of a new leader.
+    /// The rate limit for a webhook with a URL. It is lower than the service's own limit, because a new leader does not
+    /// know how many messages the previous leader has just sent.
     pub(crate) fn of(webhook: &Webhook) -> Self {
         let limit = match webhook.format {
             WebhookFormat::Generic | WebhookFormat::Heartbeat => None,
@@ -83,7 +83,7 @@ impl RateLimiter {
         coming(&self.paused, now).insert(pace.robot, now + pause.min(LONGEST_PAUSE));
     }
 
-    /// What is left of the pause that a robot has asked for.
+    /// How much longer a chat bot must get no messages, after its service has asked for a pause.
     pub(crate) fn pause_left(&self, pace: &Pace, now: Instant) -> Duration {
         left(&self.paused, pace, now)
     }

@@ -173,7 +173,8 @@ impl Sender {
         Ok(Self { inner: Arc::new(inner), notifiers: Arc::default() })
     }
 
-    /// Why this member would not connect to the host of a webhook.
+    /// Why this member is not allowed to connect to the webhook's host, such as a private address. None if it is
+    /// allowed.
     pub async fn obstacle(&self, webhook: &crate::WebhookView) -> Option<Message> {
         let (reach, _) =
             if webhook.allow_private { &self.inner.private } else { &self.inner.public };
@@ -219,7 +220,7 @@ impl Sender {
         self.notifiers.retain(|name| with_plugins().any(|it| it.name() == name));
     }
 
-    /// The messages for the alarms that are due, as many as the webhook's service takes now. Further alarms wait.
+    /// Combines the due alarms into as many messages as the webhook's rate limit allows now. The other alarms stay due.
     pub async fn digests(&self, webhook: &Webhook, due: Vec<Alert>) -> Vec<Digest> {
         if due.is_empty() {
             return Vec::new();
@@ -228,8 +229,8 @@ impl Sender {
         match self.notifier(webhook).await {
             Ok(None) => Digest::of(due, room(Pace::of(webhook))),
             Ok(Some(notifier)) => notifier.digests(due, room(notifier.pace).unwrap_or(usize::MAX)),
-            // The plugin is unavailable, so return one single-alarm message. Its delivery reports the error or, if the
-            // plugin has loaded by then, fits any service's limits.
+            // The plugin is unavailable, so its limits are unknown. Return one message with one alarm, which fits any
+            // limit. Delivering it either reports the plugin's error or succeeds if the plugin has loaded by then.
             Err(_) => Vec::from_iter(due.into_iter().take(1).map(Digest::alone)),
         }
     }

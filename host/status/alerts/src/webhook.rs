@@ -161,8 +161,8 @@ pub struct WebhookSpec {
     /// The hosts that the plugin may reach. Granting one needs the right to write `plugins`.
     #[serde(default)]
     hosts: Vec<HostGrant>,
-    /// The proxy for the plugin's requests. Like `ca` and `limits`, it is a grant, so setting it needs the right to
-    /// write `plugins`.
+    /// The proxy for the plugin's requests. Setting it, like setting `ca` or `limits`, needs the right to write
+    /// `plugins`.
     #[serde(default)]
     proxy: Option<Proxy>,
     /// `USER:PASSWORD` for the proxy. The word `set` keeps the stored one.
@@ -271,7 +271,8 @@ impl Webhook {
     }
 
     /// Reads a stored webhook: the JSON of its [`Webhook::view`], with the decrypted [`Webhook::url`],
-    /// [`Webhook::secret`] and credentials. Nothing in it is masked, whatever it looks like.
+    /// [`Webhook::secret`] and credentials. Every value is taken literally, even the word `set`, which in a request
+    /// means "keep the stored secret".
     pub fn stored(name: &str, document: Value) -> Result<Self, WebhookError> {
         Self::read(name, document, |_| Ok(()))
     }
@@ -289,7 +290,7 @@ impl Webhook {
                 message!("webhook-path-says", "the path says {name}"),
             ));
         }
-        // Treat an empty URL as missing, because the view of a webhook with a plugin has an empty one.
+        // Treat an empty URL as missing, because the API returns an empty `url` for a webhook with a plugin.
         spec.url.take_if(|url| url.expose_secret().is_empty());
         spec.check_fields()?;
         unmask(&mut spec)?;
@@ -347,7 +348,8 @@ impl Webhook {
         self.kinds.is_empty()
     }
 
-    /// The context for this webhook's messages, with the group's name and the console's URL.
+    /// The data that all of this webhook's messages share: its language and time zone, the group's name, and the
+    /// console's URL.
     pub fn context(&self, group: String, console: String) -> Context {
         let time_zone = self.time_zone.as_ref().and_then(|it| it.parse().ok());
         Context { group, console, language: self.language, time_zone, ..Context::default() }
@@ -500,7 +502,7 @@ fn check_name(name: &str) -> Result<(), WebhookError> {
     ))
 }
 
-/// The secret of a field, or the stored one if it is masked.
+/// Returns the secret given for a field, or the stored secret if the given value is the placeholder `set`.
 fn kept(
     field: &str,
     given: Option<SecretString>,

@@ -8,11 +8,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::{DAY_MS, KEPT_DAYS};
 
-/// How many changes of one subject are kept. The time before them is unknown.
+/// How many changes of state are kept for one site, service, line or shard. Its state before the oldest kept change is
+/// unknown.
 const MAX_CHANGES: usize = 250;
-/// The most gaps in observation that are kept. Beyond that, the two closest gaps are merged.
+/// How many periods without monitoring, such as times without a leader, are kept. Beyond that, the two closest periods
+/// are merged.
 const MAX_GAPS: usize = 500;
-/// The longest gap in observation, such as an election, through which an outage counts as continuing. Milliseconds.
+/// An outage counts as continuing through a break in monitoring, such as an election, of up to this many milliseconds.
 pub const SHORT_GAP_MS: u64 = 30_000;
 /// How many outages an answer lists.
 const LISTED: usize = 20;
@@ -46,7 +48,7 @@ impl SubjectKind {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Subject(pub SubjectKind, pub String);
 
-/// The state of a subject at a time.
+/// The state of a service, a site, a line or a shard at a time.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -67,7 +69,7 @@ impl Condition {
     const ALL: [Self; 4] = [Self::Unknown, Self::Up, Self::Down, Self::Planned];
 }
 
-/// The changes of one subject.
+/// The changes of availability of one service, site, line or shard.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct History {
     /// The subject's display name, if that differs from the name in its key.
@@ -148,7 +150,7 @@ pub(crate) struct Span {
     condition: Condition,
 }
 
-/// The periods in which no leader observed anything, sorted and without overlaps.
+/// The periods in which nothing was monitored because the group had no leader, sorted and without overlaps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Gaps {
     spans: Vec<(u64, u64)>,

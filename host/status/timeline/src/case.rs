@@ -13,9 +13,10 @@ use crate::ledger::LineMove;
 const MAX_STEPS: usize = 30;
 /// Failures at one site or host that begin within this time of one another count as having one cause.
 const TOGETHER_MS: u64 = 30_000;
-/// An incident is announced, and ends, when nothing has happened in it for this long.
+/// How long an incident must be without new events before it is closed or, if it is urgent, reported to webhooks.
 const QUIET_MS: u64 = 3_000;
-/// An urgent incident is announced after this long, even if things are still happening in it.
+/// An incident that affects clients, or that Portolan has acted on, is reported to webhooks after this long at the
+/// latest, even if new events keep coming.
 const LATEST_MS: u64 = 20_000;
 /// An incident that affects no client is announced only if it lasts this long, so that restarts of replicas and
 /// followers cause no alert.
@@ -46,7 +47,8 @@ pub struct Case {
     pub incident: Incident,
     /// Where the incident is: the site, in lower case, or else the host.
     pub place: String,
-    /// The kinds and subjects under which the incident was announced to webhooks, the current one last.
+    /// The pairs of trouble kind and affected thing under which webhooks were told of the incident, the current one
+    /// last. The pair changes when a deeper cause is found.
     pub announced_as: Vec<(TroubleKind, String)>,
     /// How many times the incident was announced.
     pub announcements: u32,
@@ -56,30 +58,32 @@ pub struct Case {
     /// The incident's cause in a few words, for its headline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub brief: Option<Message>,
-    /// Whether incidents with the same cause have just ended.
+    /// Whether this incident keeps recurring: several incidents with the same cause ended shortly before it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_flapping: bool,
     /// The incident's current impact, and since when this leader has seen that severity.
     #[serde(skip)]
     present: (Effect, u64),
-    /// The clusters and the shards in the incident, as `ns/c` and `ns/c shard 0`. Entries that begin with `stalled`,
-    /// `inactive` or `seen` mark what has happened in it.
+    /// The clusters and shards that the incident involves, as `ns/c` and `ns/c shard 0`. The set also holds markers:
+    /// `stalled X` for a shard that took no writes, `inactive X` for a resource that was down, and `seen X` for an
+    /// event that must not trigger a second alert.
     pub(crate) parts: BTreeSet<String>,
-    /// Since when the incident has had news that is not announced yet.
+    /// The time of the incident's oldest change that webhooks have not been told of yet.
     pub(crate) news_ms: Option<u64>,
     /// Whether the incident affects clients, or Portolan has acted on it.
     pub(crate) is_urgent: bool,
     pub(crate) changed_ms: u64,
     /// When a failure has last ended.
     pub(crate) recovered_ms: u64,
-    /// For each move of a line between sites: the time of the step that reports its last occurrence, and the number of
-    /// services in that step.
+    /// For each move of a line between sites: the time of the move's latest entry in the incident, and the number of
+    /// services that this entry counts. Used to merge further services into the entry.
     moves: BTreeMap<String, (u64, usize)>,
 }
 
 impl Document for Case {}
 
-/// The trouble with the lowest rank is the cause of an incident.
+/// Ranks a failure as a possible root cause, from 0 for a whole site that is down. An incident's cause is its failure
+/// with the lowest rank.
 fn rank(kind: TroubleKind, subject: &str) -> u8 {
     match kind {
         TroubleKind::SiteDown if !subject.contains(' ') => 0,
@@ -161,8 +165,8 @@ impl Case {
             (incident.cause, self.brief) = (bounded(message.clone()), None);
         }
         self.is_urgent |= !matches!(kind, NodeDown | MemberSilent);
-        // Thousands of services may fail at a site, so they share one marker. Further ones are announced only when they
-        // affect clients.
+        // Thousands of services may fail at one site, so only the first failed service triggers an alert. Later ones
+        // trigger an alert only when they affect clients.
         let which = if *kind == ServiceDown { "" } else { subject };
         if !is_expected {
             self.tell_once(&format!("{} {which}", kind.name()), now_ms);
@@ -234,7 +238,8 @@ impl Case {
         }
         let (told, lasts_ms) =
             (self.announced.as_ref().map_or(severity, |it| it.severity), now_ms.abs_diff(since_ms));
-        // If nothing fails any more, wait longer: the incident usually ends first, and its end announces the recovery.
+        // If all failures have ended, wait longer before reporting the lower severity. The incident usually closes in
+        // that time, and its closing message reports the recovery.
         let relief_ms =
             if self.incident.still_wrong.is_empty() { 3 * RELIEF_MS } else { RELIEF_MS };
         let is_relieved = severity < told && lasts_ms >= relief_ms;
@@ -252,7 +257,8 @@ impl Case {
         }
     }
 
-    /// The case without the fields that need feature level 4.
+    /// A copy without the fields that were added in version 4 of the stored format (feature level 4), for groups with
+    /// older members.
     pub(crate) fn at_level_3(&self) -> Self {
         let incident = Incident {
             headline: None,
@@ -264,8 +270,9 @@ impl Case {
         Self { incident, announced: None, brief: None, is_flapping: false, ..self.clone() }
     }
 
-    /// Adds the move of a line as a step. The services of one move arrive in batches, which are merged into that step.
-    /// A move back triggers no announcement, because the incident's end reports it.
+    /// Records in the incident that a line has moved to other sites. The services of one move arrive in batches, which
+    /// are merged into one entry. Only a move away from the failed site triggers an alert, because the incident's
+    /// closing message reports the move back.
     pub(crate) fn move_line(&mut self, moved: &LineMove, now_ms: u64) {
         let key = LineMove { services: 0, ..moved.clone() }.text().to_string();
         let (mut at_ms, mut all) = (now_ms, moved.clone());
@@ -309,8 +316,8 @@ impl Case {
         self.incident.still_wrong.is_empty() && now_ms.abs_diff(self.changed_ms) >= quiet_ms
     }
 
-    /// Whether the incident is to be announced to webhooks now. `is_in_doubt` says that more may be about to fail at
-    /// its site or host.
+    /// Whether webhooks are to be told of the incident now. `is_in_doubt` means that further failures at the incident's
+    /// site or host are suspected but not confirmed yet.
     pub(crate) fn is_due(&self, is_in_doubt: bool, now_ms: u64) -> bool {
         let Some(waited_ms) = self.news_ms.map(|it| now_ms.abs_diff(it)) else {
             return false;

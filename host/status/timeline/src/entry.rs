@@ -116,7 +116,7 @@ impl Entry {
     /// The `event` of the entries that report records sent to a provider. Their subject is the zone.
     pub const RECORDS_SENT: &str = "records-sent";
 
-    /// An entry that gets its number when it is added to a ledger.
+    /// Creates an entry with the number 0. It gets its real number when it is added to the timeline.
     pub fn new(
         at_ms: u64,
         (kind, event): (EntryKind, impl ToString),

@@ -1,4 +1,5 @@
-//! The documents of the timeline, in the space `system`. The leader writes them all, from feature level 3 on.
+//! The keys of the timeline's documents, in the store's space `system`. Only the leader writes them, and only once all
+//! members support version 3 of the stored format (feature level 3).
 //!
 //! | key below `timeline/` | document |
 //! |---|---|
@@ -18,7 +19,7 @@ use crate::entry::Entry;
 
 pub const SPACE: Space = Space::System;
 
-/// The key of the timeline's head document, which changes whenever anything is recorded.
+/// The key of the document with the timeline's counters. It is rewritten whenever anything is recorded.
 pub const HEAD: &str = "timeline/head";
 pub(crate) const GAPS: &str = "timeline/gaps";
 pub(crate) const ENTRIES: &str = "timeline/entry/";

@@ -1,5 +1,5 @@
-//! What the leader has recorded, in memory, and the writes that keep the store equal to it. Pure: the state of the store and
-//! the time are arguments.
+//! The leader's in-memory copy of the timeline, and the writes that bring the store up to date with it. This module
+//! does no I/O: the store's state and the time are arguments.
 //!
 //! * `incidents`: groups failures into incidents.
 //! * `troubles`: the start and the end of all other troubles.
@@ -27,7 +27,7 @@ use crate::case::Case;
 use crate::entry::Entry;
 use crate::keys::{self, SPACE};
 
-/// For this long after an incident or a notice, it is still delivered to a webhook that has missed it.
+/// For this long, an incident or an automatic action is still reported to a webhook that has missed it.
 const RECENT_MS: u64 = 3_600_000;
 const MAX_NOTICES: usize = 50;
 /// A transaction is full when it has this many writes, or `BATCH_BYTES` bytes.
@@ -55,7 +55,7 @@ pub(crate) struct Head {
 
 impl Document for Head {}
 
-/// The position up to which another journal has been copied into the timeline.
+/// How far an event log, such as a cluster's, has been copied into the timeline.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Copied {
     /// The revision at which the source journal was created. A journal that is created again under the same name is
@@ -70,8 +70,8 @@ impl Document for Copied {}
 pub struct Ledger {
     /// A snapshot of the store, which does not include the ledger's pending writes.
     state: State,
-    /// The current time as the timeline records it. It never runs backwards, except in a rewind, and is never before
-    /// `clock_ms`.
+    /// The timestamp for new records. It is never before `clock_ms`, and goes back only when `rewind` corrects records
+    /// that a wrong clock has put into the future.
     now_ms: u64,
     clock_ms: u64,
     head: Head,
@@ -80,12 +80,12 @@ pub struct Ledger {
     /// The incidents that are open or recent.
     cases: BTreeMap<u64, Case>,
     open: BTreeMap<(TroubleKind, String), OpenTrouble>,
-    /// The last change of each subject.
+    /// The time and the new state of the last change in availability, for each service, site, line and shard.
     conditions: BTreeMap<Subject, (u64, Condition)>,
     changed_cases: BTreeSet<u64>,
     changed_histories: BTreeMap<Subject, History>,
-    /// The pending writes, in the order in which they were made, so that a leader that dies halfway causes repeats but
-    /// no loss.
+    /// The pending writes, in the order in which they were made. With that order, a leader that dies halfway through
+    /// storing them can cause duplicate records, but no missing ones.
     writes: Vec<(String, Option<Bytes>)>,
     is_head_changed: bool,
     /// Whether to store the impact of incidents, which requires that all members can read those fields.
@@ -236,8 +236,8 @@ impl Ledger {
         txns
     }
 
-    /// The revision that must guard the first transaction of the next writes. The later ones are guarded by the
-    /// revision that the first one creates.
+    /// The revision to compare in the first transaction of the next writes, so that it fails if another leader has
+    /// written. The following transactions compare the revision that the first one creates.
     pub fn revision(&self) -> Revision {
         self.state.modified(SPACE, keys::HEAD)
     }

@@ -200,8 +200,8 @@ impl Timeline {
         load::<OpenTrouble>(&self.0, &keys::open(kind, subject)).map(|it| it.since_ms)
     }
 
-    /// A page of the availability of the subjects that match. If this member knows no leader, `unobserved_ms` is since
-    /// when.
+    /// A page of the availability of the matching services, sites, lines and shards. `unobserved_ms` is the time since
+    /// which this member has known no leader, if it knows none; the time after that counts as not monitored.
     pub fn availability(
         &self,
         filter: &AvailabilityFilter<'_>,
@@ -246,8 +246,8 @@ impl Timeline {
     }
 }
 
-/// Whether an incident affects a service. If the incident does not name all of its services, it also affects those
-/// whose outage began together with it.
+/// Whether an incident affects a service. If the incident has too many services to name them all, a service also counts
+/// if it went down between the incident's start and its detection.
 fn concerns(incident: &Incident, service: &str, history: &History) -> bool {
     let onset = incident.began_ms..=incident.detected_ms;
     incident.service_names.iter().any(|it| it == service)

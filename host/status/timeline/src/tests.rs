@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use crate::availability::{Gaps, History};
 use crate::*;
 
-/// A member, and the ledger of its leader, whose time the test sets.
+/// A member with the leader's in-memory timeline, on a clock that the test controls.
 struct Leader {
     member: Member,
     ledger: Ledger,
@@ -26,7 +26,8 @@ impl Leader {
         Self { member, ledger, now_ms, _data: data, severity: Severity::Warning }
     }
 
-    /// Ends a step, and begins the next one `later_ms` later. Returns how many keys the step wrote.
+    /// Stores the timeline's pending writes, and advances the test's clock by `later_ms`. Returns how many keys were
+    /// written.
     async fn step(&mut self, later_ms: u64) -> usize {
         self.ledger.settle(
             |_, _| Effect { severity: self.severity, ..Effect::default() },
@@ -58,7 +59,7 @@ impl Leader {
         })
     }
 
-    /// Takes a step each second, and returns how often each incident was announced.
+    /// Updates the timeline once per simulated second, and returns how often each incident was reported to webhooks.
     async fn wait(&mut self, seconds: u32) -> Vec<u32> {
         for _ in 0..seconds {
             self.step(1_000).await;
@@ -253,7 +254,8 @@ fn a_subject_that_flaps_keeps_a_bounded_history_and_the_time_before_it_is_unknow
     assert_eq!((shown.quarter.percent, shown.quarter.down_ms), (Some(50.0), 125 * DAY_MS / 24));
 }
 
-/// What the timeline stores from feature level 3. Every later release must read it without a loss.
+/// `level_3.json` has the timeline's documents as version 3 of the stored format (feature level 3) wrote them. Every
+/// later release must read them without loss.
 #[test]
 fn every_field_of_level_3_is_read_and_written_again() {
     fn is_kept<D: Document>(key: &str) {

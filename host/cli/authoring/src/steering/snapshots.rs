@@ -20,7 +20,7 @@ impl Dice {
         among[self.below(among.len())].clone()
     }
 
-    /// Mostly a figure below `usual`, and sometimes none or an extreme one.
+    /// A random number for a site's load or capacity: usually below `usual`, and sometimes extreme or missing.
     fn figure(&mut self, usual: usize) -> Option<f64> {
         match self.below(8) {
             0 => self.pick(&[None, None, Some(0.0), Some(0.001), Some(1e15)]),
@@ -29,7 +29,7 @@ impl Dice {
     }
 }
 
-/// A service as the daemon could present it.
+/// Generates a random snapshot of a service, like those that the daemon passes to a steering policy.
 pub(super) fn generate(seed: u64) -> Snapshot {
     use Health::{Down, Draining, Returning, Unknown, Up};
     let (dice, size) = (&mut Dice(seed), 2 + seed as usize / 8);
@@ -86,7 +86,8 @@ fn line(dice: &mut Dice, code: &str, sites: &[Site], spread: bool) -> Option<Lin
     })
 }
 
-/// Generates a site's candidacy for a line. None if the site does not serve the line.
+/// Randomly decides whether `site` may serve a line, and with which priority, address families and latency. None if it
+/// may not.
 fn candidate(dice: &mut Dice, site: &Site) -> Option<Candidate> {
     use Claim::{Lists, ListsParent, TakesOver};
     use Family::{Ipv4, Ipv6};

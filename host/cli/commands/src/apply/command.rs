@@ -127,7 +127,7 @@ async fn apply(
     report(session, &applied, &format!("applied: {counts}"))
 }
 
-/// Prints the changes for people, and the server's notes for everybody.
+/// Prints the server's notes about the diff and, unless `--json` is set, the changes as text.
 fn show(session: &Session, diff: &StateDiff, prune: bool) -> Result<(), ClientError> {
     diff.notes.iter().for_each(|note| session.note(note));
     let lines = text::lines(diff, prune);

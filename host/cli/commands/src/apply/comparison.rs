@@ -21,7 +21,7 @@ use crate::session::{ClientError, Session};
 const PATIENCE: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// The sections that a command is about.
+/// The `--only` flag, which limits a command to some sections of the desired state.
 #[derive(Debug, Args)]
 pub struct Sections {
     /// Limit the command to these sections of the desired state
@@ -40,7 +40,7 @@ impl Sections {
     }
 }
 
-/// The files that a command compares, and how.
+/// The flags that name the state files to compare with the group's state, and the options for that comparison.
 #[derive(Debug, Args)]
 pub struct StateInput {
     /// Files in YAML, JSON or TOML, directories of them, or - for stdin
@@ -92,7 +92,8 @@ impl Comparison {
         Ok(Self { files, request, diff })
     }
 
-    /// What keeps this client from applying the files.
+    /// The problems that keep this client from applying the files, such as a missing permission, each with its file and
+    /// line.
     pub(crate) fn obstacles(&self) -> Vec<Mistake> {
         let obstacles = self.diff.obstacles.iter();
         obstacles.map(|it| locate(&self.files, it)).collect()

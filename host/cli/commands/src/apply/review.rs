@@ -1,4 +1,5 @@
-//! Whether a diff may be applied without another look.
+//! Checks before `apply`: whether the diff is still the one that the user reviewed, and whether it deletes suspiciously
+//! much.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -8,10 +9,11 @@ use portolan_api_types::desired::{StateChange, StateDiff};
 use crate::apply::text;
 use crate::session::{ClientError, input};
 
-/// Up to this many entries of a section, or record sets of a zone, are pruned without a question.
+/// `apply --prune` deletes up to this many entries of a section, or record sets of a zone, without asking for
+/// confirmation.
 const FEW: usize = 2;
 
-/// A diff that somebody has looked at.
+/// A diff that the user has reviewed and passed to `apply --expect`.
 pub(crate) enum Review {
     Fingerprint(String),
     Saved(Box<StateDiff>),

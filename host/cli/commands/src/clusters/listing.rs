@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::{ClientError, Session};
 
-/// The clusters that a list is about.
+/// The argument that limits a list to one cluster or one namespace.
 #[derive(Debug, clap::Args)]
 pub struct ClusterFilter {
     /// Only this cluster, or those of this namespace [default: all clusters]
@@ -23,7 +23,7 @@ enum Place {
     Cluster(ClusterRef),
 }
 
-/// The name of each cluster, with its items. The name is empty if the list is about one cluster.
+/// The name of each cluster, with its items. The name is empty if the user asked for a single cluster.
 pub(super) type PerCluster<T> = Vec<(String, Vec<T>)>;
 
 impl Place {

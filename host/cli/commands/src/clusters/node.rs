@@ -101,7 +101,7 @@ pub enum NodeCommand {
         #[arg(value_name = "NODE_ID")]
         node: NodeId,
     },
-    /// Remove the write fence and replication holds that Portolan left on a server, without a daemon; a replica then
+    /// Undo Portolan's blocking of writes and pausing of replication on a server, without a daemon; a replica then
     /// syncs from its master
     Release(ReleaseNode),
     /// Change the address of a node that has moved

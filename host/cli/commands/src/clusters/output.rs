@@ -69,7 +69,8 @@ fn for_programs(answer: &Value) -> Value {
     data.into()
 }
 
-/// A warning for each node that has not received the change, and for each setting that invites the loss of data.
+/// Collects the warnings in an API answer: one for each node that has not received the change, and one for each setting
+/// that risks data loss.
 pub(crate) fn warnings(answer: &Value) -> Vec<String> {
     let pushed = PushReport::deserialize(&answer["pushed"]).unwrap_or_default();
     let failed = pushed.failed.into_iter().map(|node| {

@@ -69,7 +69,8 @@ impl Run for PlanCommand {
     }
 }
 
-/// Makes a call that queues the moves of a plan, shows the plan and, if asked to, waits for its migrations.
+/// Sends a request that queues the slot moves of a plan, and prints the plan. With `--wait`, also waits for the
+/// migrations to end.
 pub(super) async fn apply(
     session: &Session,
     cluster: &ClusterRef,
@@ -113,7 +114,7 @@ fn plans_table(all: &[(String, Vec<PlanView>)], width: Option<u16>) -> String {
     table(header, rows, width)
 }
 
-/// A plan in a line, its moves in a table, and the rejected moves with their reasons.
+/// Formats a rebalancing plan: a summary line, a table of its slot moves, and the rejected moves with their reasons.
 pub(super) fn plan_text(plan: &PlanView, width: Option<u16>) -> String {
     let (id, policy, version, state) = (plan.id, &plan.policy, plan.version, word(&plan.state));
     let (before, after) = (decimal(plan.score_before), decimal(plan.score_after));
@@ -161,7 +162,7 @@ fn rejected_table(plan: &PlanView, width: Option<u16>) -> String {
     table(["SLOTS", "FROM", "TO", "WHY"], rows, width)
 }
 
-/// The reason for a move as a sentence, or else the policy's code for it.
+/// The reason that a policy gives for a slot move: `sentence`, or `code` if `sentence` is empty.
 fn why(sentence: &str, code: &str) -> String {
     if sentence.is_empty() { code } else { sentence }.to_owned()
 }

@@ -1,4 +1,5 @@
-//! Waiting for migrations: a bar for each on a terminal, a line for each step elsewhere.
+//! Waits for slot migrations and shows their progress: as progress bars on a terminal, and otherwise as one line per
+//! change.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -170,7 +171,7 @@ fn is_over(migration: &JobView) -> bool {
     matches!(migration.job.state, Done | Failed | Cancelled)
 }
 
-/// How many slots have arrived.
+/// How many slots the migration has moved to the target shard.
 pub(super) fn slots_done(migration: &JobView) -> u16 {
     match migration.job.state {
         JobState::Done => migration.slots_total,

@@ -110,7 +110,7 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// The settings after the changes.
+    /// Applies the flags to a cluster's current `settings`, and returns the result.
     fn applied_to(&self, mut settings: SettingsByName) -> Result<SettingsByName, ClientError> {
         let given = match serde_json::to_value(self) {
             Ok(Value::Object(given)) => given,
@@ -160,7 +160,7 @@ pub(super) async fn change(
     let Some(mode) = changes.mode else {
         return print(session, api::put_settings(cluster, &desired)).await;
     };
-    // A bad value must not fail the command after the mode has changed.
+    // Validate the new settings first, so that an invalid value fails the command before the cluster's mode is changed.
     if let Ok(given) =
         serde_json::from_value::<ClusterSettings>(changes.applied_to(SettingsByName::new())?.into())
     {
@@ -177,8 +177,8 @@ pub(super) async fn change(
         api::put_mode(cluster, mode),
         format!("cluster {cluster} has the mode {mode}"),
     );
-    // Store the settings while the cluster is in watch mode, so that Portolan never acts on settings meant for the
-    // other mode.
+    // Store the settings after switching to watch mode, but before switching to manage mode. Portolan then never acts
+    // on settings that were meant only for watching.
     match mode {
         Mode::Watch => {
             switch.await?;

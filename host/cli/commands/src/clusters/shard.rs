@@ -149,7 +149,7 @@ impl Run for ShardCommand {
     }
 }
 
-/// Ranges as a list: `0-99, 200`.
+/// Formats slot ranges as `0-99, 200`.
 pub(super) fn slots(ranges: &[SlotRange]) -> String {
     let texts: Vec<String> = ranges.iter().map(SlotRange::to_string).collect();
     texts.join(", ")

@@ -21,7 +21,7 @@ const NONE: char = '·';
 const LEAVING: char = '>';
 const ARRIVING: char = '<';
 
-/// Room for the number of slots and their share, right of the map.
+/// How many characters to reserve right of the slot map for a shard's slot count and percentage.
 const COUNTS: u16 = 15;
 
 /// Draws the slot map to fit the width `terminal`, or [`COLUMNS`] wide without a terminal.
@@ -68,7 +68,7 @@ fn cell(shard: &ShardView, column: u16, columns: u16) -> char {
     }
 }
 
-/// The first slots of the four quarters, above the columns that they begin at.
+/// The header of the slot map: the numbers 0, 4096, 8192 and 12288, each above the column where that slot is drawn.
 fn axis(columns: u16) -> String {
     let mut line = String::new();
     for quarter in 0..4_u16 {

@@ -1,4 +1,5 @@
-//! The running demo: carries out commands, and says what each has cost the clients.
+//! Carries out the user's commands in the running demo, and reports how many client requests and writes each command
+//! lost.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -24,7 +25,7 @@ use crate::demo::servers::Servers;
 /// becomes a master.
 const TOO_LITTLE: &str = "100kb";
 
-/// A command that has been given, and whose effects are under way.
+/// A demo command, such as killing a site, whose effect has not reached the clients yet.
 pub(crate) struct PendingAction {
     goal: Goal,
     began: Instant,
@@ -47,7 +48,8 @@ pub(crate) struct Demo<'a> {
 }
 
 impl<'a> Demo<'a> {
-    /// Creates the demo, and waits until each client is served by its home site. Earlier events are not shown.
+    /// Creates the demo, and waits until each simulated client is served by the site that normally serves its line.
+    /// Events from before that moment are not shown.
     pub(crate) async fn new(
         screen: &'a Screen,
         servers: &'a Servers,
@@ -99,8 +101,7 @@ impl<'a> Demo<'a> {
             Command::Help => self.screen.say(Tone::Plain, HELP),
             Command::Quit => {}
         }
-        // In watch mode nothing recovers, so there is nothing to wait for. The timeline shows what Portolan would have
-        // done.
+        // In watch mode Portolan only logs the failovers that it would make, so there is no recovery to wait for.
         let goal = goal.filter(|_| !self.is_watching.load(Relaxed));
         Ok(goal.map(|goal| PendingAction { goal, began, counts_before }))
     }
@@ -134,7 +135,7 @@ impl<'a> Demo<'a> {
     async fn check(&self, site: Option<Location>) -> anyhow::Result<()> {
         let words = format!("site check {}", site.map_or("", |it| it.name));
         let output = self.group.output(&words).await?;
-        // A forecast with risks is an answer, whatever the exit code.
+        // `site check` exits with an error code when it finds risks. Treat it as failed only if it printed nothing.
         ensure!(!output.stdout.is_empty(), "{}", String::from_utf8_lossy(&output.stderr).trim());
         self.screen.say(Tone::Plain, String::from_utf8_lossy(&output.stdout).trim_end());
         Ok(())

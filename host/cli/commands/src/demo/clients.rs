@@ -1,4 +1,5 @@
-//! The clients, and what they have counted. They learn of a move only as real ones do: from DNS and the Sentinel port.
+//! The demo's simulated clients and their counters. Like real clients, they learn of a failover only from DNS and the
+//! Sentinel port.
 
 mod visitor;
 mod writer;
@@ -18,7 +19,7 @@ use crate::demo::screen::{ScreenEvent, Tone};
 /// How long a client waits for a server's answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What all clients together have counted.
+/// The totals of requests and writes over all simulated clients.
 #[derive(Clone, Copy, Default, Serialize)]
 pub(crate) struct Counts {
     requests: u64,
@@ -54,7 +55,7 @@ impl fmt::Display for Counts {
 /// Where the requests of one client go.
 #[derive(Clone)]
 pub(crate) struct Route {
-    /// The client's line; none for the writer.
+    /// The ISP line of a web client; none for the client that writes to the database.
     pub(crate) line: Option<&'static str>,
     /// The site that answered the client's last request; none if that request failed.
     pub(crate) site: Option<Location>,
@@ -76,11 +77,11 @@ impl fmt::Display for Route {
     }
 }
 
-/// One client for each line, and one that writes.
+/// The demo's simulated clients: a web client for each line, and a client that writes to the database.
 pub(crate) struct Clients {
     counts: Mutex<Counts>,
     routes: Mutex<Vec<Route>>,
-    /// The events that the narrator has not shown yet.
+    /// The clients' events that have not been printed yet.
     entries: Mutex<Vec<ScreenEvent>>,
 }
 

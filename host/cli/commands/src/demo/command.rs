@@ -17,7 +17,7 @@ Type a command, for east or west:
   status          what the clients get (or just Enter)
   quit            remove everything (or Ctrl-C)";
 
-/// The commands of `--play`, each with its caption.
+/// The commands that `portolan demo --play` runs in order, each with a caption to print.
 pub(crate) const STORY: [(&str, &str); 8] = [
     ("check east", "what if east died now?"),
     ("break west", "a setting that nothing notices before a failover"),

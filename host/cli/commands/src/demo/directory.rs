@@ -49,8 +49,8 @@ impl Directory {
         &self.path
     }
 
-    /// A copy of the pipe's write end, to use as a server's stdin. The janitor keeps the directory until all copies are
-    /// closed.
+    /// A copy of the write end of the pipe that the cleanup process reads, to use as a server's stdin. That process
+    /// removes the directory only when all copies are closed.
     pub(crate) fn hold(&self) -> io::Result<PipeWriter> {
         self.in_use.try_clone()
     }

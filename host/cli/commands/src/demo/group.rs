@@ -1,4 +1,5 @@
-//! The group as an operator reaches it: by the API and the command line, at the witness, which is never killed.
+//! Controls the demo's Raft group through the API and the command line. All requests go to the member outside both
+//! sites, which the demo never kills.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -24,7 +25,8 @@ pub(crate) const POLL: Duration = Duration::from_millis(200);
 pub(crate) struct Group {
     api: Client,
     server: SocketAddr,
-    /// The `XDG_CONFIG_HOME` for child commands. It has no contexts, so the user's own are not used.
+    /// The `XDG_CONFIG_HOME` for child commands, so that they do not use the server addresses and tokens saved in the
+    /// user's own configuration.
     config_home: PathBuf,
 }
 
@@ -42,7 +44,7 @@ impl Group {
         Ok(self.api.call(call).await?.read()?)
     }
 
-    /// Runs `portolan` with these words, none of which has a blank in it.
+    /// Runs `portolan` with `words`, split at whitespace, as its arguments, and returns its output.
     pub(crate) async fn output(&self, words: &str) -> anyhow::Result<Output> {
         let mut command = supervised(THIS_PROGRAM);
         command.args(words.split_whitespace());
@@ -61,7 +63,7 @@ impl Group {
         Ok(())
     }
 
-    /// Fails unless the forecast shows no risk for the loss of either site.
+    /// Fails unless Portolan predicts that the loss of either site can be survived without risk.
     pub(crate) async fn check_redundancy(&self) -> anyhow::Result<()> {
         let forecasts = self.call(sites::check_all(false)).await?.forecasts;
         match forecasts.iter().flat_map(|it| &it.risks).next() {

@@ -19,7 +19,8 @@ pub(crate) const CLUSTER: &str = "shop/orders";
 const PORTS: Range<u16> = 10_420..11_420;
 const PORTS_PER_DEMO: u16 = 10;
 
-/// A site or the witness. Each has its own loopback address, to simulate a separate machine.
+/// A simulated machine with its own loopback address: one of the two sites, or the third member that completes the Raft
+/// quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Location {
     pub(crate) name: &'static str,
@@ -49,7 +50,7 @@ impl fmt::Display for Location {
     }
 }
 
-/// An ISP's line, which has one client.
+/// An ISP line in the demo. Each has one simulated client.
 #[derive(Clone, Copy)]
 pub(crate) struct IspLine {
     pub(crate) code: &'static str,

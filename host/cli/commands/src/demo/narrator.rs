@@ -1,4 +1,4 @@
-//! Merges what the group has recorded and what the clients have seen into one timeline.
+//! Merges the events that the Raft group has recorded and those that the demo's clients have seen into one timeline.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +22,8 @@ const GROUP_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct Narrator {
     has_database: bool,
     leader: Option<MemberId>,
-    /// The number of the next event of each journal, by source and plan.
+    /// The number of the next event to show from each event log. The key is the log's name and, for a site's evacuation
+    /// or return, the plan's id.
     next: BTreeMap<(&'static str, Option<u64>), u64>,
     unshown: Vec<ScreenEvent>,
 }
@@ -75,7 +76,8 @@ impl Narrator {
     }
 }
 
-/// The timeline of a plan, where the result of each step replaces the step's "begins" and "is done" entries.
+/// The events to show for a site's evacuation or return plan, with their times. One result per step replaces the step's
+/// "begins" and "is done" entries.
 fn milestones(plan: &Plan) -> Vec<(u64, String)> {
     let is_routine = |text: &str| {
         text.starts_with("started by ") || text.ends_with(" begins") || text.ends_with(" is done")

@@ -1,5 +1,5 @@
-//! A proxy for the witness's web console that adds a bar for killing and starting sites, so that the daemon needs no
-//! such routes.
+//! A proxy in front of a member's web console. It adds buttons that kill and start the demo's sites, so that the daemon
+//! itself needs no such routes.
 
 use std::sync::Arc;
 
@@ -20,8 +20,8 @@ use crate::demo::layout::{Location, Port, SITES, WITNESS};
 use crate::demo::servers::Servers;
 use crate::demo::web;
 
-/// The tags that load the demo's bar into a page. They use same-origin files, which the console's content security
-/// policy allows.
+/// The HTML tags that load the demo's toolbar into a console page. They use same-origin files, which the console's
+/// content security policy allows.
 const END_OF_HEAD: &str = r#"<link rel="stylesheet" href="/demo/bar.css"><script type="module" src="/demo/bar.js"></script></head>"#;
 /// The size limit for a buffered page, in bytes. Console pages are far smaller.
 const MAX_PAGE: usize = 64 << 20;
@@ -100,8 +100,8 @@ async fn press(
     }
 }
 
-/// Forwards a request to the witness. All headers pass unchanged, so the member's own checks of `Host` and `Origin`
-/// apply.
+/// Forwards a request to the member that the demo never kills. All headers pass unchanged, so the member's own checks
+/// of `Host` and `Origin` apply.
 async fn forward(State(proxy): Shared, request: Request) -> Response {
     let witness = proxy.servers.ports.at(WITNESS, Port::Api);
     let response = async { add_bar(web::send(witness, request).await?).await };
@@ -110,7 +110,7 @@ async fn forward(State(proxy): Shared, request: Request) -> Response {
     })
 }
 
-/// Adds the demo's bar to an HTML response. Other responses, such as downloads and event streams, pass through
+/// Adds the demo's toolbar to an HTML response. Other responses, such as downloads and event streams, pass through
 /// unbuffered.
 async fn add_bar(response: Response) -> anyhow::Result<Response> {
     let kind = response.headers().get(header::CONTENT_TYPE);

@@ -1,4 +1,5 @@
-//! The demo's output. A thread of its own writes it, so that a reader who stalls stops neither clients nor signals.
+//! The demo's output. A separate thread writes it, so that a blocked stdout delays neither the simulated clients nor
+//! signal handling.
 
 use std::future::pending;
 use std::os::fd::AsFd as _;
@@ -93,7 +94,7 @@ impl Screen {
             let copy = io::stdout().as_fd().try_clone_to_owned();
             match copy.and_then(pipe::Sender::from_owned_fd_unchecked) {
                 Ok(output) => drop(output.ready(Interest::ERROR).await),
-                // A file cannot be polled, and has no reader to lose.
+                // If stdout is a regular file, it cannot be polled and is never closed by a reader, so wait forever.
                 Err(_) => pending().await,
             }
         };

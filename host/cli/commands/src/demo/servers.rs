@@ -1,4 +1,4 @@
-//! The members, web servers and databases, each a process.
+//! Runs the demo's members, web servers and databases as child processes.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -17,7 +17,7 @@ use crate::demo::process::{THIS_PROGRAM, kill_all, supervised};
 /// How many log lines are shown for a server that has exited unexpectedly.
 const LAST_LINES: usize = 5;
 
-/// The database server of this machine.
+/// The Valkey or Redis program that is installed on this machine.
 pub(crate) struct Database {
     pub(crate) name: &'static str,
     program: PathBuf,

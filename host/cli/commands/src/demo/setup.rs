@@ -11,7 +11,8 @@ use crate::demo::group::{Group, POLL, wait_until};
 use crate::demo::layout::{CLUSTER, DOMAIN, EAST, LINES, LOCATIONS, Port, Ports, SITES};
 use crate::demo::servers::Servers;
 
-/// The TTL of the shop's record, in seconds. It is short because every move of a line waits for it to expire.
+/// The TTL of the demo's DNS record, in seconds. It is short because clients reach a new site only after the old answer
+/// expires.
 const TTL: u32 = 2;
 
 /// Starts and configures all servers. Returns once the demo could survive the loss of either site.

@@ -1,4 +1,4 @@
-//! The web server of a site, and a request to a web server.
+//! The web server of a demo site, and a minimal HTTP client.
 
 use std::net::SocketAddr;
 
@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::demo::layout::SITES;
 
-/// Answers with the name of the site that has this address.
+/// Serves a web page at `address` that contains only the name of the demo site with that IP address.
 pub(crate) async fn serve(address: SocketAddr) -> anyhow::Result<()> {
     let site = SITES.into_iter().find(|it| it.ip == address.ip());
     let site = site.with_context(|| format!("{address} is at no site of the demo"))?;

@@ -31,7 +31,7 @@ pub struct CheckFlags {
 }
 
 impl CheckFlags {
-    /// Adds the check to a document's changes, where one was given.
+    /// Sets the field `check` in `changes`, if a health check flag was given.
     pub(super) fn add_to(self, changes: &mut Fields) {
         let check = if self.no_check {
             Some(Value::Null)
@@ -54,7 +54,7 @@ fn http(text: &str) -> Result<Value, String> {
     };
     let nameless = text.starts_with([':', '/']);
     let url = match nameless {
-        // The host is a placeholder, which is left out below.
+        // `Url::parse` needs a host, so use a placeholder. It does not end up in the health check.
         true => Url::parse(&format!("http://nameless{text}")),
         false => Url::parse(text),
     };

@@ -21,7 +21,7 @@ pub(super) async fn show(session: &Session, zone: &ZoneFilter) -> Result<(), Cli
     })
 }
 
-/// The server sends the newest change first; the table begins with the oldest.
+/// Formats DNS changes as a table, oldest first. `changes` is in the server's order, newest first.
 fn changes_table<'a>(
     changes: impl DoubleEndedIterator<Item = (Option<&'a ZoneName>, &'a HistoryEntry)>,
     width: Option<u16>,

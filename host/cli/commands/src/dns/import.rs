@@ -1,4 +1,5 @@
-//! `portolan dns import`: takes over a deployment of CocoaSyncer, the daemon that defines the contract `/v1`.
+//! `portolan dns import`: takes over the configuration of CocoaSyncer, another DNS failover daemon whose `/v1` API
+//! Portolan also serves.
 
 mod cocoa_syncer;
 mod steps;
@@ -77,7 +78,8 @@ impl Run for Import {
     }
 }
 
-/// A request about a resource of any kind. The import compares documents field by field, as JSON.
+/// Builds an untyped API request for a provider, site or service, because the import compares them field by field as
+/// JSON.
 fn call(method: Method, resource: &ImportedResource) -> Call<Value> {
     let path = match resource.kind {
         ResourceKind::Provider => ProviderResource::path,

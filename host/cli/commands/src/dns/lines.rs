@@ -1,4 +1,5 @@
-//! `portolan dns line`: the line sources, and the line of a client.
+//! `portolan dns line`: manages the lists of networks that map client addresses to ISP lines, and looks up the line of
+//! a client.
 
 mod import;
 mod text;
@@ -105,7 +106,8 @@ async fn download(session: &Session, name: &str) -> Result<(), ClientError> {
     await_download(session, name).await
 }
 
-/// Waits for a requested download and prints its result. Returns an error if the download fails or is held back.
+/// Waits for the leader to download a line's list of networks, and prints the result. Fails if the download fails or
+/// needs the operator's review.
 async fn await_download(session: &Session, name: &str) -> Result<(), ClientError> {
     loop {
         let reply = session.api.call(LineSourceResource::get(name)).await?;

@@ -17,15 +17,16 @@ use crate::table::count;
 use crate::terminal::for_display;
 use crate::{ClientError, Run, Session};
 
-/// The first pause between two reads of the plan. The pauses grow, because every plan asks the providers.
+/// The first pause between two polls of a zone's pending changes. The pauses grow, because every poll reads the zone
+/// from its provider.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
-/// The longest pause between two reads of the plan.
+/// The longest pause between two polls of a zone's pending changes.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 /// How long a zone may keep failing before `--wait` gives up. This leaves the daemon time to retry a temporary or
 /// earlier failure.
 const FAILING_LIMIT: Duration = Duration::from_secs(30);
 
-/// Which zones to apply.
+/// The arguments of `portolan dns sync`, which sends pending changes to the providers.
 #[derive(Debug, Args)]
 pub struct Apply {
     #[command(flatten)]
@@ -35,7 +36,7 @@ pub struct Apply {
     wait: bool,
 }
 
-/// Prints what would be changed.
+/// Prints the pending changes to the DNS records at the providers.
 pub(super) async fn show(session: &Session, zone: &ZoneFilter) -> Result<(), ClientError> {
     let reply = session.api.call(dns::plan(&zone.query())).await?;
     print(session, &reply)
@@ -65,9 +66,10 @@ impl Run for Apply {
     }
 }
 
-/// Waits until the plan has nothing left to do.
+/// Waits until all pending changes of the zones have been made at their providers.
 ///
-/// Polls the plan rather than the status, because a follower only knows the status that the leader last stored.
+/// Polls the pending changes rather than the zones' status, because a Raft follower only knows the status that the
+/// leader last stored.
 async fn wait(
     session: &Session,
     zone: &ZoneFilter,
@@ -78,7 +80,8 @@ async fn wait(
     let mut lost = None;
     // Ignore rejections from before this request: their cause may have been fixed since.
     let rejected_before = last_rejection(&plans);
-    // Wait only for the zones in the answer to the request, which excludes zones in watch mode.
+    // Wait only for the zones that the server agreed to sync. Zones in watch mode are not among them, because Portolan
+    // never changes those.
     let requested = BTreeSet::from_iter(plans.iter().map(|it| it.zone.clone()));
     while !plans.iter().all(is_done) {
         let is_rejected = last_rejection(&plans) > rejected_before;
@@ -143,7 +146,7 @@ fn is_done(plan: &PlanView) -> bool {
     plan.error.is_none() && changes_left(plan) == 0
 }
 
-/// Why one of the unfinished zones fails, if that is known.
+/// The error of a zone that still has pending changes, if the server reports one.
 async fn failure(
     session: &Session,
     zone: &ZoneFilter,

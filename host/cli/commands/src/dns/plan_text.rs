@@ -1,4 +1,4 @@
-//! Formats a DNS plan as text: like a diff, with the reason for each change.
+//! Formats the pending changes of DNS zones as a diff, with the reason for each change.
 
 use console::{Alignment, Style, measure_text_width, pad_str};
 use portolan_api_types::dns::{ActionView, PlanView, RefusalView, is_settled};

@@ -1,4 +1,4 @@
-//! The flags that say how an account reaches its service.
+//! The flags that set the proxy, the TLS certificates and the limits for a provider account's requests.
 
 use std::path::Path;
 

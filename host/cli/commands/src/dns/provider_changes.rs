@@ -97,7 +97,7 @@ impl ProviderChanges {
     }
 }
 
-/// Parses a host grant: a plain host, or JSON such as `{"url": …, "private": true}`.
+/// Parses a host that a plugin may connect to: a plain host name, or JSON such as `{"url": …, "private": true}`.
 pub(crate) fn host(text: &str) -> Result<Value, String> {
     match text {
         "" => Err("name a host".to_owned()),

@@ -81,7 +81,8 @@ fn from_variable(variable: &str) -> Result<SecretString, ClientError> {
     let what = format!("the secret in the variable {variable}");
     let secret = input::secret(&what, SecretText::read_from(text.as_bytes()))?;
     match secret.expose_secret() {
-        // A value that is not Unicode also ends up here. The error must not show it.
+        // A variable that is not valid Unicode also counts as empty here. The error must not quote the value, which is
+        // a secret.
         "" => Err(ClientError::Usage(format!(
             "the variable {variable} is not set, is empty or is not text"
         ))),

@@ -203,7 +203,7 @@ fn lines(text: &str) -> Result<Value, String> {
     }
 }
 
-/// Parses `--survivor`: the heartbeat interval, or `off`, which becomes null.
+/// Parses `--survivor`: how often each site writes a DNS record to show that it is alive, or `off`, which becomes null.
 fn survivor(text: &str) -> Result<Value, String> {
     if text == "off" {
         return Ok(Value::Null);

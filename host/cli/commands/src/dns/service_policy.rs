@@ -1,4 +1,4 @@
-//! The steering policy of a service on the command line: its flags, the demand and load figures that it uses, and its
+//! The flags that set a service's steering policy and report demand and load to it, and the text of the policy's
 //! status.
 
 use clap::Args;
@@ -34,7 +34,7 @@ pub struct PolicyFlags {
 }
 
 impl PolicyFlags {
-    /// The change of the field `policy`, if there is one.
+    /// The change that these flags make to the service's field `policy`. Empty if no flag was given.
     pub(super) async fn fields(
         self,
         session: &Session,

@@ -118,7 +118,8 @@ impl Run for ServiceCommand {
     }
 }
 
-/// Whether the zone of a service is only watched, or has no provider. None if that cannot be read.
+/// Whether Portolan cannot change a service's records, because their zone is in watch mode or has no provider. None if
+/// that cannot be read.
 async fn is_out_of_reach(session: &Session, name: &ServiceName) -> Option<bool> {
     let service = session.api.call(ServiceResource::get(name.as_str())).await.ok()?;
     let zones = session.fetch(dns::zones()).await.ok()?.zones;
@@ -170,7 +171,8 @@ fn types(service: &Service) -> Vec<&'static str> {
     Vec::from_iter(service.types.iter().map(|it| it.family().record_type()))
 }
 
-/// Describes what a service follows: `sh, then bj, hk` if it has a primary, and otherwise its target.
+/// Describes where a service's records point: `sh, then bj, hk` for a primary site and its spares, and otherwise the
+/// service's sites or cluster.
 fn followed_text(service: &Service) -> String {
     let sites = match (&service.primary, service.spares.as_slice()) {
         (Some(primary), []) => primary.to_string(),
@@ -211,7 +213,8 @@ fn owners_in_short(view: &ServiceView) -> String {
     lines.collect::<Vec<_>>().join(", ")
 }
 
-/// The service in an outline, and a row for each line and family. `sent` is the service as the server has sent it.
+/// Formats a service: a summary, and a table row for each line and address family. `sent` is the service's raw JSON
+/// from the server.
 fn service_text(view: &ServiceView, sent: &Value, width: Option<u16>) -> String {
     let Service { name, zone, .. } = &view.service;
     let domain = view.domain.as_ref().map_or("?", |it| it.as_str());

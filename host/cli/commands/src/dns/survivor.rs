@@ -5,13 +5,14 @@ use portolan_api_types::dns::{self, SurvivorView};
 use crate::table::{table, word};
 use crate::{ClientError, Session};
 
-/// Prints the state of survivor mode at the member that answers.
+/// Prints the answering member's state of survivor mode, in which sites fail over DNS records without a Raft quorum.
 pub(super) async fn show(session: &Session) -> Result<(), ClientError> {
     let reply = session.api.call(dns::survivor()).await?;
     session.print(&reply, |list| survivor_text(&list.zones, session.width()))
 }
 
-/// Formats the survivor state as a table with a row for each zone, followed by errors and notes.
+/// Formats the state of survivor mode (DNS failover without a Raft quorum): a table row for each zone, followed by
+/// errors and notes.
 fn survivor_text(zones: &[SurvivorView], width: Option<u16>) -> String {
     let rows = zones.iter().map(|zone| {
         [

@@ -80,7 +80,7 @@ fn by_key(records: Vec<RecordSpec>) -> Result<ZoneSets, ClientError> {
     from_specs(records).map_err(|it| ClientError::Failed(it.0.to_string()))
 }
 
-/// Has the server validate records without storing them. None if its release has no dry run.
+/// Asks the server to validate records without storing them. None if the server is too old to support a dry run.
 async fn dry_run(
     session: &Session,
     zone: &ZoneName,

@@ -1,4 +1,4 @@
-//! The zones and providers that a command is about.
+//! The arguments that limit a command to one zone or one provider.
 
 use clap::Args;
 use portolan_api_types::dns::{OneProvider, OneZone};

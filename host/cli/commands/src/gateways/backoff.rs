@@ -5,7 +5,8 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 const FIRST: Duration = Duration::from_millis(50);
-/// The longest pause between attempts. Each poll of the plan uses the provider's API quota, which the leader needs too.
+/// The longest pause between attempts. Each poll of a zone's pending changes uses the provider's API quota, which the
+/// leader needs too.
 const LONGEST: Duration = Duration::from_secs(5);
 
 /// Exponential backoff with jitter, so that writers that have collided do not collide again.

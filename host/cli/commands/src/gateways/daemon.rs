@@ -47,7 +47,7 @@ pub trait Daemon: Send + Sync + 'static {
         content: &str,
     ) -> impl Future<Output = Result<bool, GatewayError>> + Send;
 
-    /// The plan of a zone, for which the daemon reads the zone from its provider.
+    /// The pending changes of a zone. To compute them, the daemon reads the zone from its provider.
     fn plan(&self, zone: &ZoneName)
     -> impl Future<Output = Result<ZonePlans, GatewayError>> + Send;
 }
@@ -96,7 +96,8 @@ impl Daemon for Client {
         match self.call(record_sets::patch(&address(zone, key), patch)).await {
             Ok(_) => Ok(true),
             Err(error) if error.status() == Some(404) => Ok(false),
-            // 409 means that an unmanaged set is in the way. Report it like a set that the plan refuses.
+            // 409 means that the provider has a conflicting record set that Portolan does not manage. Report that as
+            // records not written, not as a failed request.
             Err(error) if error.status() == Some(409) => {
                 Err(GatewayError::NotWritten(error.to_string()))
             }

@@ -20,7 +20,8 @@ const RETRIES: usize = 7;
 /// Changes the desired records of a daemon.
 pub(crate) struct Editor<D> {
     pub(crate) daemon: D,
-    /// Held from a read to its write, so that the requests of one gateway do not collide with one another.
+    /// Locked from each read of the records until the following write, so that the gateway's concurrent requests do not
+    /// fail each other's compare-and-set.
     turn: Mutex<()>,
 }
 
@@ -29,8 +30,8 @@ impl<D: Daemon> Editor<D> {
         Self { daemon, turn: Mutex::new(()) }
     }
 
-    /// Applies `change` to the newest records. It must be idempotent, because a write whose answer is lost is
-    /// repeated. Retries as long as other writers are faster: limit the time with [`within`].
+    /// Applies `change` to a zone's current records by compare-and-set. `change` must be idempotent, because a write
+    /// whose answer is lost is repeated. Conflicts are retried without limit, so wrap the call in [`within`].
     pub(crate) async fn edit<T>(
         &self,
         zone: &ZoneName,

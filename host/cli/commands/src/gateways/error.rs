@@ -28,13 +28,13 @@ pub enum GatewayError {
     TimedOut {
         /// The time limit.
         after: Duration,
-        /// What was still missing.
+        /// What the request was still waiting for when the time ran out.
         reason: String,
     },
     /// A request to the daemon failed.
     #[error(transparent)]
     Daemon(#[from] CallError),
-    /// The records of a zone came without the `ETag` that a change must name.
+    /// The daemon returned a zone's records without an `ETag`, so they cannot be changed by compare-and-set.
     #[error("the records of {0} have no ETag: does a proxy remove it?")]
     NoTag(ZoneName),
     /// The address cannot be bound.
@@ -56,8 +56,8 @@ impl GatewayError {
         matches!(self, Self::Daemon(error) if error.status() == Some(status.as_u16()))
     }
 
-    /// The status of the answer. external-dns retries only after 500 to 510, so everything that can change without
-    /// a restart of external-dns is in that range, whatever the daemon has answered.
+    /// The HTTP status for this error. external-dns retries only after a status from 500 to 510, so every error that
+    /// can go away without restarting external-dns gets such a status, even if the daemon answered 4xx.
     pub(crate) fn status(&self) -> StatusCode {
         match self {
             Self::Invalid(_) => StatusCode::BAD_REQUEST,

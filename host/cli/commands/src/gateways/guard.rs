@@ -1,4 +1,5 @@
-//! Which requests a gateway admits. An admitted client acts with the gateway's token.
+//! Authenticates the clients of the ACME and external-dns gateways. The gateway passes an admitted client's changes to
+//! the daemon with its own API token.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -36,7 +37,7 @@ pub(crate) enum Guard {
 }
 
 impl BasicAuth {
-    /// The guard for a listener on `address`.
+    /// Chooses how a listener on `address` authenticates its clients.
     pub(crate) fn guard(&self, address: SocketAddr) -> Result<Guard, GatewayError> {
         let is_loopback = address.ip().is_loopback();
         match &self.basic_auth_file {

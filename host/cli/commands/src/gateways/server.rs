@@ -1,4 +1,5 @@
-//! Serves the routes of a gateway behind its guard and its limits.
+//! The HTTP server of the ACME and external-dns gateways, with client authentication and limits on connections, time
+//! and body size.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -109,7 +110,7 @@ async fn connection(stream: TcpStream, router: Router) {
         .await;
 }
 
-/// Passes on the requests that the guard admits, with their whole bodies, and logs those that fail.
+/// Middleware that authenticates a request, reads its whole body and passes it on. Logs each request that fails.
 async fn admit(
     State((guard, body_limit)): State<(Arc<Guard>, usize)>,
     Extension(peer): Extension<SocketAddr>,
@@ -128,7 +129,7 @@ async fn admit(
     };
     let response = answer.await.into_response();
     if let Some(error) = response.extensions().get::<Arc<GatewayError>>() {
-        // external-dns logs only the status, so this is where an operator finds the reason.
+        // Log the error here, because external-dns logs only the HTTP status and not the reason.
         log(&format!("{asked} from {peer} failed: {error}"));
     }
     response

@@ -34,7 +34,8 @@ pub(crate) struct TwinState {
     records: Records,
     revision: u64,
     faults: VecDeque<Fault>,
-    /// The plans to return, in order. Once they run out, `plan` fails with 502.
+    /// The answers that `plan` returns for a zone's pending changes, in order. Once they run out, `plan` fails with
+    /// 502.
     pub(crate) plans: VecDeque<Value>,
 }
 
@@ -84,7 +85,7 @@ impl Twin {
         self.state().revision
     }
 
-    /// All values, as [`add`] takes them.
+    /// All record values in the fake daemon, in the form `www A 192.0.2.1`.
     pub(crate) fn values(&self) -> Vec<String> {
         let mut values = Vec::new();
         for (key, set) in &self.state().records.sets {

@@ -61,7 +61,8 @@ pub(super) async fn preview(session: &Session) -> Result<(), ClientError> {
     conclude(session, previews, &failures)
 }
 
-/// Ends a command that covered many subjects: fails with all collected failures, or prints the results with `--json`.
+/// Ends a command that ran for many clusters, zones, resources and hooks. Fails with all their errors, if any;
+/// otherwise prints the results if `--json` is set.
 fn conclude(
     session: &Session,
     results: Map<String, Value>,
@@ -108,7 +109,8 @@ impl Subject {
         }
     }
 
-    /// Returns what a takeover changes, and prints it unless the output is JSON.
+    /// Returns what Portolan would change if it managed this item instead of only watching it. Also prints that, unless
+    /// `--json` is set.
     async fn preview(&self, session: &Session) -> Result<Value, ClientError> {
         let (data, text) = match self {
             Self::Cluster(cluster) => {

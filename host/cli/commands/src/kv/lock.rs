@@ -1,8 +1,8 @@
 //! `portolan kv lock`: a command that runs in one place at a time.
 //!
 //! The lock is a key with a lease. The command and its descendants are killed before the lease can expire, or when the
-//! key is deleted or overwritten. A suspended holder cannot do that, so the command gets the key's revision as a
-//! fencing token.
+//! key is deleted or overwritten. If `portolan kv lock` itself is suspended, it cannot kill them, so the command gets
+//! the key's revision as a fencing token.
 
 mod claim;
 mod supervisor;

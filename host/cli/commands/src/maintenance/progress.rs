@@ -49,7 +49,7 @@ impl<'a> Progress<'a> {
         })
     }
 
-    /// Describes the state in which an interrupted roll leaves the cluster, and how to continue.
+    /// Describes the state in which an interrupted rolling restart leaves the cluster, and how to continue.
     pub(crate) fn what_is_left(&self, cluster: &ClusterRef) -> String {
         let done = Vec::from_iter(self.done.iter().map(NodeAddr::to_string));
         let again = match done.is_empty() {

@@ -82,7 +82,7 @@ impl Roll {
     }
 }
 
-/// The nodes in their order, each with its command.
+/// The nodes in the order of their restarts, each with its restart command.
 type RollPlan = Vec<(NodeView, Vec<String>)>;
 
 fn print_plan(session: &Session, plan: &RollPlan) -> Result<(), ClientError> {
@@ -103,7 +103,7 @@ fn print_plan(session: &Session, plan: &RollPlan) -> Result<(), ClientError> {
     session.print_text(table(["ADDRESS", "ROLE", "COMMAND"], rows, session.width()).into())
 }
 
-/// A roll that is under way.
+/// A rolling restart that is under way.
 struct Roller<'a> {
     roll: &'a Roll,
     session: &'a Session,
@@ -112,7 +112,8 @@ struct Roller<'a> {
 }
 
 impl Roller<'_> {
-    /// Plans the order and the commands of the restarts. Fails before touching any node if the roll cannot succeed.
+    /// Plans the order and the commands of the restarts. Fails before touching any node if the rolling restart cannot
+    /// succeed.
     async fn plan(&self) -> Result<RollPlan, ClientError> {
         let (name, skip) = (&self.roll.cluster, &self.roll.skip);
         let cluster = self.observe().await?;

@@ -1,4 +1,4 @@
-//! Whether a roll may take a node out of service, and which one is next. Pure.
+//! Decides, without I/O, whether a rolling restart may take a node out of service, and which node is next.
 
 use portolan_engine::{NodeAddr, NodeId, Role};
 use portolan_shards::{ClusterView, NodeStatus, NodeView, ShardView};
@@ -7,7 +7,8 @@ pub(crate) fn nodes(cluster: &ClusterView) -> impl Iterator<Item = &NodeView> {
     cluster.shards.iter().flat_map(|shard| &shard.nodes)
 }
 
-/// The nodes that are not `done`, replicas first. So each shard fails over once, to a node that is done.
+/// The nodes that still have to be restarted, replicas first. With that order each shard fails over only once, to a
+/// node that has already been restarted.
 pub(crate) fn pending<'a>(cluster: &'a ClusterView, done: &[NodeAddr]) -> Vec<&'a NodeView> {
     let mut pending = Vec::from_iter(nodes(cluster).filter(|it| !done.contains(&it.addr)));
     pending.sort_by_key(|node| node.role == Role::Master);
@@ -22,8 +23,8 @@ pub(crate) fn process(node: &NodeView) -> Option<&str> {
     }
 }
 
-/// Why no node may be restarted now. `skipped` nodes may be out of service if they are drained replicas; `current` is
-/// the node that the roll itself has drained.
+/// Why the rolling restart must not restart a node now, or none if it may. Two kinds of drained replica are no
+/// obstacle: those in `skipped`, and `current`, which the rolling restart has drained itself.
 pub(crate) fn obstacle(
     cluster: &ClusterView,
     skipped: &[NodeAddr],
@@ -45,7 +46,7 @@ pub(crate) fn obstacle(
     nodes(cluster).find_map(of_node).or_else(|| shards.find_map(of_shard))
 }
 
-/// What is wrong with a node, as the rest of a sentence about it.
+/// What is wrong with a node, as a phrase such as `is behind its master`. None if the node is healthy.
 pub(crate) fn fault(node: &NodeView) -> Option<String> {
     Some(match &node.status {
         None => "has no status".to_owned(),
@@ -70,7 +71,7 @@ fn shard_fault(shard: &ShardView) -> Option<String> {
     Some(format!("is migrating the slots {slots}"))
 }
 
-/// Describes a master that could not hand over during the roll because it has no promotable replica, if there is one.
+/// Describes a master that has no replica to promote before its restart, if the cluster has such a master.
 pub(crate) fn lone_master(cluster: &ClusterView, skipped: &[NodeAddr]) -> Option<String> {
     let is_promotable =
         |it: &NodeView| it.role == Role::Slave && !it.drained && it.priority != Some(0);

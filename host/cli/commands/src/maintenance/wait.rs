@@ -1,4 +1,4 @@
-//! Waits for a cluster, also through an election in the group.
+//! Polls until a cluster reaches a wanted state, and keeps retrying during a Raft election.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ pub(crate) fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
     timeout.ok_or("write a time such as 90s or 10m, of at most 24h")
 }
 
-/// The error of an attempt that [`until`] repeats.
+/// Builds a transient error (503), which makes [`until`] try again.
 pub(crate) fn not_yet(reason: String) -> ClientError {
     ClientError::refused(503, reason)
 }

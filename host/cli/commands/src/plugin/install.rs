@@ -41,7 +41,8 @@ impl Run for Install {
         let manifest = &plugin.manifest;
         let running = match running(session, &manifest.name).await {
             Ok(running) => running,
-            // A role that may install plugins is not always allowed to list them, so go on without the comparison.
+            // Install without showing what changes if the current version cannot be read: a role may be allowed to
+            // install plugins but not to list them.
             Err(error) if !self.dry_run && is_only_unreadable(&error) => {
                 session.note(&format!("cannot tell what this changes: {error}"));
                 None
@@ -121,7 +122,8 @@ fn upgrade_text(running: &PluginView, plugin: &Inspected, changes: &VersionDiff)
     if let Some(kind) = old.kind.filter(|&kind| kind != plugin.kind()) {
         lines.push(format!("kind: {}, was {kind}", plugin.kind()));
     }
-    // A member that still awaits the component does not know its whole manifest.
+    // Compare links and licences only if the member knows the old version's whole manifest. It does not while it still
+    // waits for the component file.
     if old.world.is_some() {
         lines.extend(facts::moved(&old.provenance, &new.provenance()));
     }

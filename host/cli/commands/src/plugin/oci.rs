@@ -70,7 +70,7 @@ impl Push {
     }
 }
 
-/// Downloads a component. The library compares manifest and layer with their digests.
+/// Downloads a plugin from an OCI registry. The OCI client verifies the digests of the manifest and the layer.
 pub(super) async fn pull(reference: &str) -> Result<Package, ClientError> {
     let registry = Registry::of(reference).await?;
     let (client, image, login) = (&registry.client, &registry.image, registry.auth());

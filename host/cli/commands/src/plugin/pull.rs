@@ -43,7 +43,8 @@ fn write(file: &Path, package: &Package) -> io::Result<()> {
     let beside = Package::signature_file(file);
     match &package.signature {
         Some(text) => fs::write(beside, text),
-        // The signature of an earlier version would make this one look forged.
+        // Delete a leftover signature file of an earlier version, because the new, unsigned plugin would fail
+        // verification against it.
         None if beside.exists() => fs::remove_file(beside),
         None => Ok(()),
     }

@@ -84,7 +84,7 @@ fn entry_text(entry: &IndexEntry, place: &Place) -> String {
     facts::block(&format!("{name} {version} ({kind}, {size} KiB)"), lines)
 }
 
-/// Where an index is.
+/// The location of a plugin index: a URL or a local file.
 enum Place {
     Web(WebFile),
     /// A local file. The path is absolute, so that a printed command works in any directory and the path cannot pass
@@ -131,7 +131,7 @@ impl Place {
         Ok((bytes.map_err(unreadable(file))?, signature))
     }
 
-    /// The URL or the path of a component.
+    /// Resolves a component's `location`, which is relative to the plugin index, to a URL or a path.
     fn beside(&self, location: &Location) -> String {
         match self {
             Self::Web(file) => {

@@ -12,7 +12,8 @@ use crate::plugin_index::Location;
 /// The length at which a description is truncated, so that one manifest cannot fill an index.
 const DESCRIPTION_CHARS: usize = 500;
 
-/// One version of a plugin. Kinds, hosts and uses are plain text, so that an index can list those of a later release.
+/// One version of a plugin in an index. Its kind, hosts and credential uses are strings, so that an index can contain
+/// values that only a later release knows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexEntry {
     /// The plugin's name.
@@ -22,9 +23,9 @@ pub struct IndexEntry {
     pub kind: String,
     /// The WIT world that the plugin implements.
     pub world: String,
-    /// The description in its manifest.
+    /// The description from the plugin's manifest.
     pub description: String,
-    /// The links and the licence in its manifest.
+    /// The links and the licence from the plugin's manifest.
     #[serde(flatten)]
     pub provenance: Provenance,
     /// The digest of the component.
@@ -33,9 +34,9 @@ pub struct IndexEntry {
     pub size: usize,
     /// The component's location, relative to the index.
     pub url: Location,
-    /// The hosts that it requests.
+    /// The hosts that the plugin asks to connect to.
     pub hosts: Vec<String>,
-    /// The credentials that it requests.
+    /// The credentials that the plugin asks for.
     pub credentials: Vec<CredentialUses>,
 }
 
@@ -69,7 +70,7 @@ impl IndexEntry {
         }
     }
 
-    /// Whether each of these words, in lower case, is in its name, kind, description, licence or hosts.
+    /// Whether each of the lower-case `words` occurs in the plugin's name, kind, description, licence or hosts.
     pub(crate) fn has_all(&self, words: &[String]) -> bool {
         let texts = [&self.name, &self.kind, &self.description].into_iter();
         let texts = texts.chain(&self.provenance.license).chain(&self.hosts);

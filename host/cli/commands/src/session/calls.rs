@@ -15,7 +15,7 @@ use crate::session::terminal::{self, Inert, for_display, one_line};
 pub struct Session {
     /// The API client for the group.
     pub api: Client,
-    /// Whether the operator allows secrets in clear beyond loopback.
+    /// Whether the operator allows sending secrets without TLS to addresses other than loopback.
     pub token_in_clear: bool,
     json: bool,
     /// The terminal's width in columns; none if the output is not a terminal.
@@ -98,7 +98,7 @@ impl Session {
         }
     }
 
-    /// Prints text for people, or says that there is none.
+    /// Prints human-readable text, or the note "nothing to show" if the text is empty.
     pub fn print_text(&self, text: Inert) -> Result<(), ClientError> {
         match text.is_empty() {
             true => self.note("nothing to show"),

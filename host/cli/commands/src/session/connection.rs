@@ -87,7 +87,8 @@ impl Connection {
         })
     }
 
-    /// The flags that were given, for another run of this program that is to ask the same group.
+    /// The connection flags that were given, as arguments for a child `portolan` process that must connect to the same
+    /// group.
     pub fn server_flags(&self) -> Vec<OsString> {
         let flags = &self.flags;
         let given = [
@@ -102,7 +103,7 @@ impl Connection {
         given.flatten().chain(in_clear).collect()
     }
 
-    /// The context that a flag or a variable names.
+    /// The saved connection profile (context) that `--context` or its environment variable names.
     pub(crate) fn named_context(&self) -> Option<&str> {
         given(&self.flags.context).or(given(&self.variables.context))
     }
@@ -116,7 +117,8 @@ impl Connection {
         let named = self.named_context();
         let has_servers = !flags.servers.is_empty() || !variables.servers.is_empty();
         let context = match Contexts::read().and_then(|all| all.group(named)) {
-            // With an explicit server and no named context, ignore a damaged contexts file.
+            // If a server is given and no saved connection profile (context) is named, ignore a damaged
+            // `contexts.toml`.
             Err(_) if named.is_none() && has_servers => None,
             context => context?,
         };

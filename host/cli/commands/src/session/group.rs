@@ -10,7 +10,7 @@ pub(crate) struct Group {
     pub(crate) servers: Vec<Server>,
     pub(crate) token: Option<TokenSource>,
     pub(crate) ca: Option<String>,
-    /// Whether secrets may travel in clear beyond loopback.
+    /// Whether secrets may be sent without TLS to addresses other than loopback.
     pub(crate) in_clear: bool,
 }
 
@@ -26,8 +26,9 @@ impl Group {
         addresses.map(parse).collect()
     }
 
-    /// Takes each setting from the first source that has it: the flags, a context named by a flag, the variables, any
-    /// other context. A context applies only to its own addresses, so the result also says whether it was used.
+    /// Merges the connection settings. In order of precedence, the sources are the flags, a saved profile (context)
+    /// named by a flag, the environment variables, and any other context. A context is ignored if the chosen servers
+    /// are not among its addresses. Also returns whether the context was used.
     pub(crate) fn choose(
         flags: Self,
         mut variables: Self,
@@ -47,7 +48,8 @@ impl Group {
         if !is_by_flag {
             return (flags.or(variables).or(context), true);
         }
-        // The variables describe a different group, so do not send their token to this one.
+        // Ignore the environment variables if they name other servers than the context does, so that one group's token
+        // is not sent to another group.
         if !context.has_all(&variables.servers) {
             variables = Self::default();
         }

@@ -38,8 +38,9 @@ pub fn json(file: &Path) -> Result<Value, ClientError> {
     })
 }
 
-/// Takes the result of reading a password or credential, which `what` names in messages. Surrounding white space may be
-/// part of the secret, so it is kept, with a warning: the service would only report a wrong secret.
+/// Converts the result of reading a password or credential; `what` names it in messages. Leading or trailing white
+/// space is kept, because it may be part of the secret. It causes a warning, because it may also be a mistake that the
+/// service would report only as a wrong secret.
 pub fn secret(what: &str, read: io::Result<SecretText>) -> Result<SecretString, ClientError> {
     let secret =
         read.map_err(|error| ClientError::Usage(format!("cannot read {what}: {error}")))?;

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::session::table::json_text;
 
-/// Keys and list items on lines of their own, what is in them indented below.
+/// Formats JSON as an indented outline, with each key and list item on its own line.
 pub fn outline(value: &Value) -> String {
     let mut lines = Vec::new();
     below(value, 0, &mut lines);

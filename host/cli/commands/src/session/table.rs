@@ -47,7 +47,7 @@ pub fn labelled_table<const N: usize>(
     table(header, rows.map(|row| row.map(|cell| cell.1)), width)
 }
 
-/// Wraps cells between words and, where even that is too wide, within them.
+/// Wraps table cells at spaces, and breaks a word only if the table is still too wide.
 fn wrap(table: &mut Table, width: u16) {
     table.set_content_arrangement(ContentArrangement::Dynamic);
     table.set_width(width);

@@ -8,7 +8,7 @@ use crate::session::{ClientError, Session};
 use crate::sites::forecast_text::{loss, losses};
 use crate::sites::layout::{Layout, joined};
 
-/// Which forecast to make.
+/// The arguments of `portolan site check`, which predicts the effects of losing a site.
 #[derive(Debug, Args)]
 pub struct Check {
     /// The site [default: a summary for each site]
@@ -24,7 +24,7 @@ pub struct Check {
 impl Check {
     pub(crate) async fn run(self, session: &Session) -> Result<(), ClientError> {
         let (layout, asks_providers) = (Layout::new(session, self.all), !self.no_providers);
-        // Keep the forecasts as raw JSON, so that kinds of risk from a later release also count.
+        // Count the risks in the raw JSON, so that kinds of risk that only a later release knows are counted too.
         let forecasts = match &self.site {
             Some(site) => {
                 let reply = session.api.call(sites::check(site, asks_providers)).await?;

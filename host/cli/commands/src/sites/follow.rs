@@ -1,4 +1,5 @@
-//! Prints the steps of a plan as the leader takes them. The plan does not depend on this command.
+//! Prints the steps of a site's evacuation or return while the leader runs them. The leader carries on if this command
+//! exits.
 
 use std::time::Duration;
 
@@ -22,7 +23,8 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// restart.
 const AWAY_AT_MOST: Duration = Duration::from_secs(120);
 
-/// Follows a plan until it stops, and fails unless it is done. With `--json`, only its last state is printed.
+/// Prints the progress of a site's evacuation or return until it stops, and fails unless it has completed. With
+/// `--json`, prints only the final state.
 pub(crate) async fn follow(
     session: &Session,
     mut reply: Reply<PlanView>,

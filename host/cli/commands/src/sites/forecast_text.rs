@@ -1,4 +1,4 @@
-//! Formats forecasts as text.
+//! Formats as text the predicted effects of losing or evacuating a site.
 
 use std::cmp::Reverse;
 
@@ -10,10 +10,10 @@ use portolan_types::{Joined as _, Message};
 use crate::session::table::{count, labelled_table, or_empty, time};
 use crate::sites::layout::{Layout, joined, paragraphs, span};
 
-/// How many dependencies are shown without `--all`.
+/// How many of the things that a site's recovery depends on are listed without `--all`.
 const DEPENDENCIES: usize = 40;
 
-/// What the loss of one site would do.
+/// Formats the predicted effects of losing one site.
 pub(crate) fn loss(forecast: &Forecast, layout: Layout) -> String {
     let outcome = match forecast.risks.len() {
         0 => "everything would recover",
@@ -32,7 +32,7 @@ pub(crate) fn loss(forecast: &Forecast, layout: Layout) -> String {
     ])
 }
 
-/// A row for the loss of each site, and then the risks.
+/// Formats the predicted effects of losing each site, one row per site, followed by the risks.
 pub(crate) fn losses(forecasts: &[Forecast], layout: Layout) -> String {
     let rows = forecasts.iter().map(|it| {
         let QuorumForecast { is_kept, voters, left, .. } = &it.quorum;
@@ -79,7 +79,7 @@ pub(crate) fn losses(forecasts: &[Forecast], layout: Layout) -> String {
     )
 }
 
-/// The `CAN BE LOST` cell for a site with this many risks.
+/// The cell of the column `CAN BE LOST`: `yes` if losing the site has no risks, and otherwise `NO` with their number.
 pub(crate) fn verdict(risks: usize) -> String {
     match risks {
         0 => "yes".to_owned(),
@@ -87,7 +87,8 @@ pub(crate) fn verdict(risks: usize) -> String {
     }
 }
 
-/// What happens to lines, shards and the group, and the risks.
+/// Formats the predicted effects of a site's loss or evacuation on lines, shards and the Raft quorum, followed by the
+/// risks.
 pub(crate) fn effects(forecast: &Forecast, layout: Layout) -> String {
     let (group, heading) = match forecast.scenario.change {
         SiteChange::Loss => (quorum(&forecast.quorum), "Would not recover:"),
@@ -112,8 +113,8 @@ pub(crate) fn effects(forecast: &Forecast, layout: Layout) -> String {
     ])
 }
 
-/// The risks that are known failures, not just unproven dependencies. Relies on the risks of the kind `unknown` being
-/// last in the list.
+/// The risks that are known to break a site's recovery, without those that merely could not be checked. Relies on the
+/// unchecked ones (kind `unknown`) being last in the list.
 fn failed(forecast: &Forecast) -> &[Risk] {
     let unproven = forecast.unproven().filter(|_| forecast.scenario.change == SiteChange::Loss);
     &forecast.risks[..forecast.risks.len().saturating_sub(unproven.count())]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::session::Session;
 use crate::session::table::{decimal, labelled_table};
 
-/// The rows of a table, and the names in a cell, that are shown without `--all`.
+/// How many table rows (`ROWS`), and names in one cell (`NAMES`), are shown without `--all`.
 const ROWS: usize = 8;
 const NAMES: usize = 3;
 

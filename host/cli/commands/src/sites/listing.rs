@@ -17,8 +17,8 @@ use crate::sites::forecast_text::{risks, verdict};
 use crate::sites::layout::{Layout, joined, paragraphs};
 use crate::sites::resource::instance_row;
 
-/// A site with its DNS steering fields. `dns` is null for a site that only clusters name, and for a role that may not
-/// read DNS sites.
+/// A site in the output of `portolan site list`. `dns` holds its DNS steering fields. It is null if the site is known
+/// only as the location of database nodes, or if the caller may not read DNS sites.
 #[derive(Deserialize)]
 struct Listed {
     #[serde(flatten)]
@@ -75,7 +75,8 @@ async fn add_dns(session: &Session, sites: Vec<&mut Value>) -> Result<(), Client
 
 fn row(Listed { site, dns }: &Listed) -> [(&'static str, String); 11] {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    // DNS steering treats a site without a check or a member as up, and relies on the checks of its services.
+    // A site with neither a health check nor a member is reported as up without evidence, so mark it as unchecked. Only
+    // the checks of its services cover it.
     let has_no_check = dns["check"].is_null() && dns["member"].is_null();
     let is_unchecked = dns["state"] == "up" && dns["unchecked"].as_bool().unwrap_or(has_no_check);
     let addresses = dns["known_addresses"].as_array().into_iter().flatten();

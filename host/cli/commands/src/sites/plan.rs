@@ -106,7 +106,7 @@ pub struct Selected {
     step: Option<usize>,
 }
 
-/// The plan that an action is for, and `--no-wait`, for actions after which the plan runs.
+/// The arguments of a command that starts or continues a site's evacuation or return: the plan, and `--no-wait`.
 #[derive(Debug, Args)]
 pub struct Followed {
     #[command(flatten)]
@@ -157,7 +157,8 @@ async fn show(
     }
 }
 
-/// Sends a plan action without retrying, because a repeated approval could count for the next step.
+/// Sends an action, such as `approve` or `pause`, for a site's evacuation or return. Does not retry, because a repeated
+/// approval could approve the next step too.
 async fn send(session: &Session, call: Call<PlanView>) -> Result<Reply<PlanView>, CallError> {
     session.api.call(call).await.inspect_err(|error| {
         if error.is_transient() && !session.json() {

@@ -1,4 +1,4 @@
-//! Formats site plans as text.
+//! Formats the plans that evacuate a site or bring it back, as text.
 
 use portolan_site_model::{
     Direction, Order, Phase, Plan, PlanState, PlanView, SiteChange, Step, StepKind,
@@ -9,7 +9,8 @@ use crate::session::table::{labelled_table, or_empty, time};
 use crate::sites::forecast_text::effects;
 use crate::sites::layout::{Layout, paragraphs, span};
 
-/// The longest write stall that a normal handover causes. A longer stall means that something went wrong.
+/// The longest time for which writes pause during a normal handover of a master. A longer pause means that something
+/// went wrong.
 const LONG_STALL_MS: u64 = 5_000;
 
 pub(crate) fn table(plans: &[Plan], width: Option<u16>) -> String {
@@ -41,13 +42,13 @@ pub(crate) fn title(plan: &Plan) -> String {
     format!("Plan {}: {}, {}{forced}", plan.id, purpose(plan), plan.order)
 }
 
-/// The title, and what the plan is expected to do.
+/// Formats the title of a site's evacuation or return plan, followed by the plan's predicted effects.
 pub(crate) fn introduction(view: &PlanView, layout: Layout) -> String {
     let forecast = view.forecast.as_ref().map(|it| effects(it, layout));
     paragraphs([title(&view.plan), or_empty(forecast)])
 }
 
-/// Formats a plan in full: its forecast, steps, timeline and conclusion.
+/// Formats a site's evacuation or return plan in full: its predicted effects, steps, timeline and outcome.
 pub(crate) fn whole(view: &PlanView, layout: Layout) -> String {
     let (plan, in_full) = (&view.plan, Layout { shows_all: true, ..layout });
     let has_begun = plan.state != PlanState::Proposed;
@@ -70,7 +71,7 @@ pub(crate) fn whole(view: &PlanView, layout: Layout) -> String {
     ])
 }
 
-/// What a step does.
+/// A short description of a step in a site's evacuation or return, such as `move the lines`.
 pub(crate) fn task(step: &Step) -> String {
     let is_of_data = step.phase == Some(Phase::Data);
     let task = match step.kind {
@@ -96,7 +97,8 @@ pub(crate) fn took_ms(step: &Step) -> Option<u64> {
     Some(step.ended_ms?.saturating_sub(step.started_ms?))
 }
 
-/// Formats a plan's current state, its report, and the commands that can follow.
+/// Formats the end of a plan's output: the plan's state, the report of its results, and the commands that the user can
+/// run next.
 pub(crate) fn conclusion(view: &PlanView) -> String {
     let (plan, commands) = (&view.plan, next_commands(view));
     let mut lines = vec![format!("Plan {} {}", plan.id, standing(plan))];
@@ -168,8 +170,8 @@ fn report(plan: &Plan) -> Vec<String> {
     lines
 }
 
-/// The commands that can follow in a plan's current state, each with its purpose and without the prefix
-/// `portolan site`.
+/// The commands that the user can run next on an evacuation or return plan, each with its purpose and without the
+/// prefix `portolan site`.
 fn next_commands(PlanView { plan, forecast }: &PlanView) -> Vec<(&'static str, String)> {
     let (id, site, direction) = (plan.id, &plan.scenario.site, plan.direction());
     if let Some(other) = plan.undone_by {

@@ -34,7 +34,7 @@ pub(super) fn text<'a>(
     section(headline, &table(header, rows, width))
 }
 
-/// Whether a node is up, or was not asked.
+/// Whether a node is up. A node whose status was not requested counts as up.
 fn is_up(node: &NodeView) -> bool {
     matches!(node.status, None | Some(NodeStatus::Up(_)))
 }

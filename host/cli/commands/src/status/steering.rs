@@ -54,7 +54,8 @@ pub(super) fn zones(zones: &[ZoneStatus], width: Option<u16>) -> String {
     section(headline, &table(header, rows, width))
 }
 
-/// Why a zone is not in its desired state: the zone's own error, or else those of its first record sets.
+/// Why a zone is not in its desired state: the zone's own error, or else the problems of up to three of its record
+/// sets.
 fn reasons(zone: &ZoneStatus) -> Vec<String> {
     const SHOWN: usize = 3;
     if let Some(error) = &zone.error {

@@ -1,11 +1,11 @@
-//! The section of `portolan status` for the leader's failing workers.
+//! The section of `portolan status` for the leader's background tasks that are failing.
 
 use portolan_troubles::WorkerStatus;
 
 use super::section::section;
 use crate::table::{table, time};
 
-/// A row for each worker that fails.
+/// A table with a row for each failing background task.
 pub(super) fn text(workers: &[WorkerStatus], width: Option<u16>) -> String {
     let failing = workers.iter().filter_map(|worker| {
         let error = worker.view.error.as_ref()?;

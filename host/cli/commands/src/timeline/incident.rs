@@ -70,7 +70,8 @@ fn after(incident: &Incident, at_ms: u64) -> String {
     span(at_ms.saturating_sub(incident.began_ms)).to_string()
 }
 
-/// The name, the time and the time since the beginning of each moment that the incident has reached.
+/// A table row for each milestone that the incident has reached, such as "Detected": its name, its time, and how long
+/// after the incident's start it came.
 fn moments(incident: &Incident) -> impl Iterator<Item = [String; 3]> {
     let moments = [
         ("Began", Some(incident.began_ms)),

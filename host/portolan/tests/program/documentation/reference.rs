@@ -133,7 +133,7 @@ fn item(argument: &Arg) -> String {
     text.trim_end_matches([':', ' ']).to_owned() + "\n"
 }
 
-/// A comment of the example file, with the options below it.
+/// A row of the options reference: a comment from the example configuration file, and the options that it describes.
 #[derive(Default)]
 struct Row {
     comment: String,

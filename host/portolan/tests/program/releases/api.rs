@@ -12,7 +12,7 @@ const ROUTES: &str = "routes.txt";
 
 #[derive(Default)]
 struct Facts {
-    /// What a client may rely on.
+    /// The routes, parameters, fields and enum values that the API offers to clients.
     offered: BTreeSet<String>,
     /// What a client must send, as pairs of a route or an object and its required parameter or field.
     demanded: BTreeSet<(String, String)>,
@@ -126,15 +126,16 @@ impl Facts {
         }
     }
 
-    /// The breaking changes since `old`: facts that are gone, and new requirements for its clients.
+    /// The breaking changes since `old`: routes, fields and values that are gone, and parameters or fields that have
+    /// become required.
     fn broken(&self, old: &Self) -> Vec<String> {
         let demanded = self.demanded.difference(&old.demanded);
         let demanded = demanded.filter(|(at, _)| old.offered.contains(at));
         let demanded = demanded.map(|(at, part)| format!("{at} needs {part}"));
         old.offered
             .difference(&self.offered)
-            // These fields are still sent, but `running_state` is described as any object, because client generators
-            // cannot tell its two forms apart.
+            // Ignore the missing fields `Ok` and `Err` of `running_state`. The API still sends them, but describes
+            // `running_state` as a free-form object, because client generators cannot tell its two forms apart.
             .filter(|it| !it.ends_with(".running_state.Ok") && !it.ends_with(".running_state.Err"))
             .cloned()
             .chain(demanded)

@@ -1,4 +1,5 @@
-//! Reduces the command line to comparable facts, one per line. `<1>` stands for a command's first positional argument.
+//! Lists the commands, flags and values of the command line, one per line, so that two releases can be compared. `<1>`
+//! stands for a command's first positional argument.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +16,8 @@ pub(crate) fn of_today() -> BTreeSet<String> {
     facts("portolan", &tree())
 }
 
-/// The facts about the arguments of a command and its subcommands, including hidden ones.
+/// Describes each argument of a command and its subcommands, including hidden ones, as lines to compare between
+/// releases.
 fn facts(path: &str, command: &Command) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
     for (place, argument) in (1..).zip(command.get_positionals()) {
@@ -48,7 +50,8 @@ fn of_argument(name: &str, argument: &Arg) -> Vec<String> {
         true => " VALUE".to_owned(),
         false => String::new(),
     }];
-    // A value that has become optional is still taken after a space.
+    // A flag whose value is optional still accepts `--flag VALUE`, so list that form too. A release that required the
+    // value then compares as compatible.
     if may_be_bare && takes_value && !argument.is_positional() && !argument.is_require_equals_set()
     {
         ends.push(" VALUE".to_owned());
@@ -67,7 +70,8 @@ fn of_argument(name: &str, argument: &Arg) -> Vec<String> {
     ends.iter().map(|end| format!("{name}{end}")).collect()
 }
 
-/// The breaking changes: facts that are gone, and arguments that an existing command newly requires.
+/// The breaking changes: commands, flags and values that are gone, and arguments that an existing command newly
+/// requires.
 fn broken(old: &BTreeSet<String>, new: &BTreeSet<String>) -> Vec<String> {
     let is_of_root = |fact: &str| {
         let flag = fact.split_once(" --").map_or("", |(_, flag)| flag);

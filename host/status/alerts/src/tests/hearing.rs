@@ -25,7 +25,7 @@ fn words(messages: &[Alert]) -> Vec<String> {
     messages.iter().map(word).collect()
 }
 
-/// A round in which every message arrives.
+/// Passes the open problems to `alarms`, marks every due message as delivered, and returns those messages as text.
 fn round(
     alarms: &mut Alarms,
     open: &[Condition],
@@ -131,7 +131,7 @@ fn kinds_that_are_no_longer_wanted_are_forgotten_silently() {
     assert!(round(&mut alarms, &[], &OPTIONS, 10).is_empty());
 }
 
-/// One round: which of three conditions are open, and the fate of the messages.
+/// One simulated check for due alarms: which of three problems exist, and whether each resulting message arrives.
 #[derive(Debug, Clone)]
 struct Round {
     open: [bool; 3],
@@ -139,7 +139,7 @@ struct Round {
     passes_ms: u64,
 }
 
-/// The fate of a message, in reality and as the sender sees it.
+/// Whether a message arrives or is lost, and whether the sender learns which.
 #[derive(Debug, Clone, Copy)]
 enum Fate {
     Arrives,
@@ -156,8 +156,8 @@ fn rounds(fates: Vec<Fate>) -> impl Strategy<Value = Vec<Round>> {
     vec(round, 1..60)
 }
 
-/// Plays the rounds, then one in which no condition is open and every message arrives. Returns the messages
-/// that arrived, by subject.
+/// Simulates the given series of alarm checks, and a last one in which all problems have ended and every message
+/// arrives. Returns the messages that the webhook received for each problem.
 fn heard(rounds: &[Round]) -> BTreeMap<String, Vec<MessageState>> {
     let mut alarms = Alarms::default();
     let mut heard: BTreeMap<String, Vec<MessageState>> = BTreeMap::new();
@@ -183,7 +183,7 @@ fn heard(rounds: &[Round]) -> BTreeMap<String, Vec<MessageState>> {
                 heard.entry(subject).or_default().push(message.state);
             }
         }
-        // Reload the alarms from JSON after each round, as a new leader would.
+        // Reload the alarms from JSON after each simulated check, as a new leader would.
         let stored = serde_json::to_string(&alarms).unwrap();
         alarms = serde_json::from_str(&stored).unwrap();
     }
@@ -198,7 +198,8 @@ fn heard(rounds: &[Round]) -> BTreeMap<String, Vec<MessageState>> {
 }
 
 proptest! {
-    /// A lost message that the sender notices is delayed, but neither repeated nor dropped.
+    /// If the sender always knows when a message was lost, the webhook gets each message exactly once, though perhaps
+    /// late.
     #[test]
     fn every_delivered_alarm_is_resolved_exactly_once(
         rounds in rounds(vec![Fate::Arrives, Fate::Arrives, Fate::IsLost])

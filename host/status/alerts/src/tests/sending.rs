@@ -202,7 +202,7 @@ async fn a_5xx_or_a_timeout_makes_the_delivery_unknown() {
         assert!(error.to_string().contains(sentence), "{error}");
         assert_eq!(stub.asked().len(), 3);
     }
-    // A refusal does not undo an earlier attempt that may have arrived.
+    // The first attempt may have arrived, so the result stays unknown even though the second attempt is refused.
     let stub = Stub::new([Answer::Drop, Answer::status(404)]).await;
     let error = send(&stub, json!({})).await.unwrap_err();
     assert_eq!(error.delivery(), Delivery::Unknown);

@@ -16,7 +16,8 @@ use crate::error::WebhookError;
 use crate::mail::{Mail, Server};
 use crate::template::Template;
 
-/// The default interval between two heartbeat calls, in milliseconds.
+/// The default interval, in milliseconds, at which the leader calls a dead man's switch (a webhook of the format
+/// `heartbeat`).
 const USUAL_INTERVAL: u64 = 60_000;
 const INTERVALS: RangeInclusive<u64> = 5_000..=86_400_000;
 

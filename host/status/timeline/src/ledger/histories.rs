@@ -1,4 +1,4 @@
-//! The changes of availability.
+//! Records when services, sites, lines and shards go up or down.
 
 use std::collections::BTreeMap;
 
@@ -19,18 +19,19 @@ pub(super) fn last_changes(state: &State) -> BTreeMap<Subject, (u64, Condition)>
 }
 
 impl Ledger {
-    /// The last condition that was recorded for a subject. It may begin in the future.
+    /// The last recorded state, such as up or down, of a service, site, line or shard. That state may begin in the
+    /// future.
     pub fn condition(&self, subject: &Subject) -> Option<Condition> {
         self.conditions.get(subject).map(|it| it.1)
     }
 
-    /// The last condition that was recorded for a subject, with the time from which it holds.
+    /// The last recorded state of a service, site, line or shard, with the time at which that state begins.
     pub fn last_change(&self, subject: &Subject) -> Option<(u64, Condition)> {
         self.conditions.get(subject).copied()
     }
 
-    /// Records that a subject has `condition` from `at_ms` on, which may be in the past or the future. A subject's
-    /// first condition is never backdated.
+    /// Records that a service, site, line or shard is in the state `condition` from `at_ms` on, which may be in the
+    /// past or the future. Its very first state is never backdated.
     pub fn set(&mut self, subject: &Subject, at_ms: u64, condition: Condition) {
         let at_ms = self.recorded(at_ms);
         let at_ms = match self.conditions.get(subject) {
@@ -44,8 +45,8 @@ impl Ledger {
         self.conditions.insert(subject.clone(), last);
     }
 
-    /// Records that a subject has `condition` now, unless that is already its last recorded condition, even one that
-    /// begins in the future.
+    /// Records that a service, site, line or shard is in the state `condition` now. Does nothing if that is already its
+    /// last recorded state, even one that begins in the future.
     pub fn keep(&mut self, subject: &Subject, condition: Condition) {
         if self.condition(subject) != Some(condition) {
             self.set(subject, self.now_ms, condition);

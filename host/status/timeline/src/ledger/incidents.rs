@@ -1,8 +1,9 @@
 //! Groups failures into incidents.
 //!
-//! A failure joins an open incident at the same site or host if the whole site is down, if both began at about the same
-//! time, or if the incident is only waiting to end and has the same kind of timeline entry. A shard that takes no
-//! writes also joins an incident that includes its cluster.
+//! A failure joins an open incident at the same site or host in three cases: the whole site is down; both began at
+//! about the same time; or the incident's failures have all ended and its cause is of the same category, such as
+//! database or site. A shard that takes no writes or has lost some also joins an incident that includes its cluster and
+//! began at about the same time.
 
 use std::collections::BTreeMap;
 
@@ -102,7 +103,8 @@ impl Ledger {
                 case.parts.insert(format!("inactive {}", trouble.subject));
             }
         });
-        // Only a member's failure gets an entry here, because sites and clusters report theirs in their own journals.
+        // Add a timeline entry only for a member's failure. Failures of sites and clusters reach the timeline from
+        // their own event logs.
         if trouble.kind == TroubleKind::MemberSilent {
             let what = (EntryKind::Member, trouble.kind.name());
             let entry = Entry::new(since_ms, what, &trouble.subject, trouble.message.clone());
@@ -246,9 +248,10 @@ impl Ledger {
         });
     }
 
-    /// Ends a step: announces the incidents that are due, and closes those that are over. `effect_of` gives an
-    /// incident's impact on users. `is_in_doubt` says whether more may be about to fail at a site or host, and
-    /// `is_returning` whether it still waits to get its lines back.
+    /// Call this at the end of each update of the timeline. It marks the incidents that webhooks must be told of, and
+    /// closes those that are over. `effect_of` gives an incident's impact on users. For a site or host, `is_in_doubt`
+    /// says whether further failures are suspected there, and `is_returning` whether it still waits to get its lines
+    /// back.
     pub fn settle(
         &mut self,
         effect_of: impl Fn(&Case, &[&OpenTrouble]) -> Effect,

@@ -14,7 +14,8 @@ use crate::{DAY_MS, KEPT_DAYS};
 const MAX_ENTRIES: [usize; 2] = [10_000, 20_000];
 /// How many incidents that have ended are kept.
 const MAX_INCIDENTS: usize = 1_000;
-/// The entries are counted by source only after this many new ones, because counting has to decode each entry.
+/// How many new entries must be added before the entries are counted again to enforce their limits. Counting is slow,
+/// because it decodes each entry.
 const COUNTED_AFTER: u64 = 1_000;
 
 /// The index of an entry's quota in [`MAX_ENTRIES`]. Records sent to a provider count with operators' changes, because

@@ -1,8 +1,8 @@
-//! Recorded time, which never runs backwards.
+//! The timestamps of the timeline, which keep increasing even if the system clock is set back.
 //!
-//! While the clock is behind the last record, recorded time advances only when something happens. So outages keep their
-//! true lengths, and the clock catches up in between. Records that a wrong clock has put into the future are moved
-//! back.
+//! If the system clock is behind the last record, the timeline's time advances only during an incident and shortly
+//! after each record. Outages then keep their true lengths, and the clock catches up while nothing happens. Records
+//! that a wrong clock has put into the future are moved back.
 
 use bytes::Bytes;
 use portolan_consensus::State;
@@ -16,20 +16,22 @@ use crate::case::Case;
 use crate::entry::Entry;
 use crate::keys::{self, SPACE};
 
-/// The tolerated lead of recorded time over the clock: the clocks of two leaders may differ by this much, and a step
-/// may take this long.
+/// How far the timeline's time may be ahead of the system clock before the clock counts as set back. The clocks of two
+/// leaders may differ by this much, and one update of the timeline may take this long.
 const SLACK_MS: u64 = 10_000;
-/// While the clock is behind, recorded time keeps advancing for this long after each record, so that the delays of
-/// alerts can expire.
+/// If the system clock has been set back, the timeline's own time keeps advancing for this long after each record, so
+/// that delayed alerts still become due.
 const AFTERMATH_MS: u64 = 120_000;
-/// How close to the clock a reported time must be to count as read from that clock. Other subsystems report their
-/// events within this time, and most DNS answers expire within it.
+/// After the system clock was set back, an event's time within this distance of the clock is assumed to come from that
+/// clock, and is shifted to the timeline's time. Subsystems report their events within this time, and most DNS answers
+/// expire within it.
 const NEAR_MS: u64 = 3_600_000;
 /// How far in the future a reported time may be. No TTL puts the end of an outage further ahead.
 const HORIZON_MS: u64 = 7 * DAY_MS;
 
 impl Ledger {
-    /// Begins a step at the time `clock_ms`. `state` must include all writes that were taken from the ledger.
+    /// Begins an update of the timeline at the system time `clock_ms`. The store snapshot `state` must include all
+    /// writes that `take_writes` has returned.
     pub fn advance(&mut self, state: State, clock_ms: u64) {
         if self.lead_ms() > SLACK_MS
             && (self.now_ms < self.head.written_ms + AFTERMATH_MS
@@ -40,7 +42,7 @@ impl Ledger {
         (self.state, self.clock_ms, self.now_ms) = (state, clock_ms, self.now_ms.max(clock_ms));
     }
 
-    /// The clock's time for this step, as other subsystems see it. Recorded time may be ahead of it.
+    /// The system time of the current update. The timeline's own timestamps are ahead of it if the clock was set back.
     pub fn clock_ms(&self) -> u64 {
         self.clock_ms
     }
@@ -49,7 +51,8 @@ impl Ledger {
         self.now_ms - self.clock_ms
     }
 
-    /// Converts a time that another subsystem reports to recorded time.
+    /// Converts a system time that another subsystem reports to the timeline's time, which is ahead if the clock was
+    /// set back.
     pub(super) fn recorded(&self, at_ms: u64) -> u64 {
         match self.lead_ms() {
             _ if at_ms > self.now_ms + HORIZON_MS => self.now_ms,
@@ -59,9 +62,9 @@ impl Ledger {
         }
     }
 
-    /// Moves future records back if the clock was wrong when they were made: either the clock has returned into the gap
-    /// that it jumped over, or it is settled and still more than a day behind. Returns whether it did so, in which case
-    /// the ledger must be stored and loaded again.
+    /// Corrects records that a wrong system clock has put into the future. It does so if the clock jumped ahead and has
+    /// since been set back, or if the clock is trusted and still more than a day behind the records. Returns whether it
+    /// did, in which case the ledger must be stored and loaded again.
     pub fn rewind(&mut self) -> bool {
         if self.lead_ms() <= SLACK_MS {
             return false;

@@ -9,7 +9,8 @@ use super::Ledger;
 use crate::entry::{Entry, EntryKind, bounded};
 use crate::keys;
 
-/// At most this many troubles of one kind that begin or end in one step get an entry each. The rest are only counted.
+/// If many troubles of one kind begin or end at once, only this many get their own timeline entry. The rest are only
+/// counted.
 const TOLD_ALONE: usize = 20;
 
 /// A trouble that is open.

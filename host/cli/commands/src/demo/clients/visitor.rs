@@ -1,4 +1,5 @@
-//! A client on one line: it resolves the shop's name, keeps the answer for its TTL, and requests the page.
+//! A simulated web client on one line: it resolves the demo's domain name, caches the answer for its TTL, and requests
+//! the page.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -26,7 +27,7 @@ const MAX_PAGE: usize = 64;
 pub(super) async fn run(line: IspLine, ports: Ports, clients: Arc<Clients>) {
     let servers = LOCATIONS.map(|it| ports.at(it, Port::Dns));
     let mut resolver = Resolver { line, servers, cached: None };
-    // Start counting requests only once the shop's name resolves.
+    // Start counting requests only once the demo's domain name resolves.
     while resolver.resolve().await.is_none() {
         sleep(PAUSE).await;
     }
@@ -42,7 +43,7 @@ pub(super) async fn run(line: IspLine, ports: Ports, clients: Arc<Clients>) {
     }
 }
 
-/// Requests the shop's page, and returns the site that served it.
+/// Requests the demo's web page, and returns the site that served it.
 async fn visit(resolver: &mut Resolver, ports: Ports) -> anyhow::Result<Location> {
     let ip = resolver.resolve().await.context("the name does not resolve")?;
     let request = Request::get("/").header(header::HOST, DOMAIN).body(Body::empty())?;

@@ -40,7 +40,8 @@ struct Writer {
     clients: Arc<Clients>,
     /// The number of the next write.
     next: usize,
-    /// The bits of acknowledged writes, without those that are counted as lost.
+    /// The bitmap that the master should hold: bit n is set if write n was acknowledged and has not been counted as
+    /// lost.
     expected: Vec<u8>,
     last_write: Instant,
 }

@@ -56,7 +56,8 @@ pub(crate) async fn seal_secrets(
     Ok(())
 }
 
-/// Takes the secret headers and query parameters out of a check. A parameter's name begins with `?`.
+/// Removes the secret headers and query parameters from a health check, and returns them by name. The names of query
+/// parameters are returned with the prefix `?`.
 pub(crate) fn take_secrets(check: &mut Value) -> Vec<(String, Value)> {
     let mut secrets = Vec::new();
     if let Some(Value::Object(headers)) = check.get_mut("headers") {

@@ -16,13 +16,13 @@ pub(super) async fn cluster_info(
 ) -> Result<ClusterInfo, ClientError> {
     // CocoaSyncer is a different daemon, so do not send it a Portolan token.
     let client = Client::new(&[from], &Login::default())?;
-    // Not a `NodeCall`, whose JSON masks the secret.
+    // Build the body by hand: serializing a `NodeCall` would mask the secret that CocoaSyncer needs.
     let body = json!({"cocoaSecret": secret.expose_secret(), "cocoaBasic": {}});
     let call = Call::new(Method::POST, "/v1/getClusterInfo").with(&body);
     let answer: NodeAnswer = client.call(call).await?.read()?;
     let info = answer.cocoa_basic;
-    // A single-node deployment also answers `WAITING`, even if it has services, so check whether the answer has
-    // content.
+    // CocoaSyncer answers `WAITING` when it has no configuration, but also when it has services and only one node. So
+    // check whether the answer has content.
     let has_deployment = info.other_cocoa_syncer.iter().flatten().next().is_some()
         || info.cocoa_managed_service.iter().flatten().next().is_some();
     match answer.status_code {

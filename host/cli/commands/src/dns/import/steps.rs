@@ -22,7 +22,8 @@ pub(super) struct ImportStep {
 }
 
 impl ImportStep {
-    /// What an import does to a resource, given the document that exists.
+    /// Computes how the import changes a provider, site or service. `existing` is its current document, or none if it
+    /// is new.
     pub(super) fn new(
         resource: ImportedResource,
         existing: Option<Fields>,
@@ -127,7 +128,7 @@ fn changed(before: &Fields, after: &Fields, given: &Fields) -> Vec<(String, Valu
     changes.collect()
 }
 
-/// Like a diff: a line for each resource with its changes, then the notes.
+/// Formats the changes of an import like a diff: a line for each resource, followed by the notes.
 pub(super) fn steps_text(steps: &[ImportStep], notes: &[String], colours: bool) -> Inert {
     let mut lines: Vec<Inert> = steps.iter().map(|step| line(step, colours)).collect();
     lines.extend(notes.iter().map(|note| {

@@ -1,4 +1,4 @@
-//! Formats line sources and lookups as text.
+//! Formats as text the lists of networks that define ISP lines, and the result of looking up a client's line.
 
 use portolan_api_types::line_sources::{LineLookup, LineSourceList, LineSourceView};
 
@@ -33,7 +33,7 @@ pub(super) fn sources_table(list: &LineSourceList, width: Option<u16>) -> String
     table(header, rows, width)
 }
 
-/// A sentence with the number of networks that a source has, and their lines.
+/// A sentence that says how many networks an imported list has, and which ISP lines they belong to.
 pub(super) fn summary(source: &LineSourceView) -> String {
     let (name, status) = (&source.name, &source.status);
     let Some(data) = status.data.as_ref().filter(|it| it.ipv4 + it.ipv6 > 0) else {

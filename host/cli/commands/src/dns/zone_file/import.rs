@@ -124,14 +124,16 @@ impl ImportFlags {
         }
         let body = RecordsSpec::from(to_specs(&sets));
         let put = dns::put_records(zone, &body, RecordsOptions::default()).via(Via::Import);
-        // The `ETag` ensures that no change since the diff is lost.
+        // Write only if the records still have the `ETag` from when the diff was made, so that no concurrent change is
+        // lost.
         session.api.call(put.only_if(unchanged(&reply))).await?;
         if session.json() {
             return Ok(());
         }
         let changes = count(report.diff.changes.len(), "record set");
         session.line(&format!("{changes} changed; see `portolan dns preview {zone}`"))?;
-        // Ignore errors: the import has succeeded even if the server is too old to make proposals.
+        // Suggest services that could replace the imported records. Ignore errors: the import has succeeded, and an
+        // older server lacks this route.
         match session.fetch(adoption::proposals(zone, &Default::default())).await {
             Ok(proposals) if !proposals.is_empty() => session.line(&proposals.to_string()),
             _ => Ok(()),

@@ -48,7 +48,8 @@ pub(in crate::dns) async fn set(
         if flags.dry_run {
             return show_dry_run(session, zone, &diff);
         }
-        // Do not ask about an empty list: it only passes the dry run with --allow-empty.
+        // Do not ask for confirmation if the new list of records is empty: the user has already confirmed that with
+        // `--allow-empty`.
         if let Some(warning) = diff.warning(zone).filter(|_| !flags.yes && !new.is_empty()) {
             confirm(&warning)?;
         }

@@ -1,5 +1,5 @@
-//! Adds and removes the values of challenges. Challenges at one name share a TXT set, and each touches only its
-//! own value.
+//! Adds and removes the TXT values of ACME DNS-01 challenges. Challenges at one name share a record set, and each
+//! changes only its own value.
 
 use std::time::Duration;
 
@@ -71,7 +71,8 @@ impl<D: Daemon> Solver<D> {
         });
         let arrived = match within(self.options.timeout, add).await {
             Ok(()) => self.wait_for_provider(zone, challenge).await,
-            // With several lines, the earlier ones may already have the value, so go on to the cleanup.
+            // If adding the value failed on one of several lines, the earlier lines may already have it, so go on to
+            // the cleanup.
             Err(error) if keys.len() > 1 => Err(error),
             Err(error) => return Err(error),
         };
@@ -119,8 +120,8 @@ impl<D: Daemon> Solver<D> {
                 match self.progress(zone, challenge).await {
                     Ok(Progress::Arrived) => return Ok(()),
                     Ok(Progress::Pending) => (was_refused, last_error) = (false, None),
-                    // Tolerate one refusal: a plan made while the leader creates the set can mistake the set for an
-                    // unmanaged one.
+                    // Ignore the first refusal. While the leader is creating the record set at the provider, the daemon
+                    // can briefly mistake it for a set that Portolan does not manage.
                     Ok(Progress::Refused(_)) if !was_refused => was_refused = true,
                     Ok(Progress::Refused(reason)) => return Err(GatewayError::NotWritten(reason)),
                     Ok(Progress::Removed) => {
@@ -148,8 +149,8 @@ impl<D: Daemon> Solver<D> {
         let plans = self.editor.daemon.plan(zone).await?.zones;
         let mut progress = Progress::Arrived;
         for key in self.keys(challenge) {
-            // Check this after reading the plan: a set that the plan shows in sync contains the value only if the value
-            // was still desired.
+            // Check that the value is still desired after reading the pending changes, not before. If another writer
+            // removed the value, the set can be in sync without containing it.
             if !self.editor.daemon.has_value(zone, &key, &challenge.content).await? {
                 return Ok(Progress::Removed);
             }

@@ -1,7 +1,8 @@
 //! The changes that external-dns asks for, and what they do to the desired records. Everything here is pure.
 //!
-//! A name's records and its ownership records are changed together or not at all. An ownership record alone would hand
-//! an operator's record to external-dns, and a record without an ownership record would never be deleted.
+//! A name's records are changed atomically with the TXT records that mark them as owned by external-dns. If only the
+//! TXT record were written, external-dns would take over an operator's record. If only the other records were written,
+//! external-dns would never delete them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,7 +43,7 @@ pub(super) struct NameChange {
     sets: BTreeMap<RecordKey, SetChange>,
 }
 
-/// A record set as external-dns has read it, and as it wants it.
+/// The change to one record set: the state that external-dns last read, and the state that it wants.
 #[derive(Default)]
 struct SetChange {
     before: SetState,
@@ -74,7 +75,8 @@ impl Changes {
 }
 
 impl NameChange {
-    /// Checks the endpoints. The error is a sentence for the operator.
+    /// Validates the old and new external-dns endpoints of one name, and builds their change. The error is a sentence
+    /// for the operator.
     pub(super) fn new(
         name: &str,
         endpoints: &Endpoints,
@@ -102,7 +104,8 @@ impl NameChange {
         Ok(Self { name, zone, sets })
     }
 
-    /// Makes all changes, or none if a record set is not as external-dns has read it. `ttl` is for new sets.
+    /// Applies all changes of the name, or none if a record set has changed since external-dns read it. New sets
+    /// without a TTL get `ttl`.
     pub(super) fn apply(&self, records: &mut Records, ttl: Ttl) -> Result<(), String> {
         self.move_ownership_off_lines(records);
         let mut sets = self.sets.iter();
@@ -191,9 +194,9 @@ impl SetChange {
         {
             return Err(format!("{other} is desired already"));
         }
-        // Be lenient with ownership records, because external-dns derives them from their endpoints instead of reading
-        // them. It may update a missing record, create one that outlived its endpoint, or expect the new owner after a
-        // change of owner.
+        // Do not require an exact match for the TXT records that mark ownership, because external-dns computes their
+        // old state instead of reading it. It may update such a record that is missing, create one that already exists,
+        // or name the new owner in the old state.
         let is_repair = self.is_ownership
             && current.is_none_or(|set| self.after.matches(current) || self.before.is_claim(set));
         if is_repair || self.before.matches(current) {

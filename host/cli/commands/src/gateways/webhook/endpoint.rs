@@ -1,6 +1,7 @@
 //! Endpoints, which are the record sets of external-dns.
 //!
-//! external-dns tells endpoints apart by name, type and set identifier, so the set identifier holds the line.
+//! external-dns identifies a record set by name, type and set identifier, and knows no ISP lines. So the line is passed
+//! as the set identifier.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,8 @@ const LINE_PROPERTY: &str = "webhook/line";
 const PROXIED_PROPERTY: &str = "cloudflare/proxied";
 /// The record attribute that the property `cloudflare/proxied` sets.
 pub(super) const PROXIED: &str = "proxied";
-/// The label of an ownership record, with the name that it claims.
+/// The label that marks an endpoint as one of external-dns's ownership TXT records. Its value is the name of the owned
+/// record.
 const OWNED_RECORD: &str = "ownedRecord";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -34,8 +36,8 @@ pub(super) struct Endpoint {
     pub(super) record_ttl: i64,
     #[serde(deserialize_with = "nullable")]
     labels: BTreeMap<String, String>,
-    /// The provider-specific properties. Only those that Portolan stores are returned, because external-dns keeps
-    /// updating an endpoint while they differ.
+    /// The provider-specific properties. Return only those that Portolan stores: external-dns updates an endpoint again
+    /// and again if the properties that it reads back differ from those that it wants.
     #[serde(deserialize_with = "nullable", skip_serializing_if = "Vec::is_empty")]
     provider_specific: Vec<Property>,
 }
@@ -116,7 +118,7 @@ impl Endpoint {
         self.labels.contains_key(OWNED_RECORD)
     }
 
-    /// The endpoint's name or, for an ownership record, the name that it claims.
+    /// The endpoint's DNS name. For a TXT record that marks ownership, the name of the owned record instead.
     pub(super) fn subject(&self) -> String {
         let name = self.labels.get(OWNED_RECORD).unwrap_or(&self.dns_name);
         DomainName::parse(name).map_or_else(|_| name.clone(), String::from)
@@ -128,8 +130,9 @@ impl Endpoint {
         parsed.transpose().map_err(|_| format!("{PROXIED_PROPERTY} is true or false"))
     }
 
-    /// The value of the `proxied` property, also under the full annotation name that older versions of external-dns
-    /// pass. None for records that do not point to servers, because ownership records inherit all properties.
+    /// The value of the endpoint's `proxied` property, which older versions of external-dns pass under the full
+    /// annotation name. None for record types that do not point to servers, because external-dns copies all properties
+    /// to its ownership TXT records too.
     fn proxied_text(&self) -> Option<String> {
         let property = self
             .provider_specific

@@ -1,4 +1,5 @@
-//! Ownership records: the TXT records in which external-dns claims its endpoints. Everything here is pure.
+//! Ownership records: the TXT records with which external-dns marks the records that it manages. This module does no
+//! I/O.
 //!
 //! external-dns puts an ownership record on the line of its endpoint. But some providers allow no TXT records on lines,
 //! and others only if `default` has one too. So the record is stored on `default`, below a label that names its line:
@@ -8,7 +9,8 @@ use portolan_dns::{DomainName, LineCode, RecordKey};
 use portolan_rdata::strings;
 
 const PREFIX: &str = "_line-";
-/// The lines whose label is their code in lower case. Any other line's label is its code in hexadecimal.
+/// The ISP lines that appear by their lower-case code in the DNS names of ownership TXT records. Other line codes are
+/// hex-encoded there.
 const READABLE: [&str; 5] = ["CT", "CU", "CMCC", "CNEdu", "OverSea"];
 const HERITAGE: &str = "heritage=external-dns";
 const OWNER: &str = "external-dns/owner=";
@@ -16,7 +18,8 @@ const OWNER: &str = "external-dns/owner=";
 /// characters.
 const NONCE: usize = 16;
 
-/// Where the ownership record with this key is stored. It stays on its line if the name would be invalid.
+/// The key under which Portolan stores an ownership TXT record of external-dns: on the line `default`, with the
+/// original line as a prefix of the name. Returns `key` unchanged if that name would be invalid.
 pub(super) fn stored(key: &RecordKey) -> RecordKey {
     let label = match key.line.as_str() {
         "default" => return key.clone(),

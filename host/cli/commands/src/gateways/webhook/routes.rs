@@ -40,7 +40,7 @@ pub(super) fn protocol<D: Daemon>(provider: Provider<D>) -> Protocol {
     }
 }
 
-/// The protocol of the listener for probes, which has no routes of its own.
+/// The configuration of the listener for Kubernetes health probes, which serves only `GET /healthz`.
 pub(super) fn probes() -> Protocol {
     Protocol {
         routes: Router::new(),

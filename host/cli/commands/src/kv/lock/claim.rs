@@ -19,7 +19,8 @@ use crate::{ClientError, Session};
 
 /// The suffix that turns the lock's key into its second key, which marks a running holder.
 const HOLDER: &str = "/.holder";
-/// How long a holder relies on its watch before it reads the key again. A member that is cut off reports no changes.
+/// How often the lock's holder rereads the key although its watch has reported no change. A watch on a member that is
+/// cut off from the group stays silent.
 const READ_AGAIN_AFTER: Duration = Duration::from_secs(5);
 
 /// An attempt to acquire and hold a lock under one lease.
@@ -51,8 +52,8 @@ impl<'a> Claim<'a> {
                     sleep(AGAIN_AFTER).await;
                     continue;
                 }
-                // Go on without the second key: the role may write only the lock's own key, or the second key is too
-                // long.
+                // Retry with only the lock's main key, without the extra key that marks a running holder. Either the
+                // role may not write the extra key (403), or its name is too long (413).
                 Err(CallError::Refused { status: 403 | 413, .. }) if keys.len() > 1 => {
                     keys.pop();
                     continue;

@@ -27,14 +27,15 @@ use crate::signals::{Signals, handle, is_from_keyboard};
 
 /// The path of the running executable, which stays valid if an upgrade replaces the file.
 const THIS_PROGRAM: &str = "/proc/self/exe";
-/// Tells the supervisor that the lock is lost.
+/// The signal with which `portolan kv lock` tells the process that supervises its command that the lock is lost.
 pub(super) const LOST: Signal = Signal::SIGUSR1;
 /// How long the processes that a command leaves behind have between SIGTERM and SIGKILL. The lock is held meanwhile.
 const GRACE: Duration = Duration::from_secs(2);
 /// How often to scan for newly adopted children, which no signal announces.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// A command that runs under a lock.
+/// The arguments of the helper process that runs the command of `portolan kv lock` and ends all of the command's
+/// descendants.
 #[derive(Debug, Args)]
 pub struct Supervisor {
     /// The process that holds the lock
@@ -44,7 +45,7 @@ pub struct Supervisor {
 }
 
 impl Supervisor {
-    /// Starts a supervisor process that runs `command`.
+    /// Starts the helper process that runs `command` and ends all of its descendants.
     pub(super) fn start(command: &[String], revision: u64) -> io::Result<Child> {
         let mut supervisor = Command::new(THIS_PROGRAM);
         supervisor
@@ -58,7 +59,7 @@ impl Supervisor {
         supervisor.spawn()
     }
 
-    /// Runs the command, ends what it leaves behind, and exits with the command's status.
+    /// Runs the command, then terminates any of its descendants that still run, and exits with the command's status.
     pub(crate) async fn run(self) -> Result<(), ClientError> {
         let program = &self.command[0];
         let failed = |error| ClientError::Failed(format!("cannot run {program}: {error}"));
@@ -98,7 +99,8 @@ impl Supervisor {
     }
 }
 
-/// Whether supervisor and command get process groups of their own. Only the caller's group may read the terminal.
+/// Whether the command under the lock and its supervising process get their own process groups. They do not if stdin is
+/// a terminal, because only the foreground group may read it.
 pub(super) fn has_own_groups() -> bool {
     !stdin().is_terminal()
 }
@@ -159,8 +161,8 @@ impl Family {
         }
     }
 
-    /// Ends all processes: with SIGTERM at first, and with SIGKILL after the grace. Parents go before their children,
-    /// so that no script takes its next step.
+    /// Ends all of the command's processes: with SIGTERM at first, and with SIGKILL after `grace`. Parents are
+    /// signalled before their children, so that a shell script does not go on to its next command.
     async fn end(&mut self, grace: Duration, ended: &mut unix::Signal) {
         let deadline = Instant::now() + grace;
         let mut asked = HashSet::new();

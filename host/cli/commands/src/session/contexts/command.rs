@@ -123,7 +123,8 @@ impl Context {
     fn set(&mut self, flags: &ServerOptions) -> Result<(), ClientError> {
         if flags.servers.is_some() {
             self.servers = flags.addresses().map(str::to_owned).collect();
-            // Reset `token_in_clear`, because it was granted for the network of the previous addresses.
+            // The servers have changed, so withdraw the permission to send the token without TLS. It was given for the
+            // previous addresses.
             self.token_in_clear = false;
         }
         self.token_in_clear |= flags.in_clear;

@@ -33,7 +33,8 @@ pub struct Login {
     port: u16,
 }
 
-/// The name of the chosen context, its group, and the file for its session.
+/// Selects the saved connection profile (context) to log in to or out of. Returns its name, its connection settings,
+/// and the path of its session token file.
 fn choose(
     name: Option<&str>,
     connection: &Connection,
