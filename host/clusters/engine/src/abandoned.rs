@@ -1,5 +1,6 @@
-//! Lifts Portolan's restraints (holds, fences, withheld full copies) from a server that no group manages any more. Each
-//! restraint carries what is needed to undo it.
+//! Undoes the temporary restrictions that Portolan left on a server which it does not manage any more: a replica kept
+//! from its master, a master's blocked writes, and delayed full copies. Each restriction stores on the server what is
+//! needed to undo it.
 
 use portolan_types::message;
 
@@ -15,8 +16,9 @@ use crate::standalone::Standalone;
 
 const CLIENT_NAME: &str = "portolan-release";
 
-/// Lifts a server's hold, fence and withholding of full copies, and removes Portolan's tag. A server that has none of
-/// these is not changed. A held Kvrocks replica does not know its master, so the caller must pass `master`.
+/// Lets a server follow its master, take writes and send full copies again, and removes the identifying tag that
+/// Portolan keeps in its settings. A server without such changes is left alone. A Kvrocks replica that was kept from
+/// its master does not know that master, so the caller must pass `master`.
 ///
 /// # Errors
 /// Any error of the server, and [`NodeError::Unsupported`] if `master` is needed and is `None`.
@@ -68,8 +70,9 @@ async fn release_kvrocks(
     remove_mark(&engine, node, is_held).await
 }
 
-/// Resets a standalone node that is tagged or was restrained. The reset also rewrites the node's configuration file,
-/// into which a Sentinel may have written a restraint.
+/// Removes Portolan's identifying tag and its fence from a node outside cluster mode, if the node was tagged or
+/// restricted. This also rewrites the node's configuration file, into which a Sentinel may have saved one of Portolan's
+/// restrictions.
 async fn remove_mark(
     engine: &Standalone,
     node: &NodeAccess,

@@ -1,6 +1,6 @@
-//! Engine operations for nodes that get their whole topology pushed, as with Kvrocks' `CLUSTERX SETNODES`. The Kvrocks
-//! engine and its in-memory twin share this code, so the simulation runs the same requests as a real cluster. Kvrocks
-//! replica sets use the same push logic.
+//! Engine operations for nodes that are sent their whole topology in one command (a *push*), as with Kvrocks'
+//! `CLUSTERX SETNODES`. The engines for Kvrocks clusters and Kvrocks replica sets share this code with the in-memory
+//! test double, so the simulation runs the same requests as a real cluster.
 
 use std::time::Duration;
 
@@ -32,7 +32,8 @@ pub(crate) struct PushMode {
 
 /// The replication state of a node right after it has applied a topology.
 pub(crate) struct Applied {
-    /// Whether the node may have been a replica just before. Another push can demote a node after its probe.
+    /// Whether the node may have been a replica just before it applied the topology. An earlier probe cannot tell,
+    /// because a concurrent topology update may have demoted the node since.
     pub(crate) was_replica: bool,
     pub(crate) is_linked: bool,
     pub(crate) sequence: u64,
@@ -65,9 +66,10 @@ pub(crate) trait Clusterx: Engine {
         0
     }
 
-    /// Pushes a topology. This is the only path by which a node gets a new version and stays in its cluster. A node
-    /// that becomes a replica continues from its own sequence number, so that number is checked before the push. It is
-    /// checked again in the push's pipeline, because a master accepts writes until the push applies.
+    /// Sends a topology to a node. This is the only way for a node to get a new topology version and stay in its
+    /// cluster. A node that becomes a replica continues from its own sequence number, so that number is checked first,
+    /// to detect writes that the new master lacks. It is checked again in the same pipeline as the topology, because a
+    /// master accepts writes until the topology applies.
     async fn push_topology(
         &self,
         node: &NodeAccess,
@@ -106,8 +108,8 @@ pub(crate) trait Clusterx: Engine {
         let mode = PushMode { force, is_held: before.is_held || is_last_copy };
         let applied = self.set_nodes(node, id, topology, mode).await;
         let after = match applied {
-            // The push may have applied with only its reply lost. Probe the node to find out, because no later push
-            // would check its last writes.
+            // The node may have applied the topology, and only its reply was lost. Probe the node to find out, because
+            // no later topology update would check its last writes.
             Err(error @ NodeError::Unreachable(_)) if limit.is_some() => {
                 let now = timeout(COMPARE, self.probe(node)).await.ok().and_then(Result::ok);
                 let now = now
@@ -117,8 +119,8 @@ pub(crate) trait Clusterx: Engine {
             }
             after => after?,
         };
-        // A node that is already linked has its master's writes beyond the limit too. Only a log comparison finds stray
-        // writes among them.
+        // If the node already replicates from its new master, a sequence number beyond the limit may come from that
+        // master's writes. Only a log comparison can find writes that the master lacks.
         if let Some(from) =
             limit.filter(|it| after.is_linked && !is_recorded && after.sequence > *it)
             && let Some(LogComparison::Diverged { missing, .. }) =
@@ -130,10 +132,12 @@ pub(crate) trait Clusterx: Engine {
                 has_topology: true,
             }));
         }
-        // A node whose stray writes are already recorded can have gained more only if it was a master.
+        // If the writes that only this node has are already recorded, check again only if it was a master: a replica
+        // cannot have taken more.
         let limit =
             limit.filter(|_| !after.is_linked && (!is_recorded || before.role == Role::Master));
-        // A replica may have got the new master's writes through the old one.
+        // A replica's writes beyond the limit may be the new master's own, relayed by the old master. Compare the logs
+        // before reporting them as lost.
         let is_relayed = async |from| {
             (before.role == Role::Slave || after.was_replica)
                 && self.compare_with_master(node, id, topology, from, COMPARE_AFTERWARDS).await
@@ -152,10 +156,10 @@ pub(crate) trait Clusterx: Engine {
         })
     }
 
-    /// Whether a node is about to follow a master that has lost data since it took over. `None` if that master's
-    /// process has ended and may return without data, or if it does not answer while the node, a former master, waits
-    /// to be compared with it. For `Some(true)` and `None`, the node is held until the controller's rounds have checked
-    /// that master.
+    /// Whether a node is about to follow a master that has lost data since its promotion. `None` if that is unknown:
+    /// the master's process has ended and may return without data, or the master does not answer and the node is a
+    /// former master. For `Some(true)` and `None`, the node is kept from connecting to that master until the controller
+    /// has checked the master.
     async fn would_lose_by_following(
         &self,
         node: &NodeAccess,
@@ -189,8 +193,8 @@ pub(crate) trait Clusterx: Engine {
         let (mut limit, mut taken) = (history.limit(probe)?, 0);
         if history.is_in_doubt(probe, limit) {
             let from = limit.min(probe.sequence);
-            // A master whose stray writes are recorded has been fenced, and this is the last comparison of its log, so
-            // allow more time.
+            // Allow more time if the writes that only this master has are already recorded: the master is fenced then,
+            // and this is the last comparison of its log.
             let within = if history.is_recorded { COMPARE_AFTERWARDS } else { COMPARE };
             let compared =
                 self.compare_with_master(node, &history.id, topology, from, within).await;
@@ -199,7 +203,8 @@ pub(crate) trait Clusterx: Engine {
                 taken = self.taken_outside(node, probe).await;
             }
         }
-        // Every write that a master takes after this probe is a stray write too, however far behind the master is.
+        // Cap the limit at a master's current sequence number: its shard will lack every write that it takes after this
+        // probe, however far behind it is.
         if probe.role == Role::Master {
             limit = limit.min(probe.sequence.saturating_sub(taken));
         }

@@ -18,8 +18,9 @@ use crate::topology::{Pushed, Topology};
 /// place.
 #[async_trait]
 pub trait EngineCommands: Engine {
-    /// Keeps a replica from connecting to its master, which may return with less data than the replica has. The
-    /// hold outlasts pushes, and ends with [`EngineCommands::release`] or when the node becomes a master. Idempotent.
+    /// Keeps a replica from connecting to its master, because that master may restart with less data than the replica
+    /// has. This state survives topology updates, and ends with [`EngineCommands::release`] or when the node becomes a
+    /// master. Idempotent.
     async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError>;
 
     /// Keeps a master from taking writes until it gets the next version of the topology.
@@ -34,8 +35,8 @@ pub trait EngineCommands: Engine {
     }
 
     /// Temporarily pauses the master `id` if it has restarted (its process differs from `process`), even while it loads
-    /// its data. The next push ends the pause. Fails with [`NodeError::Stranger`] for a server without the node's tag,
-    /// unless the `NodeAccess` names that server's process.
+    /// its data. The pause ends when the node is next sent a topology. Fails with [`NodeError::Stranger`] if the
+    /// server's settings lack the tag that identifies the node, unless the `NodeAccess` names that server's process.
     async fn fence_restarted(
         &self,
         _: &NodeAccess,
@@ -45,17 +46,18 @@ pub trait EngineCommands: Engine {
         Ok(())
     }
 
-    /// Sets whether a master delays the full copies that its replicas request. This protects replicas that could not be
-    /// held because they were down. Only for masters whose probe has a `lineage` (Redis, Valkey). Idempotent.
+    /// Sets whether a master delays the full copies that its replicas request. This protects the data of replicas that
+    /// were down, and so could not be told to stay away from the master. Only for Redis and Valkey. Idempotent.
     async fn withhold(&self, _: &NodeAccess, _withholds: bool) -> Result<(), NodeError> {
         Ok(())
     }
 
-    /// Lets a held replica follow its master again. The replica must already have `topology`. Idempotent.
+    /// Lets a replica that was kept from its master connect to it again. The replica must already have `topology`.
+    /// Idempotent.
     async fn release(&self, node: &NodeAccess, topology: &Topology) -> Result<(), NodeError>;
 
-    /// Makes a replica that has this topology replace its data with a full copy of its master's. Returns a mark
-    /// for [`Engine::has_resynced`].
+    /// Makes a replica that has this topology replace its data with a full copy of its master's. Returns a value to
+    /// pass to [`Engine::has_resynced`], which checks whether the copy has arrived.
     async fn resync(
         &self,
         _replica: &NodeAccess,
@@ -84,8 +86,9 @@ pub trait EngineCommands: Engine {
     }
 
     /// Makes a node apply a topology, in which it has the id `id`. Unless `force` is set, the node refuses if it has a
-    /// higher version, or slots that were assigned outside Portolan. A node with writes that its shard does not have
-    /// gets no topology, forced or not, until those writes are recorded: see [`StrayWrites`](crate::StrayWrites).
+    /// higher topology version, or slots that were assigned outside Portolan. A node with writes that its shard lacks
+    /// gets no topology, even with `force`, until the caller has recorded their loss: see
+    /// [`StrayWrites`](crate::StrayWrites).
     async fn push(
         &self,
         node: &NodeAccess,
@@ -137,8 +140,8 @@ pub trait EngineCommands: Engine {
         Ok(())
     }
 
-    /// Opens a standing connection over which a master can later be fenced while it does not answer. `None` if the
-    /// engine has no such fence.
+    /// Opens a connection to a master and keeps it idle, so that a fence can be sent over it later if the master
+    /// stalls. `None` if the engine cannot fence a stalled master.
     async fn stand_by(&self, _: &NodeAccess) -> Result<Option<StandingConnection>, NodeError> {
         Ok(None)
     }

@@ -38,7 +38,8 @@ pub trait Engine: Send + Sync {
         Ok(None)
     }
 
-    /// Whether the data of `candidate` comes from the same history as that of `witness`; none if that cannot be told.
+    /// Whether the data of the node `candidate` comes from the same replication history as the data of the node
+    /// `witness`; `None` if that cannot be determined.
     async fn shares_data(
         &self,
         candidate: &NodeAccess,
@@ -65,8 +66,8 @@ pub trait Engine: Send + Sync {
         witness: &NodeAccess,
     ) -> Result<Option<bool>, NodeError> {
         let (ours, theirs) = (self.probe(candidate).await?, self.probe(witness).await?);
-        // Start a little before the end: the candidate may have logged its last entries at startup, and no other log
-        // has those.
+        // Start the comparison a little before the end of the logs: `candidate` may have written its last entries at
+        // startup, and no other node has those entries.
         let from = ours.sequence.min(theirs.sequence).saturating_sub(16).max(1);
         let compared = self.compare(witness, candidate, from);
         Ok(compared.await?.map(LogComparison::is_exact))
@@ -78,8 +79,9 @@ pub trait Engine: Send + Sync {
         Ok(None)
     }
 
-    /// Reads a node's values of the named settings, except for settings that the node does not show and values that
-    /// Portolan set. With `may_be_replaced`, a value that a push would have set also counts as set by Portolan.
+    /// Reads the operator's own values of the named settings at a node. Settings that the node does not show, and
+    /// values that Portolan wrote, are left out. With `may_be_replaced`, a value that Portolan sets when it applies a
+    /// topology is assumed to be Portolan's.
     async fn original_settings(
         &self,
         _: &NodeAccess,
@@ -134,8 +136,9 @@ pub trait Engine: Send + Sync {
         Ok(())
     }
 
-    /// Whether a node is held, and whether it withholds full copies. A probe shows such a restraint only while the
-    /// restraint has an effect. Only for nodes whose probe has a `lineage` (Redis, Valkey).
+    /// Reads two restrictions from a node's settings: whether it is kept from connecting to a master, and whether it
+    /// delays full copies to replicas. Unlike a probe, this reports them even while they have no effect. Only for Redis
+    /// and Valkey.
     async fn dormant_restraints(&self, _: &NodeAccess) -> Result<(bool, bool), NodeError> {
         Ok((false, false))
     }
@@ -167,7 +170,7 @@ pub trait Engine: Send + Sync {
         Ok(())
     }
 
-    /// Reads a profile of a node's configuration.
+    /// Reads a node's configuration: its settings, users, modules and commands.
     async fn profile(&self, _: &NodeAccess) -> Result<Profile, NodeError> {
         Err(NodeError::Unsupported(message!(
             "node-not-show-settings",
@@ -199,7 +202,8 @@ pub trait Engine: Send + Sync {
     /// Sends a write to one of `slots` that changes no data. The error is the one that a client would get.
     async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError>;
 
-    /// Whether a node would come back from a restart with its topology, but without its migrations.
+    /// Whether a node keeps its topology on disk, and so still has it after a restart. The state of its migrations is
+    /// lost in any case.
     async fn persists_topology(&self, _: &NodeAccess) -> Result<bool, NodeError> {
         Ok(false)
     }
@@ -247,7 +251,8 @@ pub trait Engine: Send + Sync {
         Ok(NodeFigures::default())
     }
 
-    /// Whether a node compares replication histories. If a replica and its master both do, the replica drops
-    /// the writes that only it has. Otherwise it keeps them, and misses as many writes of its master.
+    /// Whether a node checks, when it starts to replicate, that it has the same replication history as its master. If
+    /// both nodes check, the replica drops the writes that only it has. If not, the replica keeps those writes, and
+    /// skips the same number of its master's writes.
     async fn compares_histories(&self, node: &NodeAccess) -> Result<bool, NodeError>;
 }

@@ -1,4 +1,4 @@
-//! What a node's own settings mean for a failover, and the outcome of one that nodes carry out themselves.
+//! The settings of a node that affect a failover, and the outcome of a role switch between a master and its replica.
 
 use std::time::Duration;
 

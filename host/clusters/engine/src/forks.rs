@@ -9,7 +9,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// How many forks are kept. Older ones are merged, not dropped.
+/// How many changes of master are remembered for a shard. Older ones are merged, not dropped.
 const KEPT: usize = 64;
 
 /// From `version` on, the shard's history continues at another master, whose data went up to `sequence`.
@@ -31,8 +31,8 @@ impl Forks {
         self.0.retain(|fork| fork.sequence < sequence);
         self.0.push(Fork { version, sequence });
         if self.0.len() > KEPT {
-            // After this merge, a node that knows only the oldest fork may be wrongly suspected of stray writes, but
-            // real stray writes are never missed.
+            // Merge the two oldest forks, keeping the lower sequence number. A node from that time may then be wrongly
+            // suspected of having writes that its shard lacks, but such writes are never missed.
             let oldest = self.0.remove(0);
             self.0[0].sequence = oldest.sequence;
         }

@@ -97,7 +97,7 @@ pub(crate) fn probe(info: &str, id: &str, cluster_state: ClusterState) -> Result
     })
 }
 
-/// The error for a server that should be in cluster mode.
+/// The error for a server that runs without cluster mode although it needs that mode.
 pub(crate) fn without_cluster_mode(info: &str) -> NodeError {
     let mut servers = ["kvrocks", "valkey", "redis"].into_iter();
     let found =

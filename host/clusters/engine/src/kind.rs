@@ -18,8 +18,8 @@ pub enum EngineKind {
 }
 
 impl EngineKind {
-    /// Whether nodes in cluster mode agree on the topology among themselves. Then a master and its replica hand over without
-    /// losing a write, and a migration changes the owner of slots without a push.
+    /// Whether nodes in cluster mode agree on the topology among themselves. If so, a master hands over to its replica
+    /// without losing a write, and a migration changes the owner of slots, both without a new topology from Portolan.
     pub fn uses_gossip(self) -> bool {
         self == Self::Redis
     }

@@ -33,7 +33,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long an answer may take.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long a command waits for a stalled server.
+/// The timeout for a command that is meant to wait in a stalled server's socket until the server wakes up.
 const STANDING_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3_600);
 /// How often the name of a connected node is resolved again.
 const RESOLVE_AGAIN: Duration = Duration::from_secs(3);
@@ -68,7 +68,8 @@ struct CachedConnection {
     /// When the oldest request since the connection's last answer was sent; `None` if no request is waiting.
     unanswered_since: Mutex<Option<Instant>>,
     unanswered: Unanswered,
-    /// The identifier of the server process at the other end, cached once a command has required that process.
+    /// The identifier of the server process at the other end. It is read and cached when a command is first restricted
+    /// to one specific process.
     process: OnceLock<String>,
     /// Cancelled when the server has closed the connection, or the node's name points elsewhere.
     ended: CancellationToken,
@@ -356,8 +357,8 @@ impl NodeConnections {
             let (on_close, on_move) = (ended.clone().drop_guard(), ended.clone());
             let _driver = AbortOnDropHandle::new(tokio::spawn(async move {
                 let _on_close = on_close;
-                // When the host name moves, only mark the connection as ended, so that commands in flight still get
-                // their answers.
+                // If the host name comes to resolve to another address, mark the connection as ended but keep it open,
+                // so that commands in flight still get their answers.
                 let moved = async {
                     points_elsewhere(&addr, peer).await;
                     on_move.cancel();
@@ -373,7 +374,7 @@ impl NodeConnections {
             };
             match named {
                 Err(error) if self.failed(node, &error).is_absence() => Err(error),
-                // It does not matter if the server does not support names.
+                // Ignore a refusal of `CLIENT SETNAME`: the connection works without a name.
                 _ => Ok(CachedConnection {
                     access: node.clone(),
                     connection,

@@ -86,7 +86,8 @@ pub enum NodeError {
     InvalidReply(Message),
 }
 
-/// Why a node has not answered. A timeout may be a stall that ends by itself, so the controller treats it differently.
+/// Why a node has not answered. The controller treats timeouts differently from other failures, because a stalled node
+/// may recover by itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NoAnswer {
     /// The request has waited for this long.
@@ -301,7 +302,8 @@ pub struct Lineage {
     /// The size of the append-only file; `None` if the file is about to be rewritten. Between rewrites, the size only
     /// grows.
     pub log_bytes: Option<u64>,
-    /// The size of the append-only file's base (`aof_base_size`). It is stored only from feature level 4 on.
+    /// The size of the append-only file's base (`aof_base_size`). Older daemons do not know this field, so it is stored
+    /// only once the group's feature level is 4 or higher.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base_bytes: Option<u64>,
     /// How many writes the node's last snapshot lacks.
@@ -309,14 +311,15 @@ pub struct Lineage {
 }
 
 impl Lineage {
-    /// The largest base of an append-only file that is a snapshot without keys. A server may count such a base only
-    /// after a restart, so `log_bytes` leaves it out.
+    /// The maximum size of an append-only file's base that holds no keys. A server may include such a base in the
+    /// file's size only after a restart, so `log_bytes` always excludes it.
     pub(crate) const EMPTY_BASE_BYTES: u64 = 128;
 
     /// By how many bytes the append-only file has grown since `earlier`, which was read before the node restarted.
     pub fn log_growth(&self, earlier: &Self) -> Option<i64> {
-        // Until it restarts, a server counts the writes made during a rewrite as part of the base. The earlier size
-        // then included the empty base, so add it back here.
+        // `log_bytes` excludes a base without keys. But until it restarts, a server counts the writes made during a
+        // rewrite as part of the base, so the earlier reading may have included that base. In that case, add it to this
+        // reading too.
         let was_counted = earlier.base_bytes > Some(Self::EMPTY_BASE_BYTES);
         let left_out = self.base_bytes.filter(|it| was_counted && *it <= Self::EMPTY_BASE_BYTES);
         (i128::from(self.log_bytes?) + i128::from(left_out.unwrap_or(0))

@@ -1,6 +1,6 @@
-//! The engine for Redis 7 and Valkey in cluster mode. The nodes tell one another who is in the cluster and
-//! who owns which slots. A push compares what a node knows with the desired topology, and sends the commands
-//! that close the gap without losing data.
+//! The engine for Redis 7 and Valkey in cluster mode. The nodes tell one another who is in the cluster and who owns
+//! which slots. To apply a topology, the engine compares it with what a node knows, and sends the commands that remove
+//! the differences without losing data.
 //!
 //! The nodes decide who owns a slot: it changes its owner only together with its keys, by a migration
 //! ([`migrate`], [`key_by_key`]).

@@ -1,7 +1,8 @@
 //! The settings of a node that Portolan replaces for as long as it manages the node.
 //!
-//! The settings that implement holds and fences are not handled here. They carry the operator's value inside their own,
-//! so that a restraint never waits for the store and any member can undo it.
+//! The settings that keep a replica from its master, or fence a master, are not handled here. The operator's value is
+//! encoded in the value that replaces it, so these changes need no write to the Raft store, and any member can undo
+//! them.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +27,8 @@ pub(crate) const OWN_NUMBERS: u64 = 1 << 30;
 /// acknowledge once a second.
 const MAX_LAG_S: &str = "2";
 
-/// The names of the settings that a push replaces. `requires_replicas` says whether the topology has a `min_replicas`.
+/// The names of the settings that Portolan overwrites when it applies a topology. `requires_replicas` says whether the
+/// topology has a `min_replicas`.
 pub fn replaced_settings(
     kind: EngineKind,
     mode: ClusterMode,

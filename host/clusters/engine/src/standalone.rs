@@ -1,8 +1,8 @@
 //! The engine for replica sets: Redis, Valkey and Kvrocks outside cluster mode.
 //!
-//! A server outside cluster mode knows only its master. It gets a `mark` with its identity and the version of its
-//! topology, so that the controller can treat it like a node that gets whole topologies. `probe` reads a node,
-//! `session` changes it, and `own_writes` counts the writes that a former master has to give up.
+//! A server outside cluster mode knows only its master. So Portolan stores an identity and a topology version in the
+//! server's settings (`mark`), and the controller can treat it like a cluster node that knows its whole topology.
+//! `probe` reads a node, `session` changes it, and `own_writes` counts the writes that a former master has to give up.
 
 mod mark;
 mod own_writes;
@@ -69,7 +69,8 @@ impl Standalone {
         }
     }
 
-    /// A copy of the topology with only the replication history against which this future Kvrocks replica is checked.
+    /// A copy of the topology whose `histories` has only the entry of this node, a future Kvrocks replica. The entry is
+    /// used to check the node for writes that its shard lacks.
     async fn with_history(
         &self,
         node: &NodeAccess,
@@ -78,7 +79,7 @@ impl Standalone {
         topology: &Topology,
     ) -> Topology {
         let mut checked = topology.clone();
-        // Skip the check for a new node that is already linked: it was a replica before it was added.
+        // Do not check a newly added node that already replicates from a master: it was a replica before it was added.
         checked.histories.retain(|it| it.id == *id && (it.synced_at > 0 || !before.is_linked));
         if let ([history], Some(master)) = (&mut checked.histories[..], topology.master_of(id))
             && before.cluster_state == ClusterState::At(topology.version)
@@ -324,7 +325,8 @@ impl EngineCommands for Standalone {
         process: Option<&str>,
     ) -> Result<(), NodeError> {
         match self {
-            // A restarted Kvrocks master needs no fence, because its log can be compared with those of its replicas.
+            // A restarted Kvrocks master needs no fence, because comparing its log with its replicas' logs shows
+            // whether it has lost writes.
             Self::Kvrocks(_) => Ok(()),
             Self::Redis(_) => self.pause_restarted(node, id, process).await,
         }
@@ -391,8 +393,8 @@ impl EngineCommands for Standalone {
         if let Some(history) =
             history.filter(|_| before.role == Role::Master && (force || !is_late))
         {
-            // Fence the master first, so that it takes no writes after its stray writes are counted. If the user may
-            // not pause it, it is demoted anyway.
+            // Fence the master first, so that it takes no more writes once those that its shard lacks have been
+            // counted. If Portolan's user may not pause the master, it is demoted anyway.
             if !before.is_fenced && history.synced_at > 0 {
                 let _ = self.fence(node).await;
             }
@@ -444,7 +446,8 @@ impl EngineCommands for Standalone {
         self.change(node, NodeOperation::Persist).await.map(drop)
     }
 
-    /// Removes Portolan's mark and fence from a node. The node keeps its role and its data.
+    /// Removes Portolan's identifying tag, the topology version and any fence from a node's settings. The node keeps
+    /// its role and its data.
     async fn reset(&self, node: &NodeAccess) -> Result<(), NodeError> {
         self.change(node, NodeOperation::Unmark).await.map(drop)
     }

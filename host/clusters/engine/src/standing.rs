@@ -20,8 +20,8 @@ use crate::topology::{Role, Topology};
 
 /// The name of these connections in `CLIENT LIST`.
 const CLIENT_NAME: &str = "portolan-standby";
-/// How long an early fence pauses a master, in milliseconds. The pause outlasts several controller rounds, and expires
-/// by itself if no leader demotes the node.
+/// How long, in milliseconds, the fence that is sent to a stalled master pauses its writes. That leaves the controller
+/// several checks in which to demote the node. The pause expires by itself if no leader does.
 const PAUSE_MS: &str = "10000";
 /// The delay before the fence is sent again to a server that refused it because it runs a script.
 const BUSY_PAUSE: Duration = Duration::from_millis(20);
@@ -39,8 +39,8 @@ pub(crate) enum EarlyFence {
     GiveUpSlots,
 }
 
-/// A logged-in connection to one server process, kept open for an early fence. Dropping it discards a fence that has
-/// not reached the server yet.
+/// A logged-in connection to one server process, kept open so that a fence can be sent while the server is stalled.
+/// Dropping it discards a fence that has not reached the server yet.
 pub struct StandingConnection {
     link: NodeConnections,
     node: NodeAccess,
@@ -93,8 +93,8 @@ impl StandingConnection {
             }
             EarlyFence::FollowNobody => vec![command(&["SLAVEOF", FENCED[0], FENCED[1]])],
             EarlyFence::GiveUpSlots => {
-                // Leave the node a master without slots: as a replica, it would copy its successor before its stray
-                // writes are counted.
+                // Leave the node a master without slots. As a replica, it would copy the new master before the writes
+                // that only it has are counted.
                 let mut fenced = Topology { version, ..topology.clone() };
                 for member in fenced.members.iter_mut().filter(|it| it.id == *id) {
                     (member.role, member.master) = (Role::Master, None);

@@ -16,8 +16,8 @@ impl ReplicaHistory {
             }
             // Someone outside Portolan made the node a master, so none of its data is known to belong to the shard.
             ClusterState::At(_) if probe.role == Role::Master => Some(0),
-            // The node's master may have lost writes while the node was in no cluster, so always return a limit, which
-            // has their logs compared.
+            // Always return a limit, so that the node's log is compared with its master's: the master may have lost
+            // writes while the node was in no cluster.
             ClusterState::Outside => {
                 self.forks.shared_since(self.synced_at).or(Some(probe.sequence))
             }
@@ -25,9 +25,9 @@ impl ReplicaHistory {
         }
     }
 
-    /// Whether sequence numbers alone may misjudge a node's stray writes, so that the logs have to be compared. A
-    /// former master may have lost writes and taken others in their place, and a replica may have got the new master's
-    /// writes through the old one.
+    /// Whether the logs must be compared, because sequence numbers alone may not show which of a node's writes its
+    /// shard lacks. A former master may have lost writes and taken others in their place, and a replica may have got
+    /// the new master's writes through the old master.
     pub(crate) fn is_in_doubt(&self, probe: &Probe, limit: u64) -> bool {
         let may_mislead = probe.role == Role::Master || !self.is_recorded && probe.sequence > limit;
         may_mislead && limit > 0 && probe.sequence > 0 && self.shared_up_to.is_none()
@@ -52,7 +52,8 @@ pub(crate) fn refine(limit: u64, probe: &Probe, compared: Option<LogComparison>)
     }
 }
 
-/// The stray writes of a node whose sequence number is beyond `limit`; `None` if there are none.
+/// The writes of a node that lie beyond `limit`, the last sequence number that it shares with its shard; `None` if
+/// there are none.
 pub(crate) fn beyond(limit: Option<u64>, sequence: u64) -> Option<StrayWrites> {
     let writes = sequence.checked_sub(limit?).filter(|more| *more > 0)?;
     Some(StrayWrites { writes, sequence, has_topology: false })

@@ -1,4 +1,4 @@
-//! The conformance suite for every [`Engine`](crate::Engine). It runs on the in-memory twin and on real servers.
+//! The conformance suite for every [`Engine`](crate::Engine). It runs on the in-memory test double and on real servers.
 //!
 //! Each scenario is a function that starts its own nodes, so a runner can run scenarios in parallel.
 //! [`engine_suite!`](crate::engine_suite) makes a test of each.

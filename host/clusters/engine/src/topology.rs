@@ -1,4 +1,4 @@
-//! The topology of a cluster, and the result of pushing it.
+//! The topology of a cluster, and the result of sending it to a node.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -18,10 +18,10 @@ pub enum Role {
     Slave,
 }
 
-/// The result of a push.
+/// The result of sending a topology to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pushed {
-    /// The push changed the node.
+    /// Applying the topology changed the node.
     Changed,
     /// The node already had this topology.
     Unchanged,
@@ -32,17 +32,17 @@ pub enum Pushed {
 /// Writes that only one node has. Once that node follows its master, they can no longer be detected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StrayWrites {
-    /// An upper bound on the number of stray writes.
+    /// An upper bound on the number of writes that only this node has.
     pub writes: u64,
     /// The sequence number of the node's data.
     pub sequence: u64,
-    /// Whether the node got the topology anyway, because the writes arrived just before it. Otherwise the node gets the
-    /// topology only once [`ReplicaHistory::is_recorded`] is set.
+    /// Whether the node has already applied the topology, because these writes arrived just before the topology did. If
+    /// false, the node gets the topology only once [`ReplicaHistory::is_recorded`] is set.
     pub has_topology: bool,
 }
 
-/// What is known of a replica's replication history. It is checked for stray writes before the replica is told which
-/// master to follow.
+/// What is known of a replica's replication history. Before the replica is told which master to follow, this is used to
+/// detect writes that its shard lacks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaHistory {
     /// The replica's id.
@@ -90,7 +90,7 @@ pub struct Topology {
     /// The slots whose last migration has moved all of their keys.
     pub migrated: SlotSet,
     /// Masters that Portolan has chosen and that have not reported the master role yet. Where nodes hold their own
-    /// elections, a push promotes only these; for any other node, the election's result stands.
+    /// elections, applying a topology promotes only these nodes, and leaves all other election results alone.
     pub appointed: Vec<NodeId>,
     /// The histories of the replicas, for engines whose nodes do not compare them on their own.
     pub histories: Vec<ReplicaHistory>,
@@ -106,7 +106,7 @@ impl Topology {
         member(member(id)?.master.as_ref()?)
     }
 
-    /// Makes `heir` a master that owns the slots of `master`. A master that gets this topology is fenced: it sends
+    /// Makes `heir` a master that owns the slots of `master`. Sending the result to `master` fences it: it redirects
     /// its clients to `heir`, and still feeds its replicas.
     pub fn hand_over(&mut self, master: &NodeId, heir: &NodeId) {
         let position = |id: &NodeId| self.members.iter().position(|member| member.id == *id);

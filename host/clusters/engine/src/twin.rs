@@ -160,7 +160,7 @@ impl Twin {
         self.change(node, |node| node.refuses_pushes = refuse);
     }
 
-    /// Loses the request or the answer of the next `count` pushes to a node.
+    /// Makes the next `count` topology updates to a node lose either their request or their answer.
     pub fn lose_pushes(&self, node: &NodeAddr, lost: Lost, count: usize) {
         self.change(node, |node| {
             node.losses.extend(std::iter::repeat_n(lost, count));

@@ -134,7 +134,8 @@ impl RaftOptions {
             max_in_snapshot_log_to_keep: self.log_keep,
             // Each purge writes a log record, so entries are purged in batches.
             purge_batch_size: 256.min(self.snapshot_after),
-            // Must exceed `snapshot_after`, or a snapshot would not help a lagging member.
+            // The lag at which a member is sent a snapshot must exceed `snapshot_after`, so that the member is below
+            // that lag once it has the snapshot.
             replication_lag_threshold: self.snapshot_after + self.log_keep + 1_000,
             // Keep the backoff short, so that a returning member is noticed in less than a second.
             backoff: "50ms 100ms 200ms ...500ms".into(),

@@ -14,8 +14,8 @@ use crate::position::Position;
 
 /// About how many bytes a watcher gets at a time.
 const PIECE_BYTES: usize = 256 << 10;
-/// A batch caches selections of up to this multiple of its own size. Selections can exceed the batch because nested
-/// prefixes overlap.
+/// The changes that a batch caches for watchers of different prefixes may total this multiple of the batch's own size.
+/// They can exceed the batch because nested prefixes overlap.
 const SHARED: usize = 4;
 /// About what a change costs besides its key and value, in bytes.
 const OVERHEAD: usize = 128;

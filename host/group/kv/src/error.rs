@@ -34,7 +34,7 @@ pub enum KvError {
         /// The oldest revision from which a watch can begin.
         oldest: Revision,
     },
-    /// The revision of the store that a further page needs is no longer kept.
+    /// The next page of a list cannot be read, because the store's revision at the first page is no longer kept.
     #[error(
         "this member no longer has the keys as of revision {0}: begin again with the first page"
     )]

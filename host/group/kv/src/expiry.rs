@@ -1,8 +1,8 @@
 //! The leader expires leases that were not renewed.
 //!
 //! The leader times a lease on its monotonic clock, from the moment at which it sees a renewal, which is after the
-//! client sent it. A new leader restarts all timers. The command that ends a lease is guarded by that renewal, so a
-//! later renewal defeats it, even if the command comes from a member that stopped leading long ago.
+//! client sent it. A new leader restarts all timers. The transaction that ends a lease fails if the lease was renewed
+//! again meanwhile, even if that transaction comes from a member that stopped leading long ago.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;

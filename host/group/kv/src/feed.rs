@@ -86,7 +86,8 @@ async fn read(
     loop {
         let first = timeout(QUIET, changes.next()).await.ok().transpose()?;
         let mut events: Vec<Event> = first.into_iter().collect();
-        // Keep reading during the pause, because the store's history may not last as long as the pause.
+        // Keep reading changes during the pause between batches, because the store may drop them from its history
+        // before the pause ends.
         let mut pause = std::pin::pin!(sleep_until(not_before));
         let mut bytes = 0;
         while bytes < BATCH_BYTES && Instant::now() < not_before {

@@ -89,7 +89,7 @@ impl Kv {
 
     /// Ends a lease if the guards of `condition` hold. It only deletes, so it works in a full store.
     pub(crate) async fn end(&self, id: LeaseId, condition: Txn) -> Result<(), StoreError> {
-        // Delete the grant first. From then on, the lease accepts no more keys and no keep-alive.
+        // Delete the record of the lease's grant first. From then on, the lease accepts no more keys and no keep-alive.
         let end = condition.delete(Space::System, id.granted());
         self.member.txn(end).await?;
         loop {

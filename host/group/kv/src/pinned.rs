@@ -31,8 +31,8 @@ impl Pinned {
         });
         let mut all = self.0.lock();
         all.insert(revision, (state, AbortOnDropHandle::new(expiry)));
-        // Evict a snapshot from the middle, so that clients that only read first pages cannot push out that of a long
-        // export.
+        // Evict a snapshot from the middle and not the oldest, so that clients that read only first pages cannot evict
+        // the snapshot of a long export.
         if all.len() > MOST
             && let Some(middle) = all.keys().nth(MOST / 2).copied()
         {

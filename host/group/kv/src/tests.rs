@@ -185,7 +185,7 @@ async fn a_lease_takes_only_its_own_keys_along_and_leaves_nothing_behind() {
     }
     let longest = "k".repeat(4096);
     run(&kv, [put("0/0", ""), leased("0/1", &other), leased(&longest, &lease)]).await.unwrap();
-    // Write as the KV contract does, which knows no leases.
+    // Write the key directly to the store, as the simple KV endpoints do, which know nothing of leases.
     kv.member.txn(Txn::new().put(Space::User, "0/2", "")).await.unwrap();
     assert_eq!(kv.keys_of(lease.id).await.unwrap().len(), 298);
 

@@ -76,8 +76,8 @@ impl Kv {
     pub async fn transact(&self, transaction: &Transaction) -> Result<Outcome, KvError> {
         transaction.check()?;
         let mut contention = Contention::default();
-        // Start with a stale read. The guards prove at commit that it was fresh enough, so a transaction that writes
-        // usually needs only one round of Raft.
+        // Evaluate the transaction on a possibly stale local state first. The commit checks that the keys it has read
+        // are unchanged, so a transaction that writes usually needs only one round of Raft.
         let mut consistency = Consistency::Stale;
         loop {
             let decided = transaction.decide(&self.member.state(consistency).await?);

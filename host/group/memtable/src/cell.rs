@@ -1,4 +1,5 @@
-//! Encodes one row as bytes (a *cell*): its difference from the sample row of its leaf.
+//! Encodes one row as bytes (a *cell*). Only the row's difference from a reference row, which it shares with its
+//! neighbours, is stored.
 
 #![allow(clippy::expect_used, reason = "it reads only what it has written in this process")]
 
@@ -9,11 +10,11 @@ use bytes::Bytes;
 use lz4_flex::block::{compress, compress_with_dict, decompress_with_dict};
 use serde::{Deserialize, Serialize};
 
-/// The largest stored value that is kept inside its cell. A larger one keeps its own allocation, which copies of its
-/// leaf share with the writer.
+/// The largest value that is stored inline with its row's other bytes. A larger value keeps its own allocation, so that
+/// it is shared and not copied.
 const MAX_INLINE: usize = 160;
-/// The longest value that is compressed with the sample as dictionary. A longer value repeats itself enough to compress
-/// alone.
+/// The longest value that is compressed with a neighbouring row's value as the dictionary. A longer value has enough
+/// repetition to compress well by itself.
 const MAX_SAMPLED: usize = 1 << 10;
 /// The longest value that is compressed. A longer one would take too long to compress and to read.
 const MAX_COMPRESSED: usize = 128 << 10;
@@ -39,10 +40,10 @@ pub(crate) struct Sample {
 /// the value if it is inline.
 #[derive(Serialize, Deserialize)]
 struct KeyLengths {
-    /// The length of the prefix that the key shares with the sample's key.
+    /// The length of the prefix that the key shares with the key of its leaf's reference row.
     head: usize,
     middle: usize,
-    /// The length of the suffix that the key shares with the sample's key.
+    /// The length of the suffix that the key shares with the key of its leaf's reference row.
     tail: usize,
 }
 
@@ -57,11 +58,12 @@ enum Codec {
     Plain,
     /// Compressed with LZ4; holds the uncompressed length.
     Lz4(usize),
-    /// Compressed with LZ4, using the sample as its dictionary; holds the uncompressed length.
+    /// Compressed with LZ4, using the value of the leaf's reference row as the dictionary; holds the uncompressed
+    /// length.
     Sampled(usize),
 }
 
-/// A new cell, and its value if that is not inline.
+/// A newly encoded row, and its value if that is too large to be stored inline.
 pub(crate) struct Encoded {
     pub(crate) cell: Vec<u8>,
     pub(crate) apart: Option<Bytes>,
@@ -96,7 +98,8 @@ impl Sample {
         Encoded { cell, apart }
     }
 
-    /// Encodes a row again for this sample. A value that does not depend on the old sample is not touched.
+    /// Re-encodes a row against this reference row. A value whose encoding does not depend on the reference row is kept
+    /// as it is.
     pub(crate) fn recode(&self, old: &Cell<'_>) -> Encoded {
         let (key, (meta, inline)) = (old.key(), old.meta());
         let is_sampled = match meta.codec {

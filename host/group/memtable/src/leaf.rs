@@ -49,7 +49,7 @@ pub(crate) struct Leaf {
     ends: Box<[u32]>,
     /// For each row, its value unless that is stored inline. Empty if all values are inline.
     apart: Box<[Option<Bytes>]>,
-    /// How many rows were replaced since the sample was taken.
+    /// How many rows were replaced since the leaf's reference row for compression was chosen.
     replaced: usize,
 }
 
@@ -128,8 +128,8 @@ impl Leaf {
         let new = self.sample.encode(key.as_bytes(), revisions, value);
         self.splice(at..at + 1, Some(new));
         self.replaced += 1;
-        // Take a new sample once half of the rows were replaced: documents change their shape together, and an old
-        // sample would compress them badly.
+        // Choose a new reference row for compression once half of the rows were replaced. Neighbouring documents tend
+        // to change their shape together, and an old reference row would compress them badly.
         if self.sample.compresses() && self.replaced > self.len() / 2 {
             *self = self.part(0..self.len(), at);
         }
@@ -148,7 +148,7 @@ impl Leaf {
         second
     }
 
-    /// A new leaf with a range of this leaf's rows, and with the row at `sampled` as its sample.
+    /// A new leaf with a range of this leaf's rows, compressed against the row at the index `sampled`.
     fn part(&self, rows: Range<usize>, sampled: usize) -> Self {
         let Row(sampled) = self.row(sampled);
         let value = self.sample.compresses().then(|| sampled.value());
@@ -159,7 +159,7 @@ impl Leaf {
         Self::packed(sample, fingerprints, encoded)
     }
 
-    /// Replaces a range of rows with one cell, or removes them.
+    /// Replaces a range of rows with one encoded row, or removes them.
     fn splice(&mut self, rows: Range<usize>, new: Option<Encoded>) {
         let (start, end) = (self.start(rows.start), self.start(rows.end));
         let (cell, apart) = new.map(|it| (it.cell, it.apart)).unzip();

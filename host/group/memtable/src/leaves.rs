@@ -85,8 +85,8 @@ struct Branch<T> {
     bounds: Vec<SmolStr>,
     /// The length of the prefix that all bounds share.
     shared: usize,
-    /// The eight bytes of each bound that follow the shared prefix. Searching these touches few cache lines, and calls
-    /// no comparison function.
+    /// For each separator key in `bounds`, the eight bytes after the common prefix, as a number. Searching these
+    /// touches few cache lines, and calls no comparison function.
     heads: Vec<u64>,
 }
 

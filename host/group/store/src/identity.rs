@@ -90,12 +90,12 @@ pub struct Boot {
 }
 
 impl Boot {
-    /// The next boot of a directory whose last boot was `last`.
+    /// The identifier of the next start in a data directory whose last start was `last`.
     pub fn after(last: Option<Boot>) -> Self {
         Self { number: last.map_or(0, |last| last.number) + 1, token: rand::random() }
     }
 
-    /// Whether a directory in this boot is a copy from before the boot `known`.
+    /// Whether a data directory whose latest start is `self` is an old copy, made before the start `known`.
     pub fn has_forgotten(self, known: Boot) -> bool {
         known.number > self.number || known.number == self.number && known.token != self.token
     }

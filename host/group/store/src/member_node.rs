@@ -5,19 +5,20 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::identity::Incarnation;
 
-/// Separates address and incarnation in the log, the checkpoint and messages. No address contains it.
+/// Separates a member's address from the identity of its data directory in the log, the checkpoint and messages. No
+/// address contains it.
 const SEPARATOR: char = '#';
 
 /// A member's address and the identity of its data directory, used as openraft's `Node`.
 ///
-/// The API and the KV contract show `{"addr": "host:port"}`. The log, the checkpoint and messages hold
-/// `host:port#incarnation`. A membership that was written before there were incarnations has only the
-/// address.
+/// The HTTP API shows `{"addr": "host:port"}`. The log, the checkpoint and messages hold `host:port#incarnation`, where
+/// the incarnation identifies the data directory. A membership from an older release has only the address.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MemberNode {
     /// `host:port` where the member is reached.
     pub addr: String,
-    /// The identity of the member's data directory; `None` if the member was added by a release without incarnations.
+    /// The identity of the member's data directory; `None` if the member was added by a release that did not record
+    /// such identities.
     pub incarnation: Option<Incarnation>,
 }
 

@@ -11,8 +11,8 @@ use crate::raft::{Entry, Payload};
 use crate::types::{Event, Op, Record, Revision, Space};
 use crate::watch::{MAX_BYTES, MAX_EVENTS};
 
-/// The most operations without effect that are recorded. If there are more, the watch history after a restart is
-/// shorter.
+/// The most operations that are recorded as having had no effect, such as those whose guard failed. If there are more,
+/// watches can resume from less far back after a restart.
 const MAX_VOID: usize = 2_048;
 /// The most bytes of the log that are read at a start to rebuild the watch history.
 const MAX_READ: u64 = 2 * MAX_BYTES as u64;
@@ -20,8 +20,8 @@ const MAX_READ: u64 = 2 * MAX_BYTES as u64;
 /// The operations on users' keys that had no effect.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct VoidOps {
-    /// The index after which the record of void operations is complete. Nothing is known about this entry and earlier
-    /// ones.
+    /// The log index after which this list of operations without effect is complete. Nothing is known about that entry
+    /// and earlier ones.
     after: u64,
     /// The operations without effect, in order: each is the index of its entry and its position in the transaction.
     ops: VecDeque<(u64, usize)>,
@@ -32,14 +32,14 @@ impl VoidOps {
         Self { after: revision.0, ops: VecDeque::new() }
     }
 
-    /// Forgets the void operations of entries after `applied`, which will be applied again.
+    /// Drops the listed operations of log entries after `applied`, because those entries will be applied again.
     pub(crate) fn up_to(mut self, applied: Revision) -> Self {
         self.ops.retain(|(index, _)| *index <= applied.0);
         self.after = self.after.min(applied.0);
         self
     }
 
-    /// Records the operations of an entry that produced no event as void.
+    /// Records which operations of a log entry changed no key.
     pub(crate) fn note(&mut self, entry: &Entry, events: &[Event]) {
         let index = entry.log_id.index;
         let mut events = events.iter().filter(|it| it.space == Space::User).peekable();

@@ -38,15 +38,15 @@ pub(crate) struct Changes {
     pub applied: Option<LogId>,
     /// The membership as of the entry `applied`.
     pub membership: StoredMembership,
-    /// The recent operations without effect, as of the entry `applied`.
+    /// The recent operations that changed no key, such as those whose guard failed, as of the entry `applied`.
     pub void: VoidOps,
 }
 
 impl Default for State {
     fn default() -> Self {
         Self {
-            // Compress only the values of steering, which has several documents for each record set, and parses them on
-            // every read anyway.
+            // Compress values only in the space for DNS steering. It has several documents for each record set, and
+            // they are parsed on every read anyway.
             spaces: Space::ALL.map(|space| Table::new(space == Space::Steering)),
             live: LiveBytes::default(),
             applied: None,
@@ -71,7 +71,7 @@ impl State {
         self.live
     }
 
-    /// Whose live data a transaction would increase.
+    /// Whose data a transaction would make larger: the users' or the daemon's own. `None` if neither grows.
     pub(crate) fn grown_by(&self, txn: &Txn) -> Option<Owner> {
         // Only the last change of each key counts.
         let mut rows = HashMap::new();

@@ -21,7 +21,8 @@ pub struct Store {
     state: RwLock<State>,
     /// The changes that the checkpoint does not have yet. Lock this after `state`, never before it.
     unwritten: Mutex<HashMap<(Space, Key), Option<Record>>>,
-    /// The recent operations without effect. Lock this after `state`, never before it.
+    /// The recent operations that changed no key, such as those whose guard failed. Lock this after `state`, never
+    /// before it.
     void: Mutex<VoidOps>,
     history: WatchHistory,
     applied: watch::Sender<u64>,
@@ -81,7 +82,7 @@ impl Store {
         self.state.read().live()
     }
 
-    /// Whose live data a transaction would increase. If it increases both the users' and the daemon's, the users are
+    /// Whose data a transaction would make larger: the users' or the daemon's own. If both grow, the users are
     /// returned.
     pub fn grown_by(&self, txn: &Txn) -> Option<Owner> {
         self.state.read().grown_by(txn)

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Space {
-    /// The data of the KV contract, and nothing else.
+    /// The keys that users write through the key-value API, and nothing else.
     User,
     /// Sharded clusters.
     Shards,

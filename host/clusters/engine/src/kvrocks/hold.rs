@@ -10,10 +10,11 @@ use crate::info::field;
 use crate::names::NodeId;
 use crate::topology::{Role, Topology};
 
-/// The id of the made-up master that a held replica follows.
+/// The id of a master that does not exist. A replica is told to follow this id in order to keep it from its real
+/// master.
 pub(super) const NOBODY: &str = "0000000000000000000000000000000000000000";
 
-/// Whether a node's `INFO` shows that it is held.
+/// Whether a node's `INFO` shows that it follows the made-up master that keeps it from its real one.
 pub(super) fn is_held(info: &str) -> bool {
     field(info, "master_port") == Some("0")
 }

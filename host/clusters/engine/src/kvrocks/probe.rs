@@ -82,8 +82,8 @@ impl Kvrocks {
             && (writes.are_doubtful(before) || no_room(info).is_some());
         let reason = match probe.role {
             Role::Master if is_doubtful => self.try_write(node, &probe, info).await?,
-            // A read-only node gets no trial write. Report a refusal only if it has no room and its writes do not
-            // advance the sequence number.
+            // Portolan may not send this node a trial write. So report that it refuses writes only if it has no room
+            // left and its sequence number has stopped growing.
             Role::Master
                 if node.is_read_only
                     && writes.are_doubtful(before)
@@ -111,7 +111,8 @@ impl Kvrocks {
         if field(info, "cluster_enabled") != Some("0") {
             let members = self.topology(node).await?.unwrap_or_default().members;
             let me = members.iter().find(|it| Some(&it.id) == probe.id.as_ref());
-            // A master without slots may be fenced for a failover, and its sequence number must stand still.
+            // Send no trial write to a master without slots: it may be fenced for a failover, and then its sequence
+            // number must not change.
             if me.is_none_or(|me| me.slots.is_empty()) {
                 return Ok(None);
             }

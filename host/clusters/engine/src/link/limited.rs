@@ -12,7 +12,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The longest answer, in MiB. Once parsed, an answer can take sixteen times as much memory.
 const MAX_ANSWER: usize = 16;
-/// The longest answer, in MiB, once the connection has sent a command that returns users' values (`OF_VALUES`).
+/// The size limit for an answer, in MiB, on a connection that has sent a command which returns stored values (`DUMP` or
+/// `POLLUPDATES`).
 const MAX_VALUES: usize = 2_048;
 const OF_VALUES: [&[u8]; 2] = [b"DUMP", b"POLLUPDATES"];
 

@@ -117,7 +117,8 @@ impl Profile {
             let ours = ours.as_ref()?;
             listed(theirs.as_ref()?.keys().filter(|it| !ours.contains_key(*it)).map(String::as_str))
         };
-        // Releases print the same rights in different ways, and have different commands.
+        // Compare users' rules and command lists only within one release: different releases print the same rights
+        // differently, and have different commands.
         let (users, commands) = match is_same_release {
             true => (
                 self.users.as_ref().zip(source.users.as_ref()).and_then(|it| unlike(it.0, it.1)),

@@ -1,7 +1,8 @@
 //! Holds a Redis replica: keeps it from connecting to its master.
 //!
 //! A replica in cluster mode cannot be detached without losing its data. So its `masterauth` gets a prefix, and the
-//! master refuses its next connection. The prefix shows any leader that the node is held, and what to restore.
+//! master refuses its next connection. From the prefix, any later Raft leader can see that the replica is blocked, and
+//! can restore the password.
 
 use portolan_types::message;
 use zeroize::Zeroizing;
@@ -12,7 +13,8 @@ use crate::node::{NodeAccess, NodeError};
 const PREFIX: &str = "held-by-portolan:";
 const SETTING: &str = "masterauth";
 
-/// The operator's own password in a `masterauth` value, without the prefix that a hold adds.
+/// The operator's own password in a `masterauth` value, without the prefix that Portolan adds to keep a replica from
+/// its master.
 pub(crate) fn own_password(password: &str) -> &str {
     password.strip_prefix(PREFIX).unwrap_or(password)
 }

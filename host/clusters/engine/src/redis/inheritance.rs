@@ -83,7 +83,7 @@ impl Redis {
         Ok(pushed)
     }
 
-    /// The cluster view of another node in the topology; `None` unless that node answers promptly.
+    /// Reads `CLUSTER NODES` at another node of the topology; `None` unless that node answers promptly.
     pub(super) async fn view_beside(
         &self,
         node: &NodeAccess,

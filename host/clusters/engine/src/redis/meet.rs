@@ -18,7 +18,8 @@ use crate::link::command;
 use crate::node::{NodeAccess, NodeError};
 use crate::topology::{Role, Topology, TopologyNode};
 
-/// How long a `CLUSTER MEET` handshake may take before it is cancelled. The next push starts a new one.
+/// How long a `CLUSTER MEET` handshake may take before it is cancelled. A new handshake starts when the topology is
+/// next applied.
 const HANDSHAKE: Duration = Duration::from_secs(2);
 
 /// A `CLUSTER MEET` handshake that introduces a node to another node of its topology.
@@ -127,8 +128,8 @@ impl Redis {
         };
         let access = node.to(&member.addr);
         let member_ended = self.links.closed(&access).boxed();
-        // Set the other node's first epoch now. Its own push may come later, and a node accepts no first epoch once it
-        // knows another node.
+        // Set the other node's first configuration epoch before the two nodes meet. A node refuses a first epoch once
+        // it knows another node, so it would be too late when that node gets its own topology.
         if self.set_first_epoch(&access, &there, topology).await.is_err() {
             return Ok(None);
         }

@@ -64,8 +64,8 @@ impl Redis {
     }
 
     async fn start_atomic(&self, transfer: &Transfer) -> Result<(), NodeError> {
-        // The source logs in to the target with its `masterauth`, which still has the hold's prefix if the source was
-        // promoted while held.
+        // Restore the source's `masterauth`, with which it logs in to the target. The password may still have the
+        // prefix that kept the source from its master when it was a replica.
         self.restore_password(&transfer.source).await?;
         let (first, last) = (transfer.slots.first(), transfer.slots.last());
         let mut command = Cmd::new();
@@ -167,7 +167,7 @@ impl Redis {
         if self.is_under_way(transfer, &open).await? {
             return self.key_by_key(transfer, &open).await.map(Some);
         }
-        // All open slots are complete, or the source has restarted. Move the rest with an atomic migration.
+        // No half-moved slot is left, or the source has restarted. Move the remaining slots with an atomic migration.
         self.start_atomic(transfer).await?;
         let (slots, to) = (transfer.slots, transfer.target_id.clone());
         Ok(Some(Migration::new(slots, to, MigrationState::Running)))
@@ -237,14 +237,15 @@ impl Redis {
                 to,
                 match own.state.as_str() {
                     "failed" | "cancelled" => MigrationState::Failed,
-                    // A successful migration also counts as running, until the source's view shows the new owner.
+                    // Report a successful migration as still running until the source's `CLUSTER NODES` shows the new
+                    // owner.
                     _ => MigrationState::Running,
                 },
             )
         }))
     }
 
-    /// The cluster views of a transfer's source and target. Fails unless each of them knows the other.
+    /// Reads `CLUSTER NODES` at a transfer's source and target. Fails unless each of them knows the other.
     pub(super) async fn both_views(
         &self,
         transfer: &Transfer,

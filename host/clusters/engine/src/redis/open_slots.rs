@@ -178,8 +178,8 @@ impl Redis {
             match self.set_conflicts_aside(transfer, slot, &moved).await {
                 Ok(count) => conflicts += count,
                 Err(error) => {
-                    // Remove the mark again: with it, the migration would overwrite the target's originals with the
-                    // source's copies.
+                    // The conflicting keys could not be set aside, so clear the slot's migrating state again. This
+                    // keeps the migration from overwriting the target's keys with the source's copies.
                     let _ = self
                         .execute(
                             &transfer.source,

@@ -77,7 +77,7 @@ impl Redis {
         is_decided: bool,
     ) -> Result<Pushed, NodeError> {
         let old = view.me().master.as_ref().and_then(|id| view.get(id));
-        // If the old master no longer has an address, another server runs there.
+        // If `CLUSTER NODES` lists the old master without an address, a different server has answered at that address.
         let Some((old, addr)) = old.and_then(|old| Some((old, old.addr.as_ref()?))) else {
             return self.force_failover(node, topology).await;
         };
@@ -101,11 +101,12 @@ impl Redis {
                      failed"
                 )))
             }
-            // A stuck master still answers the other nodes, so their choice of master stands unless Portolan has
-            // decided otherwise.
+            // A master that is loading or stuck in a script still answers the other nodes. So keep the master that the
+            // nodes have elected, unless Portolan has chosen this replica.
             OldMaster::Stuck if !is_decided => Err(replaced_by(addr)),
             OldMaster::Silent | OldMaster::Stuck | OldMaster::Another => {
-                // Read the view again: the nodes may have elected another replica during the wait for a hung master.
+                // Read `CLUSTER NODES` again: the nodes may have elected another replica during the wait for a hung
+                // master.
                 let now = self.view(node).await?;
                 let heir = old.slots.iter().next().and_then(|slot| now.get(now.owner(slot)?));
                 match heir.filter(|heir| heir.id != old.id && heir.id != now.me().id) {
@@ -144,8 +145,8 @@ impl Redis {
             theirs => !ours.shares_history_with(&theirs?),
         };
         if !ours.is_linked && has_restarted {
-            // Hold the replica during the failover: an election takes long enough for a full copy from the restarted
-            // master.
+            // Keep the replica from reconnecting during the failover: an election takes long enough for a full copy
+            // from the restarted master.
             let is_held_here = !ours.is_held && self.invalidate_password(node).await.is_ok();
             let forced = self.force_failover(node, topology).await;
             if is_held_here {
@@ -153,16 +154,17 @@ impl Redis {
             }
             return forced;
         }
-        // Release a held replica. It could never get the last writes, and its master would be paused again and again.
+        // If the replica is kept from its master, let it reconnect. It needs the master's last writes, and until it has
+        // them, every attempt would pause the master in vain.
         if ours.is_held {
             self.restore_password(node).await?;
         }
         self.switch_in_turn(node, old, Some(topology), &mut None).await
     }
 
-    /// Pauses a master, and promotes its replica once that has all writes. `stall` receives the length of the pause. A
-    /// shard that takes part in no migration needs no `topology`. Without one, no election is tried, because clients
-    /// would wait until most masters have saved a vote.
+    /// Pauses a master, and promotes its replica once the replica has all writes. `stall` receives the length of the
+    /// pause. `topology` is needed only if the shard takes part in a migration. Without `topology`, the replica takes
+    /// over without an election, which spares clients the wait for the other masters' votes.
     pub(super) async fn switch_in_turn(
         &self,
         node: &NodeAccess,

@@ -58,8 +58,8 @@ impl Redis {
             ))
         })?;
         let view = self.view_of(node, id).await?;
-        // Hold the successor during the push: its lost master may restart at any moment, and the successor would copy
-        // whatever data that master has left.
+        // Keep the replica that is being promoted from reconnecting to its failed master meanwhile. That master may
+        // restart at any moment, and the replica would copy whatever data it has left.
         let is_exposed = topology.appointed.contains(id) && has_given_up_master(&view, topology);
         let is_held_here = is_exposed
             && self.is_held(node).await == Ok(false)
@@ -167,7 +167,7 @@ impl Redis {
         self.push_topology(node, id, topology, false).await.map(drop)
     }
 
-    /// Reads the cluster view of a node. Fails unless the node has the id `id`.
+    /// Reads a node's `CLUSTER NODES`. Fails unless the node has the id `id`.
     pub(super) async fn view_of(
         &self,
         node: &NodeAccess,
@@ -260,7 +260,8 @@ impl Redis {
                 Err(error @ NodeError::Refused(_)) => error,
                 Err(error) => return Err(error),
             };
-            // A concurrent push (from an API request or from the leader) may have just given the node these slots.
+            // A concurrent topology update (from an API request or from the leader) may have just given the node these
+            // slots.
             let now = self.view_of(node, &member.id).await?;
             return match free.without(&now.me().slots).is_empty() {
                 true => Ok(Pushed::Unchanged),
@@ -285,7 +286,8 @@ impl Redis {
     async fn disable_replica_migration(&self, node: &NodeAccess) -> Result<(), NodeError> {
         let words = ["CONFIG", "SET", REPLICA_MIGRATION, "no"];
         match self.execute(node, &words).await {
-            // If `CONFIG` is forbidden, later pushes undo any shard change that the node makes by itself.
+            // Ignore a refusal of `CONFIG`: if the node changes its shard by itself, the next topology update undoes
+            // that.
             Ok(()) | Err(NodeError::Refused(_)) => Ok(()),
             Err(error) => Err(error),
         }
@@ -363,7 +365,8 @@ impl Redis {
             }
             let known = view.get(master).is_some_and(|m| m.role == Role::Master)
                 && !is_replaced(topology, master, &view);
-            // A master that still has slots follows on its own, as soon as it hears who owns them now.
+            // Send `CLUSTER REPLICATE` only to a node without slots. A master that still has slots becomes a replica by
+            // itself, as soon as it hears of their new owner.
             if known && (me.role == Role::Slave || me.slots.is_empty()) {
                 let replicate = command(&["CLUSTER", "REPLICATE", master.as_str()]);
                 if !self.would_miss_keys(node, &view, master, topology).await? {
@@ -375,7 +378,7 @@ impl Redis {
                     }
                     return followed.map(|()| Pushed::Changed);
                 }
-                // The reset of a replica begins a new history, so that it gets a full copy.
+                // `CLUSTER RESET` on a replica begins a new replication history, which forces a full copy.
                 self.links.run(node, [replicate, command(&["CLUSTER", "RESET"])]).await?;
                 self.rejoin(node, topology).await?;
             }
@@ -424,11 +427,11 @@ impl Redis {
     }
 }
 
-/// Whether a node follows another node of its own shard, whose master it is to become.
+/// Whether the node `id`, which is to become a master, currently follows a node of its own shard.
 fn is_own(topology: &Topology, id: &NodeId, view: &GossipView) -> bool {
     let mut replaced = topology.members.iter().filter(|member| member.master.as_ref() == Some(id));
     let followed = view.me().master.as_ref();
-    // A master that is replaced may be removed before its replica has taken over.
+    // The replaced master may have been removed from the topology before its replica has taken over.
     let is_removed = followed.is_some_and(|master| topology.removed.contains(master));
     replaced.any(|member| Some(&member.id) == followed)
         || is_removed && topology.appointed.contains(id)

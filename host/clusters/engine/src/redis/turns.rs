@@ -16,8 +16,9 @@ pub(super) enum Turn {
     Replica,
     /// At most two paused masters at a time in a cluster, so that a paused master waits for at most one other handover.
     Pause,
-    /// One promotion at a time in a cluster, because masters vote once per epoch. Replicas that take the same epoch
-    /// without votes raise it later, and may then outbid a successor that has taken writes.
+    /// One promotion at a time in a cluster, because masters vote once per epoch. Also, if two replicas take over under
+    /// the same epoch without a vote, one of them raises its epoch later, and may then win its slots back from a newer
+    /// master that has taken writes.
     Epoch,
 }
 
@@ -29,7 +30,8 @@ type Queues = HashMap<(Turn, NodeId), Weak<Semaphore>>;
 pub(super) struct Turns(Arc<Mutex<Queues>>);
 
 impl Turns {
-    /// Waits for a permit. `id` is the replica's id, or the id of the node that stands for the whole cluster.
+    /// Waits for a permit. For a permit per replica, `id` is the replica's id. For a permit per cluster, it is the
+    /// lowest node id in the cluster.
     pub(super) async fn take(&self, turn: Turn, id: &NodeId) -> Option<OwnedSemaphorePermit> {
         // Acquiring cannot fail, because these semaphores are never closed.
         self.queue(turn, id).acquire_owned().await.ok()

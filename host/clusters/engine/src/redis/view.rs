@@ -139,7 +139,7 @@ impl GossipView {
         peers.collect()
     }
 
-    /// The view as a topology. Nodes without an address count as removed.
+    /// Converts this node's `CLUSTER NODES` into a topology. Nodes without an address count as removed.
     pub(super) fn topology(&self) -> Topology {
         let members = self.entries.iter().filter_map(|entry| {
             Some(TopologyNode {

@@ -41,7 +41,7 @@ pub(super) fn keys_in(keys: &Keys, slot: u16) -> impl Iterator<Item = &SlotKey> 
 pub(super) enum Entry {
     Set(SlotKey, Arc<str>),
     Delete(SlotKey),
-    /// Recorded: `SELECT 0` precedes the first write of a stream.
+    /// `SELECT 0`, which real servers send before the first write of a stream.
     Select,
     Ping,
     /// A Pub/Sub message: the channel and the text.
@@ -85,7 +85,8 @@ pub(super) struct ReplicationHistory {
     pub(super) offset: u64,
     /// The id and the last offset of the history that this one continues.
     pub(super) parent: Option<Position>,
-    /// Recorded: a master has no backlog before its first replica, and its offset stands still.
+    /// Whether the process has a replication backlog. As on real servers, a master has none before its first replica
+    /// connects, and its offset does not advance until then.
     pub(super) has_backlog: bool,
     backlog: VecDeque<Entry>,
     backlog_bytes: u64,

@@ -18,7 +18,8 @@ pub(super) struct Connection {
     pub(super) in_flight: Vec<Command>,
     /// The commands in the server's socket.
     pub(super) received: VecDeque<Command>,
-    /// The serial number at which the connection became readable, which orders connections by their oldest command.
+    /// A serial number, assigned when the connection became readable. The server reads its connections in the order of
+    /// these numbers.
     readable_as: u64,
     /// The replies in the server's buffer.
     pub(super) unsent: Vec<Reply>,

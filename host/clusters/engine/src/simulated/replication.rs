@@ -123,7 +123,7 @@ impl Server {
                 self.process.followers.clear();
                 self.table.open = open;
                 self.replace_keys(keys);
-                // The copy arrives as a file, whatever the replica's own persistence is.
+                // A replica saves a full copy to its disk, even if it is configured without persistence.
                 self.save();
                 self.begin_loading(now);
             }
@@ -206,8 +206,7 @@ impl State {
         if theirs.is_running && !theirs.is_awake(self.now) {
             return;
         }
-        // As recorded from real servers, a server without a password also refuses `AUTH`, so the passwords must be
-        // equal.
+        // Require equal passwords even if the master has none: a real server without a password refuses `AUTH`.
         let is_admitted = theirs.is_running
             && ours.process.settings.text("masterauth")
                 == theirs.process.settings.text("requirepass")
@@ -227,7 +226,7 @@ impl State {
         let missing = server.process.history.since(position);
         let is_online = missing.is_some();
         if !server.process.history.has_backlog {
-            // Recorded: the first replica gives its master a new replication id.
+            // As on real servers, a master takes a new replication id when its first replica connects.
             let position = (server.new_id(), server.process.history.offset);
             server.process.history = ReplicationHistory::at(position);
         }

@@ -32,7 +32,8 @@ pub struct SentinelSetup {
     pub master: ServerId,
     pub quorum: usize,
     pub down_after: Duration,
-    /// A planted defect: the Sentinel neither subscribes nor publishes hello messages, so the nodes show no sign of it.
+    /// Simulates a faulty Sentinel that neither subscribes nor publishes hello messages, so that the nodes show no sign
+    /// of it.
     pub is_hidden: bool,
 }
 
@@ -270,7 +271,7 @@ impl State {
             sentinel.promoting.take_if(|_| self.now - since > FAILOVER_TIMEOUT);
             return;
         }
-        // The old master is corrected later, like any node with the wrong role.
+        // The old master is not demoted here. The Sentinel does that later, as for any node with the wrong role.
         for ip in sentinel.nodes.keys().filter(|ip| ![new, sentinel.master].contains(ip)) {
             self.send_role(at, *ip, Some(new));
         }

@@ -139,7 +139,8 @@ impl Server {
         let id = self.new_id();
         let mut history = position.map_or(ReplicationHistory::new(id), ReplicationHistory::at);
         if position.is_some() && master.is_none() {
-            // Recorded: a master names the history of its snapshot as its parent.
+            // As on real servers, a master starts a new replication history, and keeps the replication id from its
+            // snapshot as the previous one.
             history.fork(id);
         }
         self.process = Process {

@@ -49,7 +49,7 @@ pub enum Cut {
     FromAll,
 }
 
-/// A command of Portolan that a server has carried out, and that changes a server or its clients.
+/// A command from Portolan that a simulated server has executed, and that changed the server or its clients.
 #[derive(Debug, Clone)]
 pub struct ReceivedChange {
     pub at: Instant,

@@ -40,7 +40,7 @@ struct Shared {
 #[derive(Clone)]
 pub struct World(Arc<Shared>);
 
-/// The state of a server, whether it answers or not.
+/// The state of a simulated server as a test can inspect it, even while the server does not answer.
 #[derive(Debug, Clone)]
 pub struct ServerView {
     pub is_running: bool,

@@ -20,7 +20,7 @@ use crate::names::NodeId;
 use crate::node::{ClusterState, NodeError, Probe};
 use crate::settings::OWN_NUMBERS as BASE;
 
-/// How many digits at the start of an id are the tag.
+/// How many digits at the start of a node id are the random tag that identifies the server.
 const TAG_DIGITS: usize = 8;
 
 const TITLE: &str = "proc-title-template";
@@ -37,7 +37,8 @@ pub(crate) const KVROCKS_MARK: [&str; 2] = [TAG.0, VERSION.0];
 /// paused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Mark {
-    /// The tag and the topology version; `None` if the node never got them, or has forgotten them.
+    /// The node's random identifying tag and its topology version; `None` if the node never got them, or has forgotten
+    /// them.
     stamp: Option<(u64, u64)>,
     pub(super) is_paused: bool,
     directory: String,
@@ -46,7 +47,8 @@ pub(super) struct Mark {
 }
 
 impl Mark {
-    /// Appends the `CONFIG GET` commands whose answers [`Mark::read`] parses.
+    /// Appends the `CONFIG GET` commands that read a node's identity and topology version. [`Mark::read`] parses the
+    /// answers.
     pub(super) fn ask(kind: EngineKind, commands: &mut Pipeline) {
         let names: &[&str] = match kind {
             EngineKind::Kvrocks => &["dir", TAG.0, VERSION.0],
@@ -57,7 +59,8 @@ impl Mark {
         }
     }
 
-    /// Reads the mark from a node's settings; `None` if the server does not have the necessary settings.
+    /// Parses the identity and topology version that Portolan keeps in a node's settings; `None` if the server does not
+    /// have those settings.
     pub(super) fn read(settings: &HashMap<String, String>) -> Option<Self> {
         let directory = settings.get("dir")?.trim_end_matches('/').to_owned();
         let Some(title) = settings.get(TITLE) else {
@@ -80,7 +83,7 @@ impl Mark {
         })
     }
 
-    /// The commands that write this mark to a node.
+    /// The commands that store this identity and topology version in a node's settings.
     pub(super) fn commands(&self) -> Vec<Cmd> {
         let set = |name, value: String| command(&["CONFIG", "SET", name, &value]);
         let Some(title) = &self.title else {
@@ -102,7 +105,7 @@ impl Mark {
         self.stamp = None;
     }
 
-    /// The node's id, with the tag 0 if it has none.
+    /// The node's id: its random tag (0 if it has none), followed by a hash of its data directory's path.
     pub(super) fn id(&self) -> String {
         let tag = self.stamp.map_or(0, |(tag, _)| tag);
         format!("{tag:08x}{:.32x}", Sha256::digest(&self.directory))
@@ -113,7 +116,8 @@ impl Mark {
     }
 }
 
-/// The id under which a server joins a replica set: that of its probe, with a new tag.
+/// The id under which a server joins a replica set: the id from its probe, with the leading digits replaced by a new
+/// random tag.
 pub fn tagged_anew(probed: &NodeId) -> NodeId {
     let tag = rand::random_range(BASE..2 * BASE);
     let id = format!("{tag:08x}{}", &probed.as_str()[TAG_DIGITS..]);

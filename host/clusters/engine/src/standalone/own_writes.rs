@@ -27,7 +27,8 @@ impl Standalone {
 
         let shared = match probe.cluster_state {
             ClusterState::At(version) => match history.forks.shared_since(version) {
-                // The offset of a process that no replica has followed says nothing about the shard's history.
+                // Use the offset only if a replica has followed this process. If none has, the offset says nothing
+                // about which writes the shard has.
                 Some(shared) => Some(shared)
                     .filter(|_| since_start.was_followed && history.shared_up_to.is_none()),
                 // The node knew that it was a replica, so someone other than Portolan has promoted it.
@@ -36,19 +37,21 @@ impl Standalone {
             _ => None,
         };
         let calls = since_start.writes;
-        // The new master may not answer, so ask it only if its history could lower the count of stray writes.
+        // Ask the new master for its replication history only if that could lower the count of lost writes, because the
+        // master may not answer.
         let was_replica = probe.lineage.as_ref().is_some_and(|it| it.parent.is_some());
         let master = topology
             .master_of(&history.id)
             .filter(|_| calls > 0 && (was_replica || shared.is_some()));
         let master = self.lineage_at(master.map(|it| node.to(&it.addr))).await;
         let both = master.as_ref().zip(probe.lineage.as_ref());
-        // The node may have forked from the master's history: a promotion can wait in a stalled replica's socket until
-        // after the failover was cancelled.
+        // The node may have branched off the current master's history: a promotion command can wait in a stalled
+        // replica's socket, and run after the failover was cancelled.
         let left_master_at = both.and_then(|(master, own)| own.fork_from(master));
         let writes = match left_master_at.or(shared).filter(|shared| *shared <= probe.sequence) {
             Some(shared) => {
-                // A successor may have caught up between the decision and its takeover.
+                // The new master may have received more of this node's writes between the failover decision and its
+                // promotion.
                 let shared =
                     shared.max(both.map_or(0, |(master, own)| master.continues_up_to(own)));
                 calls.min(probe.written().saturating_sub(shared) / SHORTEST_WRITE)

@@ -15,13 +15,14 @@ use crate::node::{NodeAccess, NodeError, Probe};
 use crate::sentinel::HELLO_CHANNEL;
 use crate::topology::Role;
 
-/// The made-up master addresses that a Kvrocks node follows while it is held (`HELD`) or fenced (`FENCED`). As a
-/// replica, the node refuses writes and still feeds its own replicas. The ports are privileged and unassigned; with
-/// port 0 in its configuration file, Kvrocks would not start.
+/// The made-up master addresses that a Kvrocks node is told to follow, to keep it from its real master (`HELD`) or to
+/// stop its writes (`FENCED`). As a replica, the node refuses writes and still feeds its own replicas. The ports are
+/// privileged and unassigned; port 0 would keep Kvrocks from starting once it is in the configuration file.
 pub(super) const HELD: [&str; 2] = ["127.0.0.1", "4"];
 pub(crate) const FENCED: [&str; 2] = ["127.0.0.1", "6"];
 
-/// A standalone node's mark, probe and `INFO`, all read in one request.
+/// The state of a node outside cluster mode, read in one request: the identity and topology version in its settings,
+/// its probe, and its `INFO`.
 pub(super) struct Reading {
     pub(super) mark: Mark,
     /// The probe, with only the fields that all kinds of server have in common.
@@ -41,14 +42,16 @@ pub(super) async fn read(
     }
 }
 
-/// Reads a node's mark, probe and `INFO`, even from a Redis or Valkey node that is still loading its data.
+/// Reads a node's `INFO`, and the identity and topology version in its settings. Works even while a Redis or Valkey
+/// node is loading its data.
 pub(super) async fn read_while_loading(
     kind: EngineKind,
     links: &NodeConnections,
     node: &NodeAccess,
 ) -> Result<Reading, NodeError> {
     let mut commands = Pipeline::new();
-    // The mark is written last and read first, so the rest of the reading is at least as new as the mark.
+    // Read the topology version before `INFO`. A change writes that version last, so `INFO` is at least as new as the
+    // version.
     Mark::ask(kind, commands.ignore_errors());
     commands.cmd("INFO");
     let mut answers: Vec<Value> = links.ask_all(node, &commands).await?;

@@ -1,8 +1,8 @@
 //! Changes a node outside cluster mode.
 //!
-//! `REPLICAOF` carries no version, so a late one from another member could undo a failover. Each change therefore reads
-//! the node's mark and acts on a dedicated connection, which is never reopened. A role change or a fence closes the
-//! connections of all other changes, which then have to read the mark again.
+//! `REPLICAOF` carries no version, so a late one from another member could undo a failover. Each change therefore first
+//! reads the topology version in the node's settings, and acts on a dedicated connection that is never reopened. A role
+//! change or a fence closes the connections of all other changes, which then have to read the version again.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -61,9 +61,9 @@ pub(super) enum NodeOperation<'a> {
     Unlink,
     /// Makes a Redis or Valkey replica request a full copy, if the replica still has this topology.
     CopyAnew(&'a Topology),
-    /// Writes the node's role and mark to its configuration file.
+    /// Saves the node's role, identity and topology version in its configuration file.
     Persist,
-    /// Removes Portolan's mark and fence from the node.
+    /// Removes Portolan's identifying tag, the topology version and any fence from the node.
     Unmark,
 }
 
@@ -92,8 +92,8 @@ impl Standalone {
             return Ok(());
         }
         if probe.cluster_state == ClusterState::Outside && node.process.is_none() {
-            // An untagged server can be identified only by its data. The caller keeps retrying, which renews the pause
-            // until the data is loaded.
+            // A server without Portolan's identifying tag can be recognised only by its data. The caller keeps
+            // retrying, and each retry renews the pause, until the data is loaded.
             if field(&info, "loading") == Some("1") {
                 return pause_briefly().await.and(Err(NodeError::Loading));
             }
@@ -103,8 +103,8 @@ impl Standalone {
         let pause = command(&["CLIENT", "PAUSE", RESTART_PAUSE_MS, "WRITE"]);
         let name = command(&["CLIENT", "SETNAME", CLIENT_NAME]);
         match link.run(node, [pause, name].into_iter().chain(mark.commands())).await {
-            // While it loads, Redis 6 accepts the pause but refuses the mark, which a push needs in order to end the
-            // pause.
+            // While Redis 6 loads its data, it accepts the pause but refuses the setting that records the pause. A
+            // topology update needs that record to end the pause, so have the caller retry.
             Err(NodeError::Refused(_)) if field(&info, "loading") == Some("1") => {
                 Err(NodeError::Loading)
             }
@@ -143,7 +143,7 @@ struct Session<'a> {
     engine: &'a Standalone,
     link: &'a NodeConnections,
     node: &'a NodeAccess,
-    /// The mark that the node should get.
+    /// The identity, topology version and pause flag to store in the node's settings.
     mark: Mark,
     before: Probe,
     after: Applied,
@@ -152,8 +152,8 @@ struct Session<'a> {
 impl Session<'_> {
     async fn run(&mut self, change: NodeOperation<'_>) -> Result<(), NodeError> {
         let is_master = self.before.role == Role::Master;
-        // A replica that has forgotten its role in a restart reports that it is a master, so an unmarked node counts as
-        // a replica.
+        // A replica that has forgotten its role in a restart reports that it is a master. So a node without a topology
+        // version in its settings counts as a replica.
         let is_replica = !is_master || self.before.cluster_state == ClusterState::Outside;
         match change {
             NodeOperation::Apply { id, topology, mode } => self.apply(id, topology, mode).await,
@@ -168,7 +168,8 @@ impl Session<'_> {
             NodeOperation::Unlink => self.follow(NO_ONE).await,
             NodeOperation::CopyAnew(topology) => {
                 id_at(&self.before, topology)?;
-                // As a master for an instant, the replica begins a history that its own master cannot continue.
+                // Make the replica a master for an instant. That begins a new replication history, which forces a full
+                // copy from its master.
                 self.reconnect_by(NO_ONE).await
             }
             NodeOperation::Persist if !self.before.is_fenced => self.persist().await,
@@ -236,7 +237,7 @@ impl Session<'_> {
         self.send([follow(other), follow([master.host(), &master.port().to_string()])]).await
     }
 
-    /// Makes the node a master, and releases its hold.
+    /// Makes the node a master, and restores its `masterauth` if Portolan had made that invalid.
     async fn lead(&mut self) -> Result<(), NodeError> {
         if self.before.role == Role::Slave || self.before.is_fenced {
             self.follow(NO_ONE).await?;
@@ -254,8 +255,8 @@ impl Session<'_> {
         commands.cmd("SLAVEOF").arg(&master).ignore();
         commands.cmd("INFO").arg("replication");
         let changes_role = [NO_ONE, FENCED].contains(&master) != (self.before.role == Role::Master);
-        // Over TLS, Kvrocks does not close a killed connection, and only stops answering on it. A `READONLY` error
-        // serves a client better than that.
+        // Do not disconnect the clients of a Kvrocks node with TLS: it leaves a killed connection open and stops
+        // answering on it. A `READONLY` error serves a client better.
         let can_disconnect = matches!(self.engine, Standalone::Redis(_)) || self.node.tls.is_none();
         if changes_role && can_disconnect {
             // Pass `SKIPME yes`: without it, Kvrocks, unlike Redis, would close this connection too.
@@ -271,8 +272,8 @@ impl Session<'_> {
                 Err(NodeError::Refused(reason))
                     if reason.contains(OWN_REPLICA) && attempts < UNLISTING.0 =>
                 {
-                    // Disconnect the replicas only if the new master is no longer one of them: a replica that loses its
-                    // link sleeps for a second, and cannot take over meanwhile.
+                    // Disconnect the node's replicas only once the new master has stopped being a replica: a replica
+                    // that loses its link sleeps for a second, and cannot take over meanwhile.
                     if !self.is_replica(master).await {
                         self.send([command(&["CLIENT", "KILL", "TYPE", "slave"])]).await?;
                     }
@@ -304,14 +305,15 @@ impl Session<'_> {
     async fn fence(&mut self) -> Result<(), NodeError> {
         self.engine.check_fence(self.node).await?;
         if !self.before.is_fenced {
-            // Write the new version and close the other sessions before fencing. A controller round completes a
-            // handover as soon as it sees the fence, so a push of an older version, which would lift the fence, must be
-            // stopped first. When that push retries, it finds the new version.
+            // Before fencing, write the new topology version and close the connections of other changes. The controller
+            // completes a handover as soon as it sees the fence, so a concurrent update to an older topology, which
+            // would lift the fence, must be stopped first. When that update retries, it finds the new version.
             self.send(self.mark.commands()).await?;
             self.close_other_sessions().await?;
         }
         self.stop_writes().await?;
-        // Another session may have read the old mark and lifted the fence, so fence again if there was one.
+        // A concurrent change may have read the old topology version and lifted the fence, so fence again if there was
+        // such a change.
         if self.close_other_sessions().await? {
             self.stop_writes().await?;
         }
@@ -326,8 +328,8 @@ impl Session<'_> {
                 self.send(self.mark.commands()).await
             }
             Standalone::Redis(_) => {
-                // Try a pause of 1 ms first: the mark must not show a pause that is refused, and a long pause must not
-                // begin without its mark.
+                // Try a pause of 1 ms first, to find out whether pausing is allowed. The long pause and the flag that
+                // records it in the node's settings must be set together or not at all.
                 self.send([pause("1")]).await?;
                 self.mark.is_paused = true;
                 self.send([pause(PAUSE_MS)].into_iter().chain(self.mark.commands())).await
@@ -352,8 +354,8 @@ impl Session<'_> {
         }
     }
 
-    /// Writes the mark of a node that is not fenced. The same request ends any pause, so that a paused node never has a
-    /// mark without the pause.
+    /// Stores the identity and topology version in the node's settings, and clears the flag that records a pause. The
+    /// same request ends any pause, so that a paused node always has that flag.
     async fn write_mark(&mut self) -> Result<(), NodeError> {
         self.mark.is_paused = false;
         let mut commands = self.mark.commands();
@@ -370,8 +372,8 @@ impl Session<'_> {
         }
     }
 
-    /// Runs `CONFIG REWRITE`. A refusal is ignored: a node without a writable configuration file gets its role again
-    /// after each restart.
+    /// Runs `CONFIG REWRITE`. A refusal is ignored: if a node has no writable configuration file, Portolan sets its
+    /// role again after each restart.
     async fn persist(&self) -> Result<(), NodeError> {
         match self.send([command(&["CONFIG", "REWRITE"])]).await {
             Err(NodeError::Refused(_)) => Ok(()),

@@ -111,7 +111,7 @@ impl<'a> Rig<'a> {
         self.topology.version += 1;
     }
 
-    /// Pushes the topology to all running nodes at once.
+    /// Sends the topology to all running nodes at once.
     pub(super) async fn push(&self) -> Vec<Result<Pushed, NodeError>> {
         let engine = self.stage.engine();
         let living = self.nodes.iter().filter(|node| node.is_alive);
@@ -119,7 +119,7 @@ impl<'a> Rig<'a> {
         join_all(pushes).await
     }
 
-    /// Pushes until every running node reports itself and the others as in the topology.
+    /// Sends the topology repeatedly, until every running node reports the roles and slots that the topology specifies.
     pub(super) async fn settle(&self, step: &'static str) -> ScenarioResult {
         let mut pushed = vec![];
         until(step, async || {

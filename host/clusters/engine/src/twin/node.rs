@@ -40,7 +40,7 @@ pub(super) enum Liveness {
     Loading,
 }
 
-/// Which part of a push is lost.
+/// Which part of a topology update is lost on the network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Lost {
     /// The request is lost, so the node does nothing.
@@ -111,7 +111,7 @@ pub(super) struct TwinNode {
     pub(super) data: Dataset,
     pub(super) membership: Option<KnownTopology>,
     pub(super) has_topology_on_disk: bool,
-    /// Whether the node is held: its topology names a master that does not exist.
+    /// Whether the node is kept from its master, by a topology that names a master that does not exist.
     pub(super) is_held: bool,
     /// Identifies the node's process, and grows with each start.
     pub(super) starts: u64,
@@ -216,7 +216,7 @@ impl TwinNode {
         let cluster_state = membership.map_or(ClusterState::Outside, |membership| {
             ClusterState::At(membership.topology.version)
         });
-        // The engine tries no write at a master without slots.
+        // A master without slots never reports a full disk, because the real engine sends it no trial write.
         let is_tried = membership.is_some_and(|it| !it.me().slots.is_empty());
         let refuses = self.is_full && (is_tried || self.role() == Role::Slave);
         let link = self.run.link.as_ref();

@@ -32,7 +32,7 @@ enum LinkPhase {
 /// A replica's link to its master.
 #[derive(Debug, Clone)]
 pub(super) struct ReplicaLink {
-    /// The master's address; `None` for the made-up master of a held replica.
+    /// The master's address; `None` if the replica was told to follow a made-up master, to keep it from its real one.
     pub(super) master: Option<NodeAddr>,
     /// When the replica last heard from its master.
     pub(super) heard: Instant,

@@ -1,4 +1,4 @@
-//! The twin passes the suite that every engine must pass.
+//! Runs the engine conformance suite on the in-memory test double.
 
 use std::sync::Arc;
 

@@ -17,7 +17,8 @@ use crate::error::StartError;
 /// The group's certificate authorities, with their sealed keys.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Authorities {
-    /// The group that the authorities belong to. After `portolan recover`, the store belongs to a different group.
+    /// The id of the group that the authorities belong to. `portolan recover` gives the group a new id, which then
+    /// differs from this one.
     pub(crate) cluster: ClusterId,
     /// The authority that issues certificates.
     pub(crate) signing: Fingerprint,

@@ -125,8 +125,8 @@ impl Tls {
         replaced
     }
 
-    /// Returns a grace period after this certificate chain of a caller stops being accepted, because it has expired or
-    /// its authority was rotated.
+    /// Waits until a caller's certificate chain stops being accepted, because it has expired or its authority was
+    /// rotated, and then waits a grace period more.
     pub(crate) async fn refuses(&self, chain: &[CertificateDer<'static>]) {
         let mut current = self.0.current.subscribe();
         loop {

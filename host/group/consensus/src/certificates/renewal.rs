@@ -206,9 +206,9 @@ impl Renewal {
     }
 }
 
-/// Records the feature level at which a new group begins, before its first authority is stored. A group is new if its
-/// founder has an authority in a file and its revision is low. That excludes a group from the first release, which has
-/// no such file, and a restored group, whose revision is far ahead.
+/// Stores a new group's initial feature level (which data formats it may write), before its first certificate authority
+/// is stored. A group counts as new if its founder has an authority in a file and its revision is low. That excludes a
+/// group from the first release, which has no such file, and a restored group, whose revision is far ahead.
 async fn note_founding(member: &Member) -> Result<(), DocumentError> {
     let is_new = member.core().group.founded().is_ok_and(|it| it.is_some())
         && member.state(Consistency::Stale).await?.revision().0 < AHEAD;

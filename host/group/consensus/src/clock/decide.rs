@@ -15,7 +15,7 @@ const STEP_LASTS: Duration = Duration::from_secs(60);
 pub(super) struct Reading {
     pub(super) id: MemberId,
     pub(super) system_ms: i64,
-    /// The group time that the voter uses, if a majority has ever confirmed that time.
+    /// The voter's time, as corrected towards the majority of clocks; `None` if it has never agreed with a majority.
     pub(super) confirmed_ms: Option<i64>,
 }
 
@@ -88,8 +88,8 @@ mod tests {
 
     const DAY: i64 = 86_400_000;
 
-    /// The shifts that a member decides on at once and after a minute. Each of `others` is a voter's system clock and
-    /// the group time that it uses.
+    /// Returns by how much a member shifts its time, first at once and then after a minute. Each of `others` is another
+    /// voter's system clock and its corrected time.
     fn shifts(
         is_confirmed: bool,
         voters: usize,

@@ -24,10 +24,10 @@ const INTERVAL: Duration = Duration::from_secs(3);
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 /// How long the first clock comparison may delay a member's start.
 const AT_START: Duration = Duration::from_millis(500);
-/// How long after a start, a clock jump or a disagreement between clocks nothing is deleted for its age.
+/// How long deletions by age are suspended after a start, a clock jump or a disagreement between clocks.
 const SETTLES: Duration = Duration::from_secs(24 * 3_600);
-/// The thresholds, in milliseconds, below which a difference is measurement noise: from the member's own system clock,
-/// and from another member's.
+/// Corrections of the member's time up to this many milliseconds are ignored as measurement noise. The first value
+/// applies when the member follows its own system clock, the second when it follows another member's.
 const NOISE_MS: (u64, u64) = (5, 1_000);
 
 pub(crate) struct ClockState {

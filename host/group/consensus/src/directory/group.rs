@@ -38,8 +38,8 @@ pub(crate) struct Group {
     pending_move: Mutex<Option<String>>,
 }
 
-/// Evidence that this member was removed, as the addresses of the remaining members: from the last membership in its
-/// log, or from another member's answer.
+/// The addresses of the remaining members, if this member was removed from its group. They come from the last
+/// membership in this member's log, or from another member's answer.
 #[derive(Default)]
 struct Removal {
     by_log: Option<Vec<String>>,

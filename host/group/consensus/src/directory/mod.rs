@@ -66,17 +66,18 @@ pub(crate) struct MemberFile {
     /// True once this member has a log: from then on a missing log is an error.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub has_log: bool,
-    /// The last boot that began in this directory.
+    /// The number and random token of the daemon's latest start in this directory.
     #[serde(default, rename = "run", skip_serializing_if = "Option::is_none")]
     pub boot: Option<Boot>,
-    /// The boots that this directory has reported and that the group may have stored as its latest, oldest first
-    /// ([`crate::history::boots`]).
+    /// The daemon starts that this directory has reported to the group, oldest first. The start that the group has
+    /// stored must be among them, or the directory is an old copy ([`crate::history::boots`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reported: Vec<Boot>,
     /// Set once the group is known to have two diverged histories.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub divergence: Option<Divergence>,
-    /// The group's feature level, once it was raised. A daemon must support this level to read the directory.
+    /// The group's feature level (which data formats it may write), once that level was raised. A daemon must support
+    /// this level to read the directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub features: Option<FeatureLevel>,
 }
@@ -185,7 +186,7 @@ impl DataDir {
         self.path.join("state")
     }
 
-    /// The path of the log's inventory, the file that says what the log must contain.
+    /// The path of the file that records what the Raft log must contain.
     pub(crate) fn log_inventory(&self) -> PathBuf {
         self.path.join("log.json")
     }

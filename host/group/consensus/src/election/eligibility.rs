@@ -35,10 +35,11 @@ pub(crate) fn removal_of(member: &Member, caller: MemberId) -> Option<Error> {
     is_removed.then(|| Error::removed(caller, &member.core().effective_membership()))
 }
 
-/// Whether a removed caller may have been added again, by entries that this member has not applied yet. If this member
-/// refused its leader, or the only candidate that could win, it would stay behind forever.
+/// Whether a removed caller may have been added again, by entries that this member has not applied yet. Such a caller
+/// must not be refused: it may be the leader or the only candidate that can win, and this member could then never catch
+/// up.
 ///
-/// `claimed` returns the last log id that the caller says it has. That claim counts only while this member has no
+/// `claimed` returns the last log id that the caller says it has. It is considered only while this member hears no
 /// leader.
 pub(crate) fn may_have_returned(
     core: &Core,

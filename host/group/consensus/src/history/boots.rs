@@ -18,17 +18,18 @@ use crate::error::StartError;
 use crate::member::{Member, WeakMember};
 
 const PREFIX: &str = "runs/";
-/// The delay before a boot is reported to the group again after a failure.
+/// The delay before this member's start is reported to the group again after a failure.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// The latest boot of a member, as the group stores it.
+/// The latest start of a member's daemon, as the group stores it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct LastBoot {
-    /// The data directory that the boot ran in. An emptied directory counts its boots from the beginning again.
+    /// The identity of the data directory in which the daemon started. An emptied directory counts its starts from the
+    /// beginning again.
     incarnation: Incarnation,
     #[serde(rename = "run")]
     boot: Boot,
-    /// When the boot was reported, in milliseconds since 1970; zero if the member's release did not record that.
+    /// When the start was reported, in milliseconds since 1970; zero if the member's release did not record that.
     #[serde(default)]
     pub began_ms: u64,
 }
@@ -36,7 +37,7 @@ pub(crate) struct LastBoot {
 impl Document for LastBoot {}
 
 impl LastBoot {
-    /// Whether this member's directory is a copy from before this boot.
+    /// Whether this member's data directory is an old copy, made before this recorded start of the member.
     pub(crate) fn is_forgotten_by(&self, group: &Group) -> bool {
         let file = group.file();
         self.incarnation == file.incarnation && has_forgotten(&file.reported, self.boot)
@@ -58,7 +59,7 @@ impl BootRecord {
     }
 }
 
-/// The last boots of all members.
+/// The latest start of each member's daemon, as recorded in the store.
 pub(crate) fn records(state: &State) -> BTreeMap<MemberId, BootRecord> {
     let rows = state.range(Space::System, PREFIX, "");
     let records = rows.filter_map(|(key, row)| {
@@ -69,23 +70,25 @@ pub(crate) fn records(state: &State) -> BTreeMap<MemberId, BootRecord> {
     records.collect()
 }
 
-/// The last boot of a member with this data directory.
+/// The latest recorded start of a member, if that start used this data directory.
 pub(crate) fn last_of(state: &State, id: MemberId, incarnation: Incarnation) -> Option<Boot> {
     let last = records(state).remove(&id)?.last;
     (last.incarnation == incarnation).then_some(last.boot)
 }
 
-/// Begins the next boot of a directory.
+/// Records a new start of the daemon in its `member.json`.
 pub(crate) fn begin(file: &mut MemberFile, boot: Boot) {
     if file.reported.is_empty() {
-        // The directory has no list of reported boots yet, but an older release may have reported its last boot.
+        // The directory has no list of reported starts yet. Begin the list with the previous start, which an older
+        // release may have reported.
         file.reported.push(file.boot.unwrap_or(boot));
     }
     file.boot = Some(boot);
 }
 
-/// Whether the boot that the group knows is missing from those that a directory has reported. A boot from before the
-/// list does not count, because it comes from a member that lags.
+/// Whether a data directory is an old copy: `known`, the member's latest start according to the group, is missing from
+/// the starts that the directory has reported. A `known` start that is older than the whole list does not count,
+/// because it comes from a member that lags.
 pub(crate) fn has_forgotten(reported: &[Boot], known: Boot) -> bool {
     let first = reported.first();
     first.is_some_and(|first| first.has_forgotten(known)) && !reported.contains(&known)
@@ -98,7 +101,8 @@ impl Group {
     }
 }
 
-/// Reports this boot to the group. Stops the member if the group knows a boot that the data directory does not.
+/// Reports this start of the member to the group. Stops the member if the group has recorded a start that the data
+/// directory does not know, which shows that the directory is an old copy.
 pub(crate) async fn report(member: WeakMember, boot: Boot) {
     while let Some(member) = member.running() {
         let group = &member.core().group;
@@ -113,8 +117,8 @@ pub(crate) async fn report(member: WeakMember, boot: Boot) {
     }
 }
 
-/// Stores this boot as the member's latest. Returns false, and stores nothing, if the group knows a boot that this
-/// directory lacks.
+/// Stores this start as the member's latest. Returns false, and stores nothing, if the group has recorded a start that
+/// this data directory does not know.
 async fn record_boot(member: &Member, boot: Boot) -> Result<bool, DocumentError> {
     let documents = member.system_documents();
     let key = format!("{PREFIX}{}", member.id());
@@ -125,7 +129,8 @@ async fn record_boot(member: &Member, boot: Boot) -> Result<bool, DocumentError>
     if known.as_ref().is_some_and(|it| it.is_forgotten_by(group)) {
         return Ok(false);
     }
-    // List the boot in the directory before the write, because the write may commit even if it reports an error.
+    // List this start in `member.json` before writing it to the store, because that write may commit even if it reports
+    // an error.
     let listed = group.update(|file| {
         let is_known = |it: &Boot| known.as_ref().is_some_and(|known| known.boot == *it);
         let outdated = file.reported.iter().position(is_known).unwrap_or(0);

@@ -32,7 +32,8 @@ pub(crate) struct Branch {
 }
 
 impl Divergence {
-    /// Orders findings of a divergence. All members settle on the greatest, which keeps the most entries.
+    /// A sort key for conflicting reports of diverged histories. All members adopt the greatest report, which keeps the
+    /// most entries.
     fn rank(&self) -> impl Ord {
         let Self { keep, other, .. } = self;
         (self.compared, keep.entry, keep.id, self.other_entry, *other)
@@ -60,8 +61,8 @@ impl Group {
         self.history.divergence.read().clone()
     }
 
-    /// Stops this member's service permanently because of a divergence, or replaces the known divergence with one of
-    /// higher rank.
+    /// Permanently stops this member from serving, because members have committed different entries. If a divergence is
+    /// already known, the report with the higher rank is kept.
     pub(super) fn halt(&self, found: Divergence) {
         {
             let mut known = self.history.divergence.write();

@@ -1,8 +1,8 @@
 //! Schedules the exchange of history summaries between members.
 //!
-//! A starting member asks all others repeatedly until the group has recorded its boot. Then it asks each member until
-//! that member has answered once more, so any two members compare their histories after either has started. A
-//! divergence is spread to all members in the same way.
+//! A starting member asks all others repeatedly until the group has recorded this start. Then it asks each member until
+//! that member has answered once more, so any two members compare their histories after either has started. A report of
+//! diverged histories is spread to all members in the same way.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -28,7 +28,8 @@ enum ExchangeOutcome {
     Nothing,
     /// The member answered with its summary, or with an error.
     Answer,
-    /// The member knows a boot of this member that this data directory does not know.
+    /// The other member knows of a start of this member that this data directory does not know, so the directory is an
+    /// old copy.
     LaterBoot,
 }
 

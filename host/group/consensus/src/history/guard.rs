@@ -32,7 +32,8 @@ impl HistoryChecker {
         request: &AppendEntriesRequest<TypeConfig>,
     ) -> Result<(), Error> {
         if let Some(applied) = self.store.last_applied() {
-            // It is enough to check the entries on both sides of the last applied one: if those fit, all do.
+            // Check only the two entries nearest to the last applied one, before and after it. If those two agree with
+            // this member's log, all entries do.
             let entries = &request.entries;
             let (up_to, after) =
                 entries.split_at(entries.partition_point(|it| it.log_id.index <= applied.index));

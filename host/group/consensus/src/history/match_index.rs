@@ -1,6 +1,6 @@
 //! Detects old copies of a data directory that were made while its member ran.
 //!
-//! A copy made while the member ran belongs to the same boot that the group has stored, so [`crate::history::boots`]
+//! A copy made while the member ran already knows the member's latest start, so the check in [`crate::history::boots`]
 //! does not detect it. But a leader knows each member's *match index*: the last committed entry that the member has
 //! acknowledged. Every member keeps a copy of these indexes, in case the leader is gone. A starting member asks the
 //! others for its own index before it takes part again.

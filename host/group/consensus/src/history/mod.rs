@@ -37,10 +37,10 @@ pub(crate) use summary::HistoryChecker;
 pub(crate) struct History {
     /// The last entry that is known to be committed, and the member that reported it.
     committed: Mutex<Option<(LogId, MemberId)>>,
-    /// Whether this member's log lacks an entry that is known to be committed, while the group has not recorded this
-    /// boot yet.
+    /// Whether this member's log lacks an entry that is known to be committed. Set only until the group has recorded
+    /// this start of the member.
     behind: AtomicBool,
-    /// Whether the group has recorded this boot.
+    /// Whether the group has recorded this start of the member.
     recorded: AtomicBool,
     divergence: RwLock<Option<Divergence>>,
     /// Notified when [`History::may_campaign`] may have changed.
@@ -67,7 +67,7 @@ impl History {
         })
     }
 
-    /// Records that the group knows this boot.
+    /// Notes that the group has recorded this start of the member.
     pub(crate) fn mark_recorded(&self) {
         self.recorded.store(true, Ordering::Release);
     }

@@ -41,7 +41,7 @@ pub(super) struct StateSummary {
 }
 
 impl HistorySummary {
-    /// The last boot of the member `id` according to this summary.
+    /// The latest start of the member `id`, according to this summary.
     pub(super) fn boot_of(&self, id: MemberId) -> Option<&BootRecord> {
         self.state.boots.get(&id)
     }
@@ -52,8 +52,8 @@ impl StateSummary {
         Self { applied: state.applied, boots: boots::records(state) }
     }
 
-    /// Whether this state lacks a boot record of `other`, although it has passed the revision at which that record was
-    /// written.
+    /// Whether this state lacks the record of a member's start that `other` has, although this state is past the
+    /// revision at which the record was written.
     fn has_missed(&self, other: &Self) -> bool {
         let applied = self.applied.map_or(0, |id| id.index);
         other.boots.iter().any(|(id, theirs)| {
@@ -105,7 +105,8 @@ impl HistoryChecker {
         let state = StateSummary::of(&self.store.state());
         let ends = [state.applied, self.log.last()].into_iter().flatten();
         let entries = ends.filter_map(|id| self.log.entry(id.index));
-        // Count this member's own start if a leader was elected since: the boot may not be recorded in the state yet.
+        // If a leader was elected since this member started, count that start too: it may not be recorded in the state
+        // yet.
         let leader = |id: Option<LogId>| id.map(|id| *id.committed_leader_id());
         let has_gone_on = leader(state.applied) > leader(self.started_with);
         let starts = state.boots.values().map(|boot| boot.last.began_ms);
@@ -160,7 +161,8 @@ impl HistoryChecker {
     pub(super) fn contradicts(&self, applied: LogId, other: LogId) -> bool {
         is_in_order(applied, other).map_or_else(
             || {
-                // While a snapshot is installed, the log may still have entries that were never committed.
+                // Trust the log only if it has the applied entry. While a snapshot is installed, the log may still have
+                // entries that were never committed.
                 let id_at = |index| self.log.entry(index).map(|entry| entry.log_id);
                 id_at(applied.index) == Some(applied)
                     && id_at(other.index).is_some_and(|ours| ours != other)

@@ -85,7 +85,8 @@ impl DiskBudget {
         Ok(DiskRoom { total, free, used, expendable: replaced })
     }
 
-    /// Removes expendable files if the store needs their space, refills the reserve file, and returns the disk usage.
+    /// Removes expendable files if the store needs their space, refills the file that reserves emergency disk space,
+    /// and returns the disk usage.
     pub(crate) fn settle(&self, live: u64) -> io::Result<DiskRoom> {
         self.live.store(live, Ordering::Relaxed);
         // A failure to refill is ignored, because a member also works without a reserve file.
@@ -109,7 +110,7 @@ impl DiskBudget {
         }
         let (room, live) = (self.measure()?, self.live.load(Ordering::Relaxed));
         let afterwards = (space_for(live) + bytes).saturating_sub(room.free + room.used + replaced);
-        // The checkpoint may be rewritten while the file is written.
+        // While the new file is written, also leave room for a rewrite of the checkpoint.
         let meanwhile = (bytes + live + 2 * reserve::BYTES).saturating_sub(room.free);
         Ok(afterwards.max(meanwhile))
     }

@@ -19,7 +19,7 @@ use crate::member::WeakMember;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Trouble that passes within this time is not reported.
 const SUSTAINED: Duration = Duration::from_secs(10);
-/// Enough bytes for a full file system to refuse them.
+/// How many bytes the test write to the data directory has: enough for a full file system to refuse it.
 const PROBE_BYTES: usize = 4_096;
 
 /// Trouble with a member's data directory that has lasted for at least ten seconds.
@@ -149,8 +149,8 @@ pub(crate) async fn follow_disk(
         if let Some((member, room)) = member.running().zip(room) {
             room::update(&member, room).await;
         }
-        // Measure again at once when the log finds the disk full: users' writes must stop before they have used up the
-        // reserve.
+        // Measure again at once when a log write finds the disk full: users' writes must be refused before they use up
+        // the emergency disk space.
         let _ = tokio::time::timeout(INTERVAL, disk_is_full).await;
     }
 }

@@ -41,7 +41,7 @@ pub struct DiskRoom {
 }
 
 impl DiskRoom {
-    /// Whether the disk is full apart from the reserve file.
+    /// Whether the disk is full, apart from the emergency space that the member keeps in a reserve file.
     pub fn is_full(self) -> bool {
         self.free + self.expendable < reserve::BYTES / 4
     }
@@ -72,7 +72,8 @@ pub(super) fn space_for(live: u64) -> u64 {
     RESERVE + 5 * (live + live / 16 + SMALL)
 }
 
-/// Whether the space is too small for the existing live data, because other files have taken it.
+/// Whether the member's disk space is too small even for the data that it already stores, because other programs' files
+/// have taken the space.
 fn is_exhausted(space: u64, live: u64) -> bool {
     space < RESERVE + 4 * live
 }
@@ -114,8 +115,9 @@ pub(crate) struct Tightest {
     pub(crate) space: u64,
 }
 
-/// Finds the voter with the least disk space, so that no workload fills any voter's disk. Exhausted disks of a minority
-/// are ignored, as a fault that the group tolerates. `spaces` has the voters that have reported their space.
+/// Finds the voter with the least disk space, which limits the store's size so that no voter's disk fills up. Voters
+/// that lack room even for the existing data are ignored while they are a minority, as a fault that the group
+/// tolerates. `spaces` has the voters that have reported their space.
 fn tightest(spaces: &[(MemberId, u64)], voters: usize, live: u64) -> Tightest {
     let exhausted = spaces.iter().filter(|it| is_exhausted(it.1, live)).count();
     let is_minority = 2 * exhausted < voters;
@@ -194,7 +196,8 @@ pub(crate) fn answer(member: &Member) {
     });
 }
 
-/// Checks that a member has room to start. If not, it removes the part of the log that its checkpoint covers.
+/// Checks that the disk has enough free space for the member to start. If it has not, removes the part of the log that
+/// the checkpoint already covers.
 pub(crate) fn make_room(dir: &DataDir) -> Result<(), StartError> {
     let probe = || machine::probe(dir.path(), machine::MIN_FREE_BYTES);
     let mut probed = probe();

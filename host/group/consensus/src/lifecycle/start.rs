@@ -50,13 +50,14 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     let mut group = identify(dir, &options).await?;
     group.versions = versions;
     let group = Arc::new(group);
-    // Check the feature level before opening the log, which an older daemon would mistake for damaged.
+    // Check that this daemon supports the group's data formats before opening the log. An older daemon would mistake a
+    // newer log for a damaged one.
     if let Some(features) = group.file().features {
         features.check(&group.versions, group.dir.path())?;
     }
     invitation::offer(&group)?;
 
-    // Record the boot before the member votes or acknowledges any entry.
+    // Record this start in `member.json` before the member votes or acknowledges any entry.
     let boot = Boot::after(group.file().boot);
     group.update(|file| boots::begin(file, boot))?;
 
@@ -239,7 +240,8 @@ async fn open_checkpoint(group: &Group, log: &LogStore) -> Result<(Checkpoint, S
     let purged = log.purged();
     let error = match Checkpoint::open(&path) {
         Ok((checkpoint, state)) if state.applied >= purged => return Ok((checkpoint, state)),
-        // The checkpoint is behind the purged log: it has lost its files and opened empty.
+        // The checkpoint is older than the purged part of the log, which means that it has lost its files and was
+        // opened empty.
         Ok(_) => CheckpointError::Behind,
         Err(error) => error,
     };

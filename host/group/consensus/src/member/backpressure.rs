@@ -30,7 +30,7 @@ const PADDING_BYTES: usize = 2 << 20;
 const MEASURED_WITHIN: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(5);
 
-/// The members that a write must reach: a majority of each set.
+/// The sets of members to which a write is sent. The write must reach a majority of each set.
 struct Route {
     sets: Vec<BTreeSet<MemberId>>,
     /// The links to all members in `sets`, except this member.
@@ -94,7 +94,7 @@ impl Route {
     }
 }
 
-/// The largest amount that a majority of every set of members reaches.
+/// The largest value such that, in every set, a majority of the members has an `amount_of` at least that high.
 fn majority_has(sets: &[BTreeSet<MemberId>], amount_of: impl Fn(MemberId) -> u64) -> u64 {
     let of_set = |set: &BTreeSet<MemberId>| {
         let mut amounts: Vec<u64> = set.iter().map(|id| amount_of(*id)).collect();

@@ -14,8 +14,8 @@ use portolan_store::{Consistency, Op, Record, Revision, State, Txn};
 use crate::error::Error;
 use crate::member::{Destination, Inner, Member};
 
-/// The next revision for a write to a draft. It is far above any revision of the log and never repeats, so that a cache
-/// cannot confuse a draft's version of a key with another.
+/// The next revision for a write to a draft (a private copy of the store). It is far above any real revision and never
+/// repeats, so that a cache cannot confuse a draft's version of a key with another version.
 static NEXT_REVISION: AtomicU64 = AtomicU64::new(1 << 62);
 
 /// A copy of the store, with the transactions that were made on it. Clones share it.
@@ -37,7 +37,8 @@ pub struct Savepoint {
 }
 
 impl Member {
-    /// Creates a draft that starts from everything that the group has acknowledged.
+    /// Creates a draft: a private copy of the store on which changes can be tried. It starts with everything that the
+    /// group has acknowledged.
     ///
     /// # Errors
     /// As a linearizable read ([`Member::get`]).
@@ -48,12 +49,13 @@ impl Member {
         Ok(StoreDraft(Arc::new(Mutex::new(versions)), Arc::clone(&self.0)))
     }
 
-    /// Runs a side effect that accompanies a transaction outside the store. On a draft's handle, the effect is skipped.
+    /// Runs an effect that accompanies a transaction outside the store, such as a log line. The effect is skipped if
+    /// this handle only writes to a private copy of the store.
     pub fn side_effect<T>(&self, effect: impl FnOnce() -> T) -> Option<T> {
         (!matches!(self.1, Destination::Draft(_))).then(effect)
     }
 
-    /// Reads the draft of this handle, if it has one.
+    /// Reads the private copy of the store to which this handle is bound, if there is one.
     pub(super) fn read_draft<T>(&self, read: impl FnOnce(&State) -> T) -> Option<T> {
         match &self.1 {
             Destination::Draft(draft) => Some(read(&draft.0.lock().now.state)),

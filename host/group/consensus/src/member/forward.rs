@@ -59,8 +59,8 @@ impl Member {
             let attempt = match request {
                 Forward::ReadIndex => tokio::select! {
                     reply = carried_out => reply,
-                    // Give up on a read when the leader changes: a leader that hands over may never answer, all reads
-                    // of this member wait for this request, and it is safe to repeat.
+                    // Abandon the read index request when the leader changes, so that it is retried. A leader that
+                    // hands over may never answer, and all reads of this member wait for this request.
                     _ = leadership.changed() => Err(self.core().not_leader(None)),
                 },
                 _ => carried_out.await,
@@ -95,7 +95,8 @@ impl Member {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<ForwardReply, Error>> {
         match (leader, request) {
-            // Bypass the read gate, because the read gate itself is the caller here.
+            // Determine the read index directly. This call comes from the task that serves the queue of waiting reads,
+            // so it must not join that queue.
             (Some(id), Forward::ReadIndex) if id == self.id() => {
                 Box::pin(self.read_index_as_leader().map_ok(ForwardReply::ReadIndex))
             }
@@ -174,7 +175,7 @@ pub(crate) async fn run_read_gate(
         telemetry.reads.inc_by(waiters.len() as u64);
         let index = member.find_read_index().await;
         for waiter in waiters.drain(..) {
-            // A reader that is gone needs no answer.
+            // Sending fails only if the reader has stopped waiting, which can be ignored.
             let _ = waiter.send(index.clone());
         }
     }

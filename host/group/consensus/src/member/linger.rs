@@ -9,17 +9,19 @@ use std::time::Duration;
 use tokio::sync::mpsc::Receiver;
 use tokio::time::{Instant, timeout_at};
 
-/// The longest wait for more writes, counted from the end of the last round. Timers may add another millisecond.
+/// The longest wait for more writes to batch, counted from the end of the last round of replication. Timers may add
+/// another millisecond.
 const LONGEST: Duration = Duration::from_millis(1);
-/// The most rounds that are skipped between two attempts to wait for more writes.
+/// The most rounds of replication that start without waiting for more writes, before waiting is tried again.
 const MAX_BACKOFF: u32 = 63;
 
 #[derive(Default)]
 pub(super) struct Linger {
-    /// The last round, whose writers the next round waits for; `None` if the next round does not wait.
+    /// The previous round of replication, whose writers are expected to write again; `None` if the next round does not
+    /// wait for them.
     last: Option<LastRound>,
     backoff: u32,
-    /// How many more rounds start without waiting, because of the backoff.
+    /// How many more rounds of replication start without waiting for further writes, because of the backoff.
     skips: u32,
 }
 
@@ -27,20 +29,20 @@ struct LastRound {
     took: Duration,
     ended: Instant,
     answered: usize,
-    /// How many writes were queued when the round ended.
+    /// How many writes were queued when this round of replication ended.
     queued: usize,
 }
 
 impl LastRound {
-    /// Whether waiting paid off: the `taken` writes include at least half of this round's writers, and they returned
-    /// within the time of two rounds.
+    /// Whether it paid off to delay the next batch of writes for this batch's writers: at least half of them wrote
+    /// again, within twice the time that this batch took. `taken` is the size of the next batch.
     fn was_worth_waiting_for(&self, taken: usize) -> bool {
         taken >= self.queued + self.answered.div_ceil(2) && self.ended.elapsed() <= 2 * self.took
     }
 }
 
 impl Linger {
-    /// Records that a round has just answered its writers.
+    /// Records that a round of replication has ended, and that its `answered` writers have their results.
     pub(super) fn round_ended(&mut self, began: Instant, answered: usize, queued: usize) {
         let ended = Instant::now();
         let last = LastRound { took: ended - began, ended, answered, queued };
@@ -48,7 +50,7 @@ impl Linger {
         self.skips = self.skips.saturating_sub(1);
     }
 
-    /// Returns one more write for a round that has `taken` writes so far; `None` when the round should begin.
+    /// Returns one more write for a batch that has `taken` writes so far; `None` when the batch should be replicated.
     pub(super) async fn next<T>(&mut self, inbox: &mut Receiver<T>, taken: usize) -> Option<T> {
         if let Ok(write) = inbox.try_recv() {
             return Some(write);
@@ -77,8 +79,8 @@ mod tests {
 
     use super::*;
 
-    /// Simulates a round after which `back` of its `answered` writers return, one by one. Returns the size of the next
-    /// round, and whether it began late.
+    /// Simulates a batch of `answered` writes, after which `back` of the writers write again, one by one. Returns the
+    /// size of the next batch, and whether that batch was delayed.
     async fn round(
         linger: &mut Linger,
         took: Duration,
@@ -113,7 +115,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn waiting_that_does_not_pay_becomes_rare_until_it_pays_again() {
-        // Waiting does not pay if too few writers return, or if the rounds are much shorter than the wait.
+        // Waiting for more writes does not pay if too few writers write again, or if replicating a batch takes much
+        // less time than the wait.
         for (took, back) in [(LONGEST, 7), (Duration::ZERO, 15)] {
             let (mut linger, mut late) = (Linger::default(), vec![]);
             for number in 0..254 {

@@ -74,7 +74,7 @@ pub struct Member(pub(crate) Arc<Inner>, Destination);
 enum Destination {
     Leader,
     Hook(Arc<dyn WriteHook>),
-    /// Transactions go to a draft, and so do the handle's reads.
+    /// Transactions and reads go to a private copy of the store.
     Draft(StoreDraft),
 }
 
@@ -161,7 +161,8 @@ impl Member {
         Self(inner, Destination::Leader)
     }
 
-    /// The handle for the daemon's own work, which has no hook and no draft.
+    /// The handle for the daemon's own work. It writes to the real store, and its transactions pass through no
+    /// request's write hook.
     #[must_use]
     pub fn direct(&self) -> Self {
         Self::of(Arc::clone(&self.0))
@@ -387,7 +388,8 @@ impl Member {
         }
         self.core().check_history()?;
         let index = self.0.read_gate.index().await?;
-        // Check again, because the answer may have come from the leader of a diverged history.
+        // Check again that the members' histories have not diverged: the read index may have come from the leader of
+        // another history.
         self.core().check_history()?;
         self.core().wait_applied(index).await
     }
@@ -408,7 +410,8 @@ impl Member {
             if key.is_empty() {
                 return Err(Error::EmptyKey);
             }
-            // The key limit does not apply to the daemon's own keys, which may embed a user's key.
+            // The limit on key length does not apply to the daemon's own keys, because they may contain a user's key of
+            // full length.
             if *space != Space::System {
                 within("key", key.len() as u64, limits.max_key_bytes as u64)?;
             }

@@ -32,7 +32,8 @@ const ALL_EVERY: Duration = Duration::from_millis(250);
 /// A voter's answer counts as late after twice the usual time plus this margin.
 const GRACE: Duration = Duration::from_millis(2);
 
-/// The leadership claim that was confirmed last, and the majority of voters that answered quickest.
+/// The leader's state at the last successful quorum check, and the majority of voters that answered that check
+/// quickest.
 #[derive(Default)]
 pub(crate) struct QuorumCheck(Mutex<Option<(Claim, Quickest)>>);
 
@@ -42,7 +43,8 @@ struct Quickest {
     found: Instant,
 }
 
-/// A leader's claim to lead: its vote, its last committed entry and its membership at one moment.
+/// The leader's state that a quorum check confirms: its vote, its last committed entry and its membership at one
+/// moment.
 struct Claim {
     vote: Vote,
     committed: LogId,
@@ -50,8 +52,8 @@ struct Claim {
 }
 
 impl Claim {
-    /// The current claim; `None` unless this member leads, has committed an entry of its own term, and has no
-    /// membership change in progress.
+    /// Captures the leader's current vote, commit index and membership; `None` unless this member leads, has committed
+    /// an entry of its own term, and has no membership change in progress.
     fn of(state: &RaftState<TypeConfig>) -> Option<Self> {
         let (vote, committed) = (*state.vote_ref(), *state.cluster_committed()?);
         let membership = state.membership_state.effective();
@@ -63,14 +65,14 @@ impl Claim {
         is_settled.then(|| Self { vote, committed, membership: Arc::clone(membership) })
     }
 
-    /// Whether this claim still matches the Raft core's state. The log and the vote suffice to tell, because the core
-    /// can commit, or change the voters, only with a log entry.
+    /// Whether the captured vote, commit index and membership are still those of the Raft core. Comparing the log and
+    /// the vote is enough, because the core can commit, or change the voters, only with a log entry.
     fn is_current(&self, log: &LogStore) -> bool {
         log.last() == Some(self.committed) && log.vote() == Some(self.vote)
     }
 
-    /// Asks voters to confirm the claim. Returns the first that form a majority with the leader; `None` if too few of
-    /// `asked` follow the leader.
+    /// Asks voters whether they still follow this leader. Returns the first to answer that form a majority with the
+    /// leader; `None` if too few of `asked` follow it.
     async fn confirm(&self, core: &Core, asked: Option<&[MemberId]>) -> Option<Vec<MemberId>> {
         let question = postcard::to_stdvec(&(self.vote, self.committed)).ok()?;
         let question = &RpcRequest::new(TOPIC, question);
@@ -93,7 +95,8 @@ impl QuorumCheck {
     /// Confirms that this member still leads, and returns the index of the entry that a read must wait for.
     pub(crate) async fn read_index(&self, member: &Member) -> Result<u64, Error> {
         member.core().check_history()?;
-        // Take the cached majority out, so that all voters are asked after a failed check.
+        // Take the list of the quickest voters out of the cache, so that all voters are asked next time if this check
+        // fails.
         let known = self.0.lock().take();
         let late = GRACE + 2 * known.as_ref().map_or(Duration::ZERO, |(_, it)| it.took);
         let by_heartbeat = || Box::pin(member.confirm_as_leader());

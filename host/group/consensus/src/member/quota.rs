@@ -9,9 +9,10 @@ use serde::{Deserialize, Serialize};
 use crate::error::Error;
 use crate::member::Member;
 
-/// The reserve is the limit divided by this number.
+/// The daemon's own data may exceed the store's size limit by that limit divided by this number.
 const RESERVE_PART: u64 = 8;
-/// The smallest reserve, in bytes. It exceeds the default size of the audit log, which any client can fill.
+/// The least amount, in bytes, by which the daemon's own data may exceed the store's size limit. It is more than the
+/// default size of the audit log, which any client can fill.
 const MIN_RESERVE: u64 = 256 << 20;
 /// From this share of the limit on, the store is nearly full.
 const NEARLY_FULL_PERCENT: u128 = 80;
@@ -48,8 +49,9 @@ impl Quota {
         self.used() >= self.limit
     }
 
-    /// Whether the reserve is used up, so that the daemon's own data must not grow either. Users' data beyond the limit
-    /// does not count: it comes from concurrent writes, or from before the limit was lowered.
+    /// Whether the daemon's own data has used up its allowance above the store's size limit, and so must not grow
+    /// either. Users' data beyond the limit does not count: it comes from concurrent writes, or from before the limit
+    /// was lowered.
     pub fn is_reserve_spent(self) -> bool {
         self.users.min(self.limit) + self.daemon >= self.limit.saturating_add(self.reserve())
     }

@@ -80,7 +80,7 @@ impl WriteGate {
     }
 }
 
-/// Collects the writes of the next round: waits for one write, and takes as many of the following ones as fit.
+/// Collects the next batch of writes to replicate: waits for one write, and takes as many of the following ones as fit.
 async fn next_round(
     inbox: &mut mpsc::Receiver<PendingWrite>,
     linger: &mut Linger,
@@ -97,7 +97,7 @@ async fn next_round(
     Some(round)
 }
 
-/// Proposes a round of writes to Raft, and answers each writer that is still waiting.
+/// Proposes a batch of writes to Raft, and answers each writer that is still waiting.
 async fn round(raft: Raft, waiters: Vec<PendingWrite>) {
     let (commands, replies): (Vec<_>, Vec<_>) = waiters.into_iter().unzip();
     let mut replies = replies.into_iter();

@@ -140,7 +140,8 @@ impl<'a> MembershipManager<'a> {
             membership.nodes().find(|(_, node)| node.addr == join.addr).map(|(id, _)| *id);
         let registry = self.member.registry();
         let id = match join.id.or(at_address) {
-            // The member is already in the group, but stopped before it could record that.
+            // Reuse the id of a member that is already in the group: it asks again because it stopped before it could
+            // record that it had joined.
             Some(id) if is_member_at(&membership, id, &join.addr, Some(join.incarnation))? => id,
             wanted => registry.register(wanted, join.incarnation).await?,
         };
@@ -164,8 +165,8 @@ impl<'a> MembershipManager<'a> {
         let change = async move {
             let manager = member.membership();
             match manager.begin_change(request.clone()).await {
-                // Pass the change on to the next leader from here: the requester may have left the group by now, and
-                // that leader would not answer it.
+                // This member no longer leads, so forward the change to the next leader itself. The requester cannot
+                // retry: it may have left the group by now, and the next leader would not answer it.
                 Ok(ForwardReply::HandedOver(_)) => manager.pass_on(request).await,
                 Err(Error::NotLeader { .. }) if member.core().check_leading().is_err() => {
                     manager.pass_on(request).await

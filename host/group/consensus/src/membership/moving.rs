@@ -26,7 +26,7 @@ use crate::membership::change::MembershipChange;
 use crate::membership::{MembershipManager, is_address, progress};
 use crate::peers::{Forward, Link, LinkError, Process, RpcRequest};
 
-/// The topic on which a member is asked for its current boot.
+/// The topic on which a member is asked for the number and token that identify its current process.
 const TOPIC: &str = "run";
 /// The timeout for checking whether a member answers at its old or its new address.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
@@ -107,7 +107,8 @@ impl MembershipManager<'_> {
             return Err(Error::StillThere { id, addr: node.addr.clone() });
         }
         let is_vouched_for = self.core.group.address_of(id, node) == addr;
-        // If the moved member is this leader, the others have already elected it at its new address.
+        // If the moved member is this leader, no further majority is needed: the others have already elected it at its
+        // new address.
         let leads = id == self.core.id();
         if is_vouched_for || leads || progress::has_majority_without(self.core, id).await {
             return Ok(());
@@ -151,7 +152,7 @@ impl MembershipManager<'_> {
     }
 }
 
-/// Registers the handler that tells other members which boot of its data directory this process is.
+/// Registers the handler that tells other members the number and token that identify this process.
 pub(crate) fn answer(member: &Member) {
     // postcard cannot fail on numbers.
     let boot = postcard::to_stdvec(&member.core().group.file().boot).unwrap_or_default();
@@ -232,7 +233,7 @@ pub(crate) async fn announce(member: WeakMember, old: String) {
 /// Has the leader record this member's new address. The leader cannot have called this member there yet, so the request
 /// goes to any member, which forwards it.
 async fn request_move(member: &Member, group: &Group) -> Result<(), Error> {
-    // The boot is always set, because each start records it first.
+    // `boot` is never `None` here, because the member records it as soon as it starts.
     let Some(boot) = group.file().boot else {
         return Ok(());
     };
@@ -245,7 +246,7 @@ async fn request_move(member: &Member, group: &Group) -> Result<(), Error> {
         let link = Link::to(addr).from(group).expecting(id, None);
         match link.call(&request, RECORDED_WITHIN).await {
             Ok(_) => return Ok(()),
-            // Another member may know a leader.
+            // This member knows no leader, so try the next one.
             Err(LinkError::Remote(Error::NoLeader { .. })) => {}
             Err(LinkError::Remote(error)) => return Err(error),
             Err(error) => tracing::debug!(%error, "cannot tell a member of the move"),
@@ -254,11 +255,11 @@ async fn request_move(member: &Member, group: &Group) -> Result<(), Error> {
     member.submit(request).await.map(drop)
 }
 
-/// Whether a process of member `id` other than this boot answers at the address in `node`. The boots are compared
-/// because one process may be reachable at both addresses.
+/// Whether a second process of member `id` answers at the address in `node`. One process may be reachable at both its
+/// old and its new address, so the answering process's start identifier is compared with `boot`.
 async fn another_runs(group: &Group, id: MemberId, node: &MemberNode, boot: Option<Boot>) -> bool {
-    // Call without naming the expected id: a lone founder of another group that is called by id concludes that it has
-    // lost its data, and stops (`eligibility.rs`).
+    // Do not name the expected member id in this call. If the daemon there has founded another group and is its only
+    // member, a call by id makes it conclude that it has lost its data, and stop (`eligibility.rs`).
     let link = Link::to(&node.addr).from(group);
     let Ok(there) = link.hello(ANSWERS_WITHIN).await else {
         return false;

@@ -39,8 +39,8 @@ pub(crate) async fn wait_until_fit(
 ) -> Result<(), Error> {
     let present = &present.voter_ids().collect();
     let committed = core.store.applied().0.map_or(0, |id| id.index);
-    // Count only answers from now on: a member may have died since its last answer, and a change that cannot be
-    // confirmed cannot be undone.
+    // Count only answers that arrive from now on. A member may have died since its last answer, and a membership change
+    // that lacks a majority can be neither committed nor undone.
     let asked = tokio::time::Instant::now();
     loop {
         let known = progress(core, asked.elapsed());
@@ -136,9 +136,9 @@ fn progress(core: &Core, within: Duration) -> BTreeMap<MemberId, Progress> {
     members.map(|(id, _)| (*id, progress_of(id))).collect()
 }
 
-/// The first member that would keep a change of the voters from being committed, or `wanted` from committing anything
-/// after it. That is a new voter that is down or lacks an entry up to `committed`, or any voter that is down and leaves
-/// the others without a majority.
+/// Finds the first member that blocks a change of the voters to `wanted`. A new voter blocks the change if it is down
+/// or lacks an entry up to `committed`. Any other voter blocks it if it is down and the remaining voters are no
+/// majority.
 ///
 /// Requiring all entries up to `committed` ensures that a new voter has the entry that added it, without which it would
 /// take part in no election.
@@ -153,7 +153,7 @@ fn first_blocker(
     if let Some(unfit) = added.find(|(_, it)| !it.is_active || it.matched < committed) {
         return Some(unfit);
     }
-    // Both sets of voters must confirm a change.
+    // Both the old and the new voters need a majority that is up, because both sets must confirm the change.
     [present, wanted].into_iter().find_map(|voters| {
         let silent: Vec<_> =
             voters.iter().map(progress_of).filter(|(_, progress)| !progress.is_active).collect();

@@ -23,14 +23,16 @@ const PREFIX: &str = "members/";
 /// The data directory that an id was given to.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Registration {
-    /// The identity of the data directory; `None` if the member was added by a release without incarnations.
+    /// The identity of the data directory; `None` if the member was added by a release that did not record such
+    /// identities.
     incarnation: Option<Incarnation>,
     /// Whether the member is known to have been in the membership, which is recorded when the membership changes. An
     /// admitted member that is missing from the membership was removed; one that is not admitted yet may still be
     /// added.
     #[serde(default)]
     admitted: bool,
-    /// The member's address and progress when the leader began to remove it. Stored from feature level 2 on.
+    /// The member's address and replication progress when the leader began to remove it. Stored only once the group's
+    /// feature level is 2 or higher, because older daemons do not know this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     departure: Option<Departure>,
 }
@@ -65,7 +67,7 @@ impl<'a> Registry<'a> {
                 registrations.iter().find(|(_, it)| it.document.incarnation == Some(incarnation));
             let present = self.core.effective_membership();
             if let Some((id, registration)) = given {
-                // Only an operator brings a removed member back ([`crate::membership::rejoin`]).
+                // Refuse a member that was removed: only an operator can bring it back ([`crate::membership::rejoin`]).
                 if registration.document.admitted && !self.core.store.has_member(*id) {
                     return Err(Error::removed(*id, &present));
                 }

@@ -39,7 +39,7 @@ impl Departure {
 /// What a returning member reports about its data directory, so that the leader can detect a copy.
 #[derive(Debug, Serialize, Deserialize)]
 struct DirectorySummary {
-    /// The boots that the directory has reported to the group.
+    /// The starts of the daemon that this data directory has reported to the group.
     reported: Vec<Boot>,
     /// The index of the last entry in the member's log.
     last: u64,

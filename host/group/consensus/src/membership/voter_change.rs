@@ -55,8 +55,8 @@ enum VoterStep {
 }
 
 impl Goal {
-    /// The group's current goal: the stored one, or else the last set of voters. A stored goal with unknown ids is
-    /// ignored, because it comes from before a recovery or a restore.
+    /// The voters that the group is changing to: the stored goal, or else the last set of voters in the membership. A
+    /// stored goal with unknown ids is ignored, because it dates from before a recovery or a restore.
     fn of(membership: &Membership, stored: Option<Self>) -> Self {
         let is_member = |id: &MemberId| membership.get_node(id).is_some();
         let stored = stored.filter(|goal| goal.voters.iter().all(is_member));
@@ -91,9 +91,10 @@ pub(crate) struct VoterChange<'a> {
     member: &'a Member,
     permit: ChangePermit<'a>,
     pub membership: Membership,
-    /// The goal of the change. It starts as that of an unfinished change, or else as the present voters.
+    /// The wanted voters, and the members that are to leave. Initially these are those of an unfinished change or, if
+    /// there is none, the present voters.
     pub goal: Goal,
-    /// The revision of the stored goal; zero without one.
+    /// The revision at which the wanted voters were written to the store; zero if they are not stored.
     stored: Revision,
 }
 
@@ -112,8 +113,8 @@ impl<'a> VoterChange<'a> {
         Ok(Self { member, permit, goal: Goal::of(&membership, goal), membership, stored })
     }
 
-    /// Checks the goal, stores it, and changes the membership until it is reached. If the goal leaves this member out,
-    /// this ends with a handover.
+    /// Checks that the wanted voters are up and caught up, stores them as the goal, and changes the membership step by
+    /// step. If they do not include this member, the change ends with a handover of leadership.
     ///
     /// # Errors
     /// [`Error::EmptyMembership`], [`Error::NotMembers`] and [`Error::NotFit`]: then nothing was changed.
@@ -129,8 +130,8 @@ impl<'a> VoterChange<'a> {
         }
         if goal.next_step(&self.membership, member.id()).is_some() {
             progress::wait_until_fit(member.core(), &self.membership, &goal.voters).await?;
-            // The goal must be stored only if members leave or this leader is left out. A joint membership expresses
-            // any other goal.
+            // Store the wanted voters only if members leave the group or this leader loses its vote. In any other case,
+            // Raft's joint membership tells the next leader how to finish the change.
             let takes_more = !goal.leaving.is_empty() || !goal.voters.contains(&member.id());
             if takes_more {
                 let (registry, leaving) = (member.registry(), &goal.leaving);
@@ -146,8 +147,8 @@ impl<'a> VoterChange<'a> {
         self.advance().await
     }
 
-    /// Adds learners. A stored goal that has been reached is deleted first, because it may name one of the learners as
-    /// leaving.
+    /// Adds learners. The stored record of a finished change of the voters is deleted first, because it may list one of
+    /// these learners as leaving the group.
     pub(crate) async fn add_learner(
         self,
         add: ChangeMembers<MemberId, MemberNode>,
@@ -202,7 +203,7 @@ impl<'a> VoterChange<'a> {
         manager.as_change().await.map(ForwardReply::Membership)
     }
 
-    /// Deletes the stored goal.
+    /// Deletes the stored record of the wanted voters.
     async fn forget(&self) -> Result<(), Error> {
         if self.stored != Revision::ZERO {
             let txn = Txn::new().guard(Space::System, KEY, self.stored);

@@ -1,4 +1,4 @@
-//! Raft's state in the KV contract's shape.
+//! Raft's state, in the JSON format of the `/metrics` endpoint.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};

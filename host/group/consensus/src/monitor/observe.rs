@@ -19,7 +19,8 @@ use crate::peers::Peers;
 
 /// How often the gauges are updated.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// How often the Raft core is checked for its end. Its metrics change with every message.
+/// The interval between checks whether the Raft core has stopped. The checks are throttled because the core's metrics
+/// change with every message.
 const END_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Keeps `leadership` up to date until the Raft core ends.
@@ -93,8 +94,8 @@ fn follow_membership(raft: &Raft, group: &Group, links: &Peers) {
         .map(|(id, node)| (*id, node.addr.clone()))
         .collect();
     let is_member = node.is_some();
-    // Only a member that was admitted can be removed: one that catches up also reads memberships from before it was
-    // added.
+    // Count this member as removed only if it was in the membership before. A new member that catches up also reads
+    // memberships from before it was added.
     let removed = group.file().admitted && !is_member;
     group.set_excluded_by(removed.then(|| addresses(membership)));
     let written = group.update(|file| {
@@ -138,7 +139,7 @@ async fn core_ended(raft: &Raft) -> Message {
             return Message::verbatim(fatal);
         }
         tokio::time::sleep(END_INTERVAL).await;
-        // A Raft core that panics reports no error.
+        // A closed metrics channel means that the Raft core has panicked: a panic is not reported as an error.
         if metrics.changed().await.is_err() {
             return message!("group-panicked-log", "it panicked; the log names the place");
         }
@@ -151,7 +152,7 @@ pub(crate) async fn follow_core(member: WeakMember) {
     while let Some(member) = member.running() {
         let metrics = member.core().raft_metrics();
         let (telemetry, store) = (&member.core().telemetry, &member.core().store);
-        // The Raft core still names a lost leader until another one is elected.
+        // Do not rely on `current_leader` alone: the Raft core still names a lost leader until another one is elected.
         let leader = metrics.current_leader;
         let is_led = leader == Some(metrics.id) || leader.is_some() && member.hears_leader(SILENCE);
         if was_led

@@ -10,7 +10,8 @@ use tokio_util::sync::CancellationToken;
 /// The gauge shows the longest pause of the current and the previous period, so that a scrape once a minute sees every
 /// pause.
 const PERIOD: Duration = Duration::from_secs(60);
-/// The timer's interval while the runtime has work, and while it has hardly any.
+/// The interval of the timer that measures scheduling delays: `BUSY` while the runtime has work, and `IDLE` while it
+/// has hardly any.
 const BUSY: Duration = Duration::from_millis(10);
 const IDLE: Duration = Duration::from_millis(100);
 

@@ -86,8 +86,8 @@ impl Recovery {
         })?;
         let cluster = ClusterId::random();
         let group = NewGroup::found(&self.dir, cluster, &self.dir.read_key()?)?;
-        // Write the new group id first. With it, the member can reach no member of the old group, and it can do nothing
-        // before it has the checkpoint written below.
+        // Write the new group id first, so that the member is cut off from the old group. A crash after this is safe:
+        // the member can do nothing until it has the checkpoint that is written below.
         self.file.cluster = Some(cluster);
         self.file.founding = false;
         self.file.alone = false;

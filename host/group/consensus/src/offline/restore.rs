@@ -77,8 +77,8 @@ impl Restoration {
         }
     }
 
-    /// Raises the new group to the feature level of this release, so that no older release can run it and miss the
-    /// changes made during the restore.
+    /// Raises the new group to this release's feature level (the data formats that it may write). That keeps older
+    /// releases from running the group, because they would ignore the changes made during the restore.
     ///
     /// # Errors
     /// [`StartError::TooOld`] if the `backup` has a later level, whose fields a change would drop.

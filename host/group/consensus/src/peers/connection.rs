@@ -20,8 +20,8 @@ use super::message::{Hello, HelloReply, PeerRequest};
 use crate::transport::wire::{self, FRAGMENTS_SINCE};
 use crate::transport::{Direction, Frame, NOT_AGREED, Part};
 
-/// Once requests of this many bytes in total are waiting for replies, all but the shortest further requests wait for
-/// the send window, like one long frame.
+/// Once requests of this many bytes in total are waiting for replies, further requests are paced by the send window,
+/// unless they are very short.
 const CROWDED: usize = 128 << 10;
 /// Requests up to this size never wait for the send window. Heartbeats and votes are far smaller.
 const NEVER_PACED: usize = 512;
@@ -113,8 +113,8 @@ impl Connection {
         }
     }
 
-    /// Sends padding bytes to measure the link's rate. Does nothing if the protocol has no fragments, because only
-    /// those can be measured.
+    /// Sends padding bytes to measure the link's rate. Does nothing if the agreed protocol version cannot split
+    /// messages into fragments, because the rate is measured from their acknowledgements.
     pub(super) async fn pad(&self, bytes: usize, deadline: Instant) {
         if self.protocol.load(Ordering::Relaxed) >= FRAGMENTS_SINCE {
             // Ignore the reply, which is always an "unknown message" error.
@@ -218,7 +218,7 @@ impl Drop for Connection {
     }
 }
 
-/// Removes a request from the waiting list, and from the wire, however its future ends.
+/// A guard that, when dropped, removes a request from the list of waiting requests and stops sending it.
 struct PendingRequest<'a> {
     connection: &'a Connection,
     id: u64,

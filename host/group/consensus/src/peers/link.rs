@@ -249,8 +249,8 @@ impl Link {
         })
     }
 
-    /// Opens a connection to one address, and sends the greeting. The error is the reason for the failure, and also a
-    /// refusal if a daemon answered but is the wrong one or refuses this member.
+    /// Opens a connection to one address, and sends the greeting. The error has the reason for the failure, and a
+    /// second message if a daemon answered but is the wrong one or refuses this member.
     async fn open_at(
         &self,
         addr: &str,

@@ -138,7 +138,7 @@ pub(crate) struct InstallSnapshot {
 /// Asks any member for its state, chunk by chunk, to rebuild a lost checkpoint.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct PullSnapshot {
-    /// True for the first chunk of a new image.
+    /// True to ask for the first chunk of a new snapshot.
     pub restart: bool,
 }
 
@@ -180,7 +180,7 @@ pub(crate) enum Forward {
     HandOver(Option<MemberId>),
 }
 
-/// Identifies the process of a running member by its data directory and its boot.
+/// Identifies the process of a running member, by its data directory and by the number and token of its start.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Process {
     pub incarnation: Incarnation,

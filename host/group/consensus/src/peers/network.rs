@@ -84,8 +84,8 @@ impl Peers {
             .measured(self.telemetry.clone());
         link.runtime = Some(self.runtime.clone());
         let link = Arc::new(link);
-        // Cache the link only once this member has a group, because an earlier link would keep introducing it without
-        // one.
+        // Cache the link only once this member belongs to a group: a link's greeting is fixed, so an earlier link would
+        // always say that this member has no group.
         if self.group.cluster().is_some() {
             links.insert(key, link.clone());
         }

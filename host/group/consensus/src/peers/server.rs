@@ -309,7 +309,8 @@ fn may_elect(core: &Core, session: &Session) -> Result<(), Error> {
 
 async fn forwarded(member: &Member, request: Forward) -> Result<ForwardReply, Error> {
     match request {
-        // A member that joins or has moved knows no leader yet: the member that it asks forwards the request.
+        // Forward these requests to the leader if this member does not lead: they may come from a joining or moved
+        // member, which knows no leader yet.
         Forward::AddLearner { .. }
         | Forward::AddVoter { .. }
         | Forward::SetAddress { by: Some(_), .. } => member.submit(request).await,

@@ -66,8 +66,8 @@ struct Round {
     fastest: Duration,
     total: Duration,
     receipts: u32,
-    /// Whether the window was full during the round. The window grows only then, because a larger one would otherwise
-    /// be untested.
+    /// Whether the send window was full during this round trip. The window grows only then, because only a full window
+    /// shows that the link can carry that much.
     was_full: bool,
 }
 
@@ -135,7 +135,7 @@ impl Window {
         self.in_flight.push_back(Sent { frame, bytes, at });
     }
 
-    /// Records the receipt for the oldest fragments.
+    /// Records an acknowledgement of the oldest fragments in flight.
     pub(super) fn receipt(&mut self, fragments: u64, now: Instant) {
         for _ in 0..fragments {
             let Some(sent) = self.in_flight.pop_front() else {
@@ -156,12 +156,12 @@ impl Window {
         }
     }
 
-    /// Whether a fragment of this frame has no receipt yet.
+    /// Whether a fragment of this frame is still unacknowledged.
     pub(super) fn has(&self, frame: u64) -> bool {
         self.in_flight.iter().any(|sent| sent.frame == frame)
     }
 
-    /// Since when the sender has been waiting for a receipt; `None` if no fragment is in flight.
+    /// Since when the sender has been waiting for an acknowledgement; `None` if no fragment is in flight.
     pub(super) fn waits_since(&self) -> Option<Instant> {
         (!self.in_flight.is_empty()).then_some(self.moved)
     }
@@ -170,8 +170,8 @@ impl Window {
         self.in_flight.is_empty() && now - self.moved > time
     }
 
-    /// Resizes the window at the end of a round trip. The round's fastest receipt measures the standing queue, because
-    /// a lost packet also delays the other receipts.
+    /// Resizes the send window at the end of a round trip. The queueing delay is estimated from the fastest
+    /// acknowledgement in that time, because a lost packet can delay the others.
     fn resize(&mut self) {
         let round = &self.round;
         let factor = match round.total / round.receipts < self.base + TARGET_DELAY / 2 {

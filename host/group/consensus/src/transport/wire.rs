@@ -49,7 +49,7 @@ pub(crate) fn open<Io: AsyncRead + AsyncWrite + Send + 'static>(
 
 struct Shared {
     transfers: Mutex<Transfers>,
-    /// Tells the writer that a fragment or a receipt may be due.
+    /// Tells the writer task that a fragment or an acknowledgement may be due.
     wake: Notify,
 }
 
@@ -126,8 +126,8 @@ impl Sender {
     }
 }
 
-/// The receiving half of a connection. It must be read for long frames to be sent, because it also receives their
-/// receipts.
+/// The receiving half of a connection. It must be read for long frames to be sent, because it also receives the
+/// acknowledgements of their fragments.
 pub(crate) struct Receiver<R> {
     io: BufReader<R>,
     shared: Arc<Shared>,
@@ -157,7 +157,7 @@ struct Transfers {
     window: Window,
     /// The fragments received so far of each incoming long frame, by frame id.
     incoming: HashMap<u64, BytesMut>,
-    /// How many fragments have arrived since the last receipt.
+    /// How many fragments have arrived and are not acknowledged yet.
     owed: u64,
     heard: Instant,
 }
@@ -173,7 +173,7 @@ impl Transfers {
         }
     }
 
-    /// The next receipt or fragment to send, if one is due.
+    /// The next acknowledgement or fragment to send, if one is due.
     fn next(&mut self, now: Instant) -> Option<Frame> {
         if self.owed > 0 {
             return Some(Frame {
@@ -261,7 +261,8 @@ async fn write_all(
         }
         io.flush().await?;
     }
-    // Send the remaining fragments without the window: receipts are not read any more, and no short frame follows.
+    // The connection is closing, so send the remaining fragments regardless of the send window: acknowledgements are
+    // not read any more, and no short frame can be delayed.
     let rest = || shared.transfers.lock().cut(BUFFER);
     while let Some(fragment) = rest() {
         io.write_all(&fragment.encode()).await?;

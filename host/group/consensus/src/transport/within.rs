@@ -5,8 +5,8 @@ use std::pin::pin;
 
 use tokio::runtime::Handle;
 
-/// Runs `work` on the caller's thread, and gives its sockets, timers and tasks to `runtime`. So work that blocks, such
-/// as the start of a member, takes no thread of that runtime.
+/// Polls `work` on the caller's thread, but registers its sockets, timers and spawned tasks with `runtime`. This keeps
+/// blocking work, such as the start of a member, off the threads of that runtime.
 pub async fn within<T>(runtime: &Handle, work: impl Future<Output = T>) -> T {
     let mut work = pin!(work);
     poll_fn(|context| {

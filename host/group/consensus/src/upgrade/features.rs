@@ -1,4 +1,4 @@
-//! The group's feature level: what may be written, because every member can read it.
+//! The group's feature level: a number that says which data formats may be written, because every member can read them.
 //!
 //! Members of two releases work together during a rolling upgrade. A release that brings documents, commands or files
 //! that its predecessor cannot read has a new feature level, and writes them only once the group has that level too.
@@ -68,68 +68,78 @@ pub const FOUNDED: &str = "founded";
 /// A kind of data that may be written only once every member can read it. Each belongs to a feature level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Feature {
-    /// All data that the first release writes.
+    /// Allows all data that the first release writes.
     FirstRelease,
-    /// The records that protect the data of sharded clusters: handovers, data losses, the process ids of masters, and
-    /// their events.
+    /// Allows the records that protect the data of sharded clusters: handovers in progress, data losses, the process
+    /// ids of masters, and the related events.
     ClusterSafety,
-    /// The stored goal of a change of the voters, and the address and progress of a member at its removal.
+    /// Allows storing the wanted voters during a membership change, and a member's address and progress at its removal.
     StoredVoterChange,
-    /// The addresses that are left out of a line's DNS record, a site's `min_healthy`, and a service's `update_only`.
+    /// Allows storing which addresses are left out of a line's DNS record, a site's `min_healthy`, and a service's
+    /// `update_only`.
     AddressHealth,
-    /// The `verify` setting of a zone's binding to a provider, and the findings of that verification.
+    /// Allows the `verify` setting of a zone's binding to a provider, and storing the findings of that verification.
     Verification,
-    /// The setting `tsig` of the provider `local`.
+    /// Allows the setting `tsig` of the provider `local`.
     TransferKeys,
-    /// Several provider bindings for one zone, and the binding named in each entry of the zone's history.
+    /// Allows binding one zone to several providers, and naming the binding in each entry of the zone's history.
     Mirrors,
-    /// The keys of signed zones.
+    /// Allows storing the keys of signed zones.
     Dnssec,
-    /// The health verdicts of the observers of ISP lines, and their history.
+    /// Allows storing the health of sites as observed from ISP lines, and its history.
     LineHealth,
-    /// The sources of ISP line data, and the networks that they list.
+    /// Allows storing the sources of ISP line data, and the networks that they list.
     LineData,
-    /// The history of what people changed in zones.
+    /// Allows storing the history of what people changed in zones.
     ChangeHistory,
-    /// Trusted plugins that replace one included in the daemon, and reports that name included plugins.
+    /// Allows trusted plugins that replace one included in the daemon, and reports that name included plugins.
     IncludedPlugins,
-    /// Webhooks that name a plugin, trusted notifier and steering policy plugins, and credentials with the use `path`.
+    /// Allows webhooks that name a plugin, trusted notifier and steering policy plugins, and credentials with the use
+    /// `path`.
     Notifiers,
-    /// Replica sets, TLS to nodes, and the placement, drains and outages of nodes.
+    /// Allows replica sets and TLS to nodes, and storing where nodes are placed and which are drained or down.
     ReplicaSets,
-    /// Evacuations of sites with their plans, hooks and windows, and services that follow the masters of a cluster.
+    /// Allows evacuations of sites with their plans, hooks and time windows, and services that follow the masters of a
+    /// cluster.
     Evacuations,
-    /// The list of operations without effect that a checkpoint stores, so that watches can resume after a restart.
+    /// Allows a checkpoint to list the writes that had no effect, so that watches can resume after a restart.
     WatchHistory,
-    /// The evidence of forecasts and plans, sites that are found by addresses, the names that belong to a site,
-    /// recovery objectives, accepted differences between nodes, the data that a chosen master still lacks, and the
-    /// answers that resolvers may still cache.
+    /// Allows storing the data for predicting what happens when a site fails:
+    /// - the facts on which a prediction or an evacuation plan depends;
+    /// - sites that are found by their addresses, and the DNS names that belong to a site;
+    /// - limits on recovery time and data loss;
+    /// - configuration differences between nodes that an operator has accepted;
+    /// - the data that a chosen master still lacks;
+    /// - former DNS answers that resolvers may still cache.
     Evidence,
-    /// DNS names with arbitrary octets; and, at the provider `local`, DNAME records and a zone's own NS and DNSKEY
-    /// records.
+    /// Allows DNS names with arbitrary octets. At the provider `local`, also allows DNAME records and a zone's own NS
+    /// and DNSKEY records.
     ZoneContents,
-    /// The ids and arguments of messages, in documents and in answers to other members.
+    /// Allows messages to carry their translation ids and arguments, in stored documents and in answers to other
+    /// members.
     MessageIds,
-    /// The timeline, incidents and availability; e-mail, heartbeats, and the language and time zone of a webhook.
+    /// Allows storing the timeline of events, incidents and availability figures. Also allows webhooks with the format
+    /// `email` or `heartbeat`, and a webhook's language and time zone.
     Timeline,
-    /// Site resources, their plugins, their steps in plans and the services that follow them; also hooks for losses and
-    /// checks.
+    /// Allows site resources (external systems that a plugin moves between sites), their steps in evacuation plans, and
+    /// services that follow them. Also allows hooks with `--on loss` or `--on check`.
     SiteResources,
-    /// The private networks and the backup schedule that administrators set for all members.
+    /// Allows storing the private networks and the backup schedule that administrators set for all members.
     GroupSettings,
-    /// The evidence that a server is a node of a cluster, the settings that Portolan has replaced at a node, and the
-    /// Sentinels that control a replica set.
+    /// Allows storing the facts that identify a server as a node of a cluster, the settings that Portolan has replaced
+    /// at a node, and the Sentinels that control a replica set.
     NodeIdentity,
-    /// The attributes of DNS records, the plugins that support them, the TTL that clients get, the silence in a health
-    /// verdict, and the possible data loss of a forced move.
+    /// Allows attributes on DNS records, and the plugins that support them. Also allows storing the TTL that clients
+    /// get, how long an unhealthy target has been silent, and the possible data loss from moving a site resource by
+    /// force.
     RecordAttributes,
-    /// Clusters, zones, site resources and hooks that are only watched and not changed, and the marks on data that was
-    /// restored from a backup.
+    /// Allows watch-only mode, in which Portolan observes a cluster, zone, site resource or hook without acting on it.
+    /// Also allows marking data as restored from a backup.
     Watching,
-    /// The headline, the severity and the services of an incident, the minimum severity of a webhook, and the end of a
-    /// resource's move.
+    /// Allows storing an incident's headline, severity and affected services, a webhook's minimum severity, and the
+    /// time at which a site resource finished moving.
     Effects,
-    /// The WebAssembly components of plugins, attached to backups.
+    /// Allows attaching the WebAssembly components of plugins to backups.
     Attachments,
 }
 
@@ -293,7 +303,8 @@ pub(crate) async fn follow(member: WeakMember) {
         let pause = if is_ahead { INTERVAL } else { RARELY };
         tokio::select! {
             _ = tokio::time::timeout(pause, level.changed()) => {}
-            // A new group gets its level as soon as it has a leader.
+            // Also wake up when the leader changes, so that a new group gets its feature level as soon as it has a
+            // leader.
             Ok(()) = leadership.changed(), if is_ahead => {}
         }
     }

@@ -17,8 +17,8 @@ use crate::raft::{LogId, StoredMembership};
 use crate::replay::VoidOps;
 
 const KEY: &[u8] = b"checkpoint";
-/// The catalogue's key for the operations that had no effect. Older daemons neither read nor update it, so its value
-/// names the log entry that it belongs to.
+/// The sled key for the list of recent writes that had no effect, such as those whose guard failed. Older daemons do
+/// not update this list, so it names the log entry up to which it is valid.
 const VOID_KEY: &[u8] = b"void-ops";
 const VERSION: u8 = 1;
 /// The size of sled's page cache, which only has to hold the catalogue's one entry.
@@ -84,15 +84,16 @@ impl Catalogue {
         Ok(Some(stored.entry))
     }
 
-    /// The operations without effect up to the log entry `applied`, if they were recorded for that entry or a later
-    /// one.
+    /// The recent writes that had no effect, such as those whose guard failed, up to the log entry `applied`. `None`
+    /// unless the list was recorded at that entry or a later one.
     pub(super) fn void_ops(&self, applied: Option<LogId>) -> Option<VoidOps> {
         let bytes = self.db.get(VOID_KEY).ok()??;
         let (noted_at, void): (Option<LogId>, _) = postcard::from_bytes(&bytes).ok()?;
         (noted_at >= applied).then_some(void)
     }
 
-    /// Records the operations without effect. They reach the disk with the next write of the catalogue's entry.
+    /// Records the recent writes that had no effect, such as those whose guard failed. The list reaches the disk with
+    /// the next write of the catalogue's entry.
     pub(super) fn note_void_ops(
         &self,
         applied: Option<LogId>,
@@ -119,7 +120,8 @@ impl Catalogue {
 impl From<sled::Error> for CheckpointError {
     fn from(error: sled::Error) -> Self {
         match error {
-            // An error of kind `Other` means that another process holds the file.
+            // sled reports an I/O error of kind `Other` when another process has locked the file, so that kind is no
+            // sign of damage.
             sled::Error::Io(error)
                 if error.kind() == io::ErrorKind::Other || !machine::is_damage(&error) =>
             {
@@ -185,8 +187,8 @@ mod tests {
     use crate::raft::{Command, Payload, Vote};
     use crate::{Revision, Space, Txn};
 
-    /// A record of void operations as feature level 2 writes it, made at entry 9 of leader 1 in term 2. It says that
-    /// after entry 7, only operation 1 of entry 8 had no effect.
+    /// A stored list of writes that had no effect, in the format of feature level 2. It was made at log entry 9 (leader
+    /// 1, term 2), and says that after entry 7, only operation 1 of entry 8 had no effect.
     const VOID_OPS: &[u8] = &[1, 2, 1, 9, 7, 1, 8, 1];
 
     #[test]

@@ -38,7 +38,7 @@ pub struct Checkpoint {
     catalogue: Catalogue,
     rows: RowsFile,
     entry: CatalogueEntry,
-    /// Whether a failed write may have left a later entry than `entry` in the catalogue.
+    /// Whether a failed write may have reached the disk anyway, so that the catalogue there is newer than `entry`.
     is_in_doubt: bool,
 }
 
@@ -113,8 +113,8 @@ impl Checkpoint {
         self.entry.applied
     }
 
-    /// The operations without effect up to the checkpoint's last entry, which the log alone does not show. `None` if an
-    /// older daemon wrote the checkpoint.
+    /// The recent writes that had no effect, up to the checkpoint's last entry. The log alone does not show whether a
+    /// guard failed or a delete found no key. `None` if an older daemon wrote the checkpoint.
     pub(crate) fn void_ops(&self) -> Option<VoidOps> {
         self.catalogue.void_ops(self.entry.applied)
     }

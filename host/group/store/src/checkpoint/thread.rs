@@ -62,7 +62,7 @@ pub struct Checkpointer {
 
 impl Checkpointer {
     /// Starts the checkpoint thread, which writes the changes of `store` once per `interval`. `may_note_void_ops` says
-    /// whether a state's feature level allows recording operations without effect in the catalogue.
+    /// whether all members support a checkpoint that also lists the writes that had no effect.
     ///
     /// # Errors
     /// When the system cannot start a thread.
@@ -186,7 +186,8 @@ impl CheckpointThread {
             if rewrites {
                 return self.checkpoint.rewrite(&image.0);
             }
-            // Drop the image early: while it is held, every change copies the leaf that it touches.
+            // Drop the clone of the state early: while it exists, every write has to copy the block of rows that it
+            // changes.
             drop(image);
             self.checkpoint.commit(&changes)
         });

@@ -95,8 +95,9 @@ fn open_files(dir: &Path, file_bytes: u64) -> io::Result<RaftLog<LogTypes>> {
     RaftLog::open(Arc::new(config))
 }
 
-/// Drops unused files, created just before a crash, from the end of the list, because opening the log removes them.
-/// Opening would also remove a used file that has lost its beginning, so such a file is reported as lost.
+/// Drops from the list the last log files if they were created just before a crash and never used, because opening the
+/// log removes them. A file that was used and has lost its first record looks the same, and is reported as lost
+/// instead.
 fn in_use(
     dir: &Path,
     known: &Inventory,

@@ -1,8 +1,8 @@
 //! Frees space in a log whose disk is too full to open it.
 //!
-//! A normal purge begins by writing a record, for which a full disk has no room. So the oldest file is renamed to a
-//! marker that names the purge, and the files are removed first. Opening the log then writes the record, even after a
-//! crash in between.
+//! A normal purge begins by writing a record, for which a full disk has no room. So the oldest log file is renamed to a
+//! marker whose name says how far to purge, and the purged files are removed first. Opening the log then writes the
+//! purge record, even after a crash in between.
 
 use std::fs::{self, File};
 use std::io;

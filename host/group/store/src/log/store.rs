@@ -46,7 +46,8 @@ impl LogStore {
         })
     }
 
-    /// Returns when an append has needed the [reserve](crate::reserve).
+    /// Returns when an append has found the disk full, and has used the emergency space of the
+    /// [reserve](crate::reserve) file.
     pub fn disk_is_full(&self) -> impl Future<Output = ()> + use<> {
         let headroom = Arc::clone(&self.headroom);
         async move { headroom.disk_is_full.notified().await }
@@ -182,8 +183,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 if Some(committed) <= last {
                     log.commit(StoredLogId(committed))?;
                 }
-                // Write the record out now, because no append may follow. A member that is killed at this point must
-                // still know what it has acknowledged, to notice a group that has lost it.
+                // Write the commit index to the file now, because no append may follow. If the member is killed, it
+                // must still know which entries were committed, so that it can detect a group that has lost them.
                 if Some(committed) == last {
                     log.flush(false, None)?;
                 }

@@ -252,7 +252,7 @@ async fn a_file_that_was_begun_when_the_crash_came_is_no_loss() {
     let dir = tempfile::tempdir().unwrap();
     several(dir.path()).await;
     let last = files(dir.path()).pop().unwrap();
-    // The end of the last file never reached the disk; the name of the next file did.
+    // Simulate a crash in which the next log file was created, but the end of the previous file never reached the disk.
     let bytes = std::fs::metadata(&last).unwrap().len();
     let start: u64 =
         last.to_str().unwrap().rsplit_once("r-").unwrap().1[..26].replace('_', "").parse().unwrap();

@@ -1,4 +1,4 @@
-//! JSON schemas of the openraft types that the KV contract shows, for the API's description.
+//! JSON schemas of the openraft types that appear in HTTP responses, for the API's description.
 
 #![allow(dead_code, reason = "only the schemas of these types are used")]
 

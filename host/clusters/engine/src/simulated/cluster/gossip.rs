@@ -61,8 +61,8 @@ impl NodeTable {
             .map(Claim::of)
     }
 
-    /// Valkey points the mark of an open slot to the successor of the node at the other end, and drops the mark if
-    /// the slot has gone to a third shard.
+    /// Updates the migrating and importing marks of slots as Valkey does. If the node at the other end of a migration
+    /// was replaced, the mark then names its successor. If the slot has gone to a third shard, the mark is dropped.
     fn redirect_open_slots(&mut self, claim: &Claim, won: &SlotSet) {
         let (nodes, own_shard) = (&self.nodes, self.nodes[0].shard);
         let is_replaced = |id: HexId| {
@@ -156,7 +156,7 @@ impl Server {
         }
     }
 
-    /// If this node's master has become a replica, follows that replica's master instead.
+    /// If this node's master has itself become a replica, makes this node follow that master's own master.
     fn follow_head(&mut self) {
         let table = &self.table;
         let head = table.me().master.and_then(|id| table.get(table.get(id)?.master?));
@@ -290,7 +290,8 @@ impl State {
         let contact = &mut node.contact;
         (contact.link, contact.answered_at) = (Some((other, run_id)), Some(now));
         (contact.pinged_at, contact.is_behind, contact.is_suspected) = (None, false, false);
-        // A master stays failed for a while, so that its replicas can replace it.
+        // A master with slots keeps the flag `fail` for two node timeouts even if it answers again, so that its
+        // replicas can replace it.
         contact.failed_at.take_if(|at| node.slots.is_empty() || now - *at > 2 * timeout);
         self.exchange(at, other);
     }

@@ -24,7 +24,7 @@ impl Server {
             ("list", filter) => return Ok(Reply::Text(self.client_list(session, filter, now))),
             ("kill", [by, which, ..]) => return self.kill_clients(session, by, which),
             ("pause", [ms, ..]) => {
-                // Recorded: a shorter pause does not end a longer one.
+                // As on real servers, a shorter pause does not end a longer one.
                 let until = Some(now + Duration::from_millis(number(ms)?));
                 self.process.paused_until = self.process.paused_until.max(until);
             }

@@ -31,7 +31,7 @@ impl State {
             return text;
         }
         if has("clients") && server.setup.release.is_valkey() {
-            // Recorded: Redis does not show a pause.
+            // Like the real Redis 7.0, the simulated Redis does not show a `CLIENT PAUSE` in `INFO`.
             let paused = if server.is_paused(self.now) { "write" } else { "none" };
             lines!(text, "paused_actions:{paused}");
         }

@@ -69,7 +69,8 @@ impl Invitations<'_> {
             addresses: voters
                 .filter_map(|id| Some(membership.get_node(&id)?.addr.clone()))
                 .collect(),
-            // Name the signing authority: during a rotation, members still present its certificates.
+            // Name the authority that currently signs certificates, and not the newest one: during a rotation, members
+            // still present certificates from the signing authority.
             authority: authorities.document.signing,
             secret,
         })
@@ -131,7 +132,8 @@ impl Invitations<'_> {
         }
         // If two daemons race for one invitation, the id that the loser is given stays unused.
         let admitted = self.member.membership().admit(Join {
-            // An invitation is for one member, so the same joiner does not get a second id.
+            // If the same daemon repeats its request, give it the id that it got before: an invitation is for one
+            // member.
             id: invited.used.as_ref().map(|used| used.id).or(application.id),
             addr: application.address.clone(),
             incarnation: application.incarnation,

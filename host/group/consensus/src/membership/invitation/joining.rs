@@ -16,10 +16,10 @@ use crate::options::Options;
 
 /// The pause before the group is asked again.
 const RETRY: Duration = Duration::from_secs(1);
-/// While the group does not answer, a warning is logged once in this many rounds.
+/// While the group does not answer, a warning is logged once in this many attempts.
 const REMIND_EVERY: u32 = 10;
-/// After this many rounds in which a member presents another certificate authority, the invitation is taken to be for
-/// another group. One round would not do: during a rotation, members take a moment to present the new authority.
+/// After this many attempts in which a member presents another certificate authority, the invitation is taken to be for
+/// another group. One attempt is not enough: during a rotation, members take a moment to present the new authority.
 const UNTRUSTED_ROUNDS: u32 = 5;
 
 /// The state that a joining daemon saves, so that the group recognises it after a crash or a lost answer.
@@ -121,7 +121,8 @@ fn enter(
     invitation: &Invitation,
     admission: Admission,
 ) -> Result<Group, StartError> {
-    // If the clock is wrong, this directory keeps its claim on the invitation, so the next start can use it.
+    // Fail if the clock is wrong. The saved join attempt stays in the directory, so the next start can use the same
+    // invitation.
     let clocks = admission.check_clock();
     clocks.map_err(|reason| StartError::Certificates { reason })?;
     let key = ClusterKey::from_text(&admission.key)

@@ -4,8 +4,8 @@
 //! certificate authority, so the new daemon authenticates the group before it sends the invitation's secret
 //! ([`joining`]). The group accepts each secret once ([`accepting`]).
 //!
-//! The KV contract adds members the other way round: a *standby* is started first, and the group calls it. The standby
-//! prints a code with the fingerprint of its own certificate, and with a secret by which the operator's group
+//! `POST /add-learner` adds members the other way round: a *standby* is started first, and the group calls it. The
+//! standby prints a code with the fingerprint of its own certificate, and with a secret by which the operator's group
 //! authenticates its call ([`standby`]).
 //!
 //! Both an invited daemon and a standby get an [`Admission`] over HTTPS.

@@ -113,7 +113,8 @@ impl Invitations<'_> {
             return Err(error);
         };
         if group.tls.members().is_some() {
-            // The member already has a certificate of its group, so only the store decides which authorities it trusts.
+            // The member already has a certificate of its group. Ignore the authorities in this call: from then on, the
+            // member trusts only those in the store.
             return Ok(());
         }
         admission.check_clock().map_err(TrustError::Clocks)?;
