@@ -1,4 +1,5 @@
-//! Applies a push from a CocoaSyncer deployment, and answers with the current state.
+//! Applies a push, the request in which a CocoaSyncer deployment sends its nodes, services and DNS accounts. Answers
+//! with the current state.
 
 use std::collections::BTreeMap;
 
@@ -29,8 +30,8 @@ pub async fn cluster_info(steering: &Steering) -> Result<ClusterInfo, SteeringEr
     let snapshot = DeploymentSnapshot::load(steering, Consistency::Stale).await?;
     let member = steering.member();
     let leadership = *member.leadership().borrow();
-    // A CocoaSyncer node that adds this member stores the reported work mode, and pushes only to followers. So a member
-    // that is still waiting to be added must not report itself as leader.
+    // CocoaSyncer stores the role that this member reports when it is added, and sends its configuration only to
+    // followers. So a member that is still waiting to be added must not report itself as leader.
     let is_waiting = DeploymentRole::of(steering, &snapshot) == DeploymentRole::Waiting;
     let is_leader = leadership.is_self && !is_waiting;
     let facts = MemberFacts {
@@ -45,18 +46,19 @@ pub async fn cluster_info(steering: &Steering) -> Result<ClusterInfo, SteeringEr
     Ok(show(&facts))
 }
 
-/// The result of a push.
+/// The result of applying a configuration that CocoaSyncer has pushed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PushOutcome {
-    /// Whether the push changed anything. Nodes repeat the same push regularly.
+    /// Whether the pushed configuration changed anything. CocoaSyncer nodes send the same one regularly.
     pub changed: bool,
-    /// The parts of the push that could not be applied. Each message names the field in the request.
+    /// The parts of the pushed configuration that could not be applied. Each message names the field in the request.
     pub left_out: Vec<Message>,
 }
 
-/// Applies the nodes, services and platforms of a push, and replicates them.
+/// Applies the nodes, services and DNS accounts that CocoaSyncer has pushed, and replicates them.
 ///
-/// Each document is stored separately. If a push was interrupted, sending it again completes it.
+/// Each document is stored separately. If applying a pushed configuration was interrupted, sending it again completes
+/// the work.
 ///
 /// # Errors
 /// If the store does not answer.
@@ -75,7 +77,7 @@ pub async fn apply_push(
     .await
 }
 
-/// Returns whether anything changed.
+/// Stores the desired providers, sites and services. Returns whether anything changed.
 async fn apply_changes(
     steering: &Steering,
     snapshot: &DeploymentSnapshot,
@@ -114,7 +116,7 @@ async fn apply_changes(
     store_contract_data(steering, snapshot, desired, changed).await
 }
 
-/// Creates or changes a binding. Returns whether anything changed.
+/// Creates or changes a provider binding (a DNS account with its zones). Returns whether anything changed.
 async fn change_binding(
     steering: &Steering,
     snapshot: &DeploymentSnapshot,
@@ -144,8 +146,8 @@ async fn change_binding(
     Ok(true)
 }
 
-/// Stores the pushed data for which Portolan's sites, services and bindings have no fields. Returns whether the push
-/// changed anything.
+/// Stores the data from CocoaSyncer for which Portolan's sites, services and providers have no fields. Returns whether
+/// the request changed anything.
 async fn store_contract_data(
     steering: &Steering,
     snapshot: &DeploymentSnapshot,
@@ -187,7 +189,7 @@ async fn store_contract_data(
     Ok(true)
 }
 
-/// Seals the new secrets of nodes.
+/// Encrypts the new secrets of CocoaSyncer nodes with the cluster key.
 fn seal_secrets(steering: &Steering, desired: &mut DesiredDeployment) -> Result<(), SteeringError> {
     let secrets: BTreeMap<String, Hidden> = std::mem::take(&mut desired.secrets);
     for (node, secret) in secrets {

@@ -13,10 +13,11 @@ use serde::{Deserialize, Serialize};
 use crate::vocabulary::{Isps, NetworkType};
 use crate::wire::{ManagedService, Timestamp};
 
-/// The key of the contract data's document in the space `steering`.
+/// The store key, in the space `steering`, of the document with the CocoaSyncer data for which Portolan has no fields.
 pub(crate) const KEY: &str = "contract";
 
-/// This crate's documents that hold sealed secrets, for a rotation of the cluster key.
+/// Lists this crate's documents that hold encrypted secrets, so that a rotation of the cluster key can encrypt them
+/// again.
 pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<ContractData>()];
 
 /// The pushed CocoaSyncer data that does not fit into sites, services or bindings. The store has one such document.
@@ -24,15 +25,15 @@ pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<ContractData>()]
 pub(crate) struct ContractData {
     /// The nodes, by the site's code in lower case.
     pub(crate) nodes: BTreeMap<String, NodeData>,
-    /// The services that a push created, and that a push may remove.
+    /// The services that were created from a configuration that CocoaSyncer pushed. A later one may remove them.
     pub(crate) services: BTreeSet<ServiceName>,
-    /// Pushed services that no node runs. A Portolan service needs at least one site, so these services exist only in
-    /// this list.
+    /// Services from CocoaSyncer that no node runs. A Portolan service needs at least one site, so these services exist
+    /// only in this list.
     pub(crate) idle: Vec<ManagedService>,
-    /// What could not be applied from the last push, and why.
+    /// The parts of CocoaSyncer's last pushed configuration that could not be applied, and why.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) left_out: Vec<Message>,
-    /// When a push first changed something, in milliseconds since 1970.
+    /// When a configuration from CocoaSyncer first changed something, in milliseconds since 1970.
     pub(crate) created_ms: u64,
     pub(crate) updated_ms: u64,
 }
@@ -43,16 +44,18 @@ pub(crate) struct NodeData {
     pub(crate) address: String,
     pub(crate) work_mode: String,
     pub(crate) network_type: NetworkType,
-    /// The node's lines while Portolan stores them without steering them, because its site has neither a member nor an
-    /// address; see [`super::convert`].
+    /// The node's lines, kept here while its site has neither a member nor an address. Until the site has one of the
+    /// two, Portolan writes no DNS records for them; see [`super::convert`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) isps: Option<Isps>,
-    /// When the node last reported, according to pushes. Answers show this time if no member checks the site.
+    /// When the node last reported, according to CocoaSyncer. Portolan's responses show this time if no member checks
+    /// the node's site.
     pub(crate) watch_dog: Timestamp,
     /// The node's own secret, sealed with the cluster key, in base64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) secret: Option<String>,
-    /// Whether a push created the site, so that a push may remove it.
+    /// Whether the site was created from a configuration that CocoaSyncer pushed. Only then may a later one remove the
+    /// site.
     #[serde(rename = "made")]
     pub(crate) created_by_push: bool,
 }

@@ -9,14 +9,14 @@
 //! | service (`cocoaManagedService`) | a service; the nodes that list it are the sites at which it runs |
 //! | platform (`cloudPlatformInfo`) | a provider binding: `Ali` is the plugin `alidns` |
 //!
-//! * [`wire`]: the format of the contract, field by field.
+//! * [`wire`]: the format of CocoaSyncer's API, field by field.
 //! * `vocabulary`: platforms, lines and network types.
-//! * `contract_data`: pushed data for which a site has no field, stored beside the site as it was received.
-//! * `snapshot` → `convert` → `act`: reads the current state, computes the result of a push (pure), and applies it.
-//!   `convert` also computes what `portolan dns import` creates.
-//! * `role`: whether this member accepts pushes.
-//! * `show`: Portolan's documents in the format of the contract (pure). `overview`: a summary for people. Both show the
-//!   state of sites as this member sees it (`liveness`).
+//! * `contract_data`: data from CocoaSyncer for which a site has no field, stored beside the site as it was received.
+//! * `snapshot` → `convert` → `act`: reads the current state, computes the result of a configuration that CocoaSyncer
+//!   has pushed (pure), and applies it. `convert` also computes what `portolan dns import` creates.
+//! * `role`: whether this member accepts configurations from CocoaSyncer.
+//! * `show`: Portolan's documents in CocoaSyncer's format (pure). `overview`: a summary for people. Both show the state
+//!   of sites as this member sees it (`liveness`).
 
 #![forbid(unsafe_code)]
 

@@ -9,11 +9,12 @@ use crate::snapshot::DeploymentSnapshot;
 /// This member's role towards the nodes of a CocoaSyncer deployment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeploymentRole {
-    /// No deployment has pushed its nodes yet. The member accepts pushes.
+    /// No CocoaSyncer deployment has sent its list of nodes yet. The member accepts a configuration from one.
     Waiting,
-    /// The member has joined a CocoaSyncer deployment, and accepts its pushes.
+    /// The member has joined a CocoaSyncer deployment, and accepts the configurations that it sends.
     Follower,
-    /// The member leads a Raft group with other members. They accept pushes, and the leader does not.
+    /// The member leads a Raft group with other members. It refuses configurations from CocoaSyncer, while the other
+    /// members accept them.
     Leader,
 }
 
@@ -22,8 +23,8 @@ impl DeploymentRole {
         let (member, data) = (steering.member(), snapshot.data());
         let mut sites = snapshot.all_sites();
         let own = sites.find(|site| site.member == Some(member.id()));
-        // A member that is itself a node of the deployment stays a follower, so that winning a Raft election does not
-        // stop its pushes.
+        // A member that is itself a CocoaSyncer node keeps the role of follower, so that it still accepts the
+        // deployment's configuration after winning a Raft election.
         let is_node = own.is_some_and(|site| data.node(&site.code).is_some());
         let leads_others = member.leadership().borrow().is_self && snapshot.members.len() > 1;
         if leads_others && !is_node {

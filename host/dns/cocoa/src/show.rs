@@ -34,7 +34,8 @@ pub(crate) struct MemberFacts<'a> {
     pub(crate) snapshot: &'a DeploymentSnapshot,
 }
 
-/// The `cocoaBasic` of an answer.
+/// Builds `cocoaBasic`, the part of a response that describes this member and the nodes, services and DNS accounts that
+/// it knows.
 pub(crate) fn show(facts: &MemberFacts<'_>) -> ClusterInfo {
     let snapshot = facts.snapshot;
     let own = snapshot.all_sites().find(|site| site.member == Some(facts.me));
@@ -51,7 +52,7 @@ pub(crate) fn show(facts: &MemberFacts<'_>) -> ClusterInfo {
             |site| address(site, data.node(&site.code), snapshot),
         ),
         work_mode: if facts.is_leader { LEADER } else { FOLLOWER }.to_owned(),
-        // The secret is masked: a client that gets this answer has sent the secret itself.
+        // Mask the secret. The client does not need it, because it had to send the secret to get this response.
         cocoa_secret: Hidden::masked(),
         // A daemon cannot tell whether it is behind a reverse proxy.
         reverse_proxy: false,
@@ -83,7 +84,8 @@ pub(crate) fn isps(site: &Site) -> Isps {
     Isps { none: lines.is_empty() && site.fallback.is_none(), lines }
 }
 
-/// The network type that a push gave to a site, unless the site has addresses of other families.
+/// The network type (IPv4, IPv6 or both) to show for a site: the one that CocoaSyncer sent, or the site's actual
+/// families if it has addresses outside that type.
 pub(crate) fn network_type(site: &Site, data: Option<&NodeData>) -> NetworkType {
     let families: BTreeSet<_> = site.addresses.keys().copied().collect();
     let pushed = data.map(|data| data.network_type).unwrap_or_default();
@@ -118,7 +120,8 @@ fn node(site: &Site, facts: &MemberFacts<'_>) -> NodeInfo {
     }
 }
 
-/// The role of a CocoaSyncer node. A node that is not a member of this Raft group keeps the role from the push.
+/// The role of a CocoaSyncer node. A node that is not a member of this Raft group keeps the role that CocoaSyncer sent
+/// for it.
 fn work_mode<'a>(site: &Site, data: Option<&'a NodeData>, leader: Option<MemberId>) -> &'a str {
     match (site.member, data) {
         (Some(member), _) if Some(member) == leader => LEADER,

@@ -1,4 +1,4 @@
-//! The current state of everything that a push can change.
+//! The current state of everything that a configuration from CocoaSyncer can change.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Tests that send pushes in CocoaSyncer's format, and check their result and the later answers.
+//! Tests that send configurations in CocoaSyncer's format, and check their result and the later responses.
 
 mod pushed;
 mod refused;
@@ -36,7 +36,7 @@ fn node(code: &str, isps: Value, network: &str) -> Value {
     })
 }
 
-/// `cocoaBasic` as a leader pushes it: three lists, and zero values for everything else.
+/// The `cocoaBasic` object as a CocoaSyncer leader sends it: the three lists, and zero values for everything else.
 fn pushed(nodes: Value, services: Value, platforms: Value) -> Value {
     json!({
         "apiPort": 0, "nodeName": "", "nodeCode": "", "nodeAddress": "", "workMode": "",

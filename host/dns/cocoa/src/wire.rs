@@ -40,11 +40,11 @@ pub struct NodeAnswer {
 impl NodeAnswer {
     /// The call has succeeded.
     pub const DONE: u16 = 200;
-    /// The node has not joined a deployment, and waits for a push.
+    /// The node has not joined a deployment, and waits for a leader to send its configuration.
     pub const WAITING: u16 = 201;
     /// The request does not contain the node's secret.
     pub const WRONG_SECRET: u16 = 401;
-    /// The node is a leader, and leaders do not accept pushes.
+    /// The called node is a leader, so it refuses the configuration that was sent.
     pub const LEADER: u16 = 405;
 
     /// An answer with a result code, and the status text that CocoaSyncer sends for that code.

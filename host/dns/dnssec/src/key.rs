@@ -17,7 +17,7 @@ use crate::error::DnssecError;
 
 /// ECDSA with P-256 and SHA-256 (RFC 6605): every validator has it, and its signatures are short and quick to make.
 pub(crate) const ALGORITHM: u8 = 13;
-/// The flags of a zone's key that is a secure entry point, and the protocol (RFC 4034 §2.1).
+/// The DNSKEY flags (zone key and secure entry point), and below them the DNSKEY protocol number (RFC 4034 §2.1).
 const FLAGS: u16 = 257;
 const PROTOCOL: u8 = 3;
 /// The digest algorithms of DS records, by their type numbers. New DS records use the first.
@@ -70,7 +70,7 @@ impl ZoneKey {
         EcdsaKeyPair::from_pkcs8(&P256, &private, &SystemRandom::new()).ok()
     }
 
-    /// Passes the private key to a rotation of the cluster key.
+    /// Lets a rotation of the cluster key visit the encrypted private key, to encrypt it again.
     pub(crate) fn visit(&mut self, zone: &str, secrets: &mut Secrets<'_>) {
         let tag = self.tag();
         let name = || message!("dnssec-key-of", "the DNSSEC key {tag} of the zone {zone}");

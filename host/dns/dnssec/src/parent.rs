@@ -1,4 +1,4 @@
-//! The port to the servers of a zone's parent, which hold its DS records.
+//! The interface for querying the servers of a zone's parent, which hold the zone's DS records.
 
 use std::collections::BTreeSet;
 
@@ -57,8 +57,8 @@ impl ParentDs {
         let is_of_zone = |record: &Record, rtype| {
             record.record_type() == rtype && name_on_wire(record.name.iter()) == zone_on_wire(zone)
         };
-        // Reject a response from the zone's own servers. They also deny the DS authoritatively, which would make every
-        // DS seem removed.
+        // Reject a response from the zone's own servers. They authoritatively answer that there is no DS record, which
+        // must not be mistaken for its removal from the parent.
         let mut authorities = response.authorities.iter();
         let is_child = authorities.any(|record| is_of_zone(record, RecordType::SOA));
         if is_child || !response.metadata.authoritative {

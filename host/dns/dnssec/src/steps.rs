@@ -22,7 +22,7 @@ pub struct ZoneObservation {
     pub parent: Result<ParentDs, Message>,
     /// The members that have not confirmed that they have read the current version of the zone's keys.
     pub silent: Vec<u64>,
-    /// What keeps the other members from serving the zone signed.
+    /// The problems that keep other members from serving the zone with signatures.
     pub faults: Vec<Message>,
     /// The longest TTL in the zone, in seconds. It is used only if [`ZoneKeys::needs_ttl`].
     pub longest_ttl: u32,
@@ -160,8 +160,8 @@ impl ZoneKeys {
         Some(agrees)
     }
 
-    /// Starts the wait for resolver caches to expire, unless a member is silent. A member that is cut off still answers
-    /// as in the previous phase, so those answers cannot expire until it is back.
+    /// Starts the wait for resolver caches to expire, unless a member has not confirmed the current keys. A member that
+    /// is cut off may still send the previous phase's answers, so the wait must not begin without it.
     fn begin_wait(&mut self, now_ms: u64, longest_ttl: u32, silent: Vec<u64>) {
         let ttl = match self.phase {
             // No resolver keeps a signed record beyond the end of its signature.
@@ -170,7 +170,8 @@ impl ZoneKeys {
             Unsigning => self.ds_ttl,
             _ => longest_ttl,
         };
-        // Silent members do not delay the end of signing, because only the parent's DS has to expire.
+        // The end of signing does not wait for unreachable members, because only the parent's DS record has to expire
+        // from caches.
         self.awaited = if self.phase == Unsigning { Vec::new() } else { silent };
         // Add 10 % and one second, for answers in flight and for a later leader whose clock differs.
         let wait_ms = u64::from(ttl) * 1_100 + 1_000;
@@ -181,7 +182,8 @@ impl ZoneKeys {
         (self.phase, self.until_ms, self.awaited) = (phase, None, Vec::new());
     }
 
-    /// Enters a phase that expects different DS records at the parent, and so clears an operator's confirmation.
+    /// Enters a phase that expects different DS records at the parent. Clears the operator's manual confirmation, which
+    /// was for the old records.
     fn want(&mut self, phase: SigningPhase) {
         self.is_confirmed = false;
         self.enter(phase);

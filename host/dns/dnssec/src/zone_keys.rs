@@ -12,7 +12,7 @@ use crate::key::ZoneKey;
 use crate::parent::ParentDs;
 use crate::phase::SigningPhase;
 
-/// The documents with private keys, for a rotation of the cluster key.
+/// Lists the documents that hold encrypted private keys, so that a rotation of the cluster key can encrypt them again.
 pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<ZoneKeys>()];
 
 /// The CDS and the CDNSKEY that ask the parent to remove the DS (RFC 8078 §4).
@@ -32,8 +32,8 @@ pub struct ZoneKeys {
     /// The key that the active key has replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) outgoing: Option<ZoneKey>,
-    /// When the old records that the phase waits for will have expired from all caches. `None` until all members serve
-    /// the phase.
+    /// When the records of the previous phase will have expired from all resolver caches. `None` until all members
+    /// answer with the records of the current phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) until_ms: Option<u64>,
     /// The servers to ask for the DS instead of the parent's in the public DNS.
@@ -96,7 +96,7 @@ impl ZoneKeys {
         self.phase.is_ending()
     }
 
-    /// When the phase's wait ends, if it has begun. Milliseconds since 1970.
+    /// When the phase's wait for resolver caches to expire ends, if the wait has begun. Milliseconds since 1970.
     pub fn until_ms(&self) -> Option<u64> {
         self.until_ms
     }

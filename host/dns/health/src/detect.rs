@@ -1,5 +1,5 @@
-//! Detects which public addresses a site has. A member does this for its own sites only, each through its [`Uplink`].
-//! A site without a member can have its router push them ([`DyndnsUpdate`]).
+//! Detects which public addresses a site has. A member does this only for its own sites, each through the site's
+//! [`Uplink`]. For a site without a member, the site's router can report the addresses ([`DyndnsUpdate`]).
 //!
 //! An operator lists methods ([`Detection`]) in the order in which they are tried. The first that finds an address
 //! wins. Every method looks for an address of one family and connects only over that family. Only global addresses
@@ -85,7 +85,8 @@ struct Inner {
     networks: PrivateNetworks,
 }
 
-/// The settings with which one detection method queries its web sources or DNS reflectors.
+/// The settings with which one detection method queries the web pages or name servers that tell a client its own
+/// address.
 struct Asking<'a> {
     detector: &'a Inner,
     family: Family,

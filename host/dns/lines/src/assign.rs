@@ -3,18 +3,19 @@
 //! Each line and address family of a service has one owning site at a time. With `spread`, all healthy sites that serve
 //! the line own it. Candidates are compared in this order:
 //!
-//! 1. By health on that line. A healthy site comes first, then a site that waits for a fail-back, then one that is up
-//!    again but not yet stable, then a draining site, then the last resort. A site with fewer than `min_healthy`
-//!    healthy addresses comes last, and a site without any is no candidate.
+//! 1. By health on that line. A healthy site comes first, then a recovered site that waits for a manual or scheduled
+//!    fail-back, then one that is up again but not yet stable, then a draining site, then the service's `last_resort`
+//!    site. A site with fewer than `min_healthy` healthy addresses comes last, and a site without any is no candidate.
 //! 2. A site that lists the line comes first, then a site that lists a parent line, then a site that is only a
 //!    fallback.
 //! 3. The lower priority number wins, then the site code.
 //!
-//! With `fastest`, another healthy site gets the line if the line's observers reach that site faster. With a `policy`,
-//! the line goes to the healthy sites that the policy has proposed.
+//! If the service sets `fastest`, another healthy site gets the line if probes from inside that line reach it faster.
+//! If the service has a `policy` plugin, the line goes to the healthy sites that the plugin has proposed.
 //!
-//! Two choices take precedence over this order: first the site of the database masters that the service follows, then
-//! the site named to take over from an evacuated site. An evacuated site counts as draining.
+//! Two rules override the ranking of sites by health and priority. First, a service that follows a cluster uses the
+//! site of the cluster's masters. Second, the lines of an evacuated site go to the site that was named to take over. An
+//! evacuated site counts as draining.
 //!
 //! Three rules keep lines where they are:
 //!
@@ -22,8 +23,9 @@
 //! * An owner whose health is unknown keeps its lines: missing information moves nothing.
 //! * If no site can serve a line, it stays as it is: a record that points to a dead site is better than none.
 //!
-//! A new line waits if the site that lists it has no address yet: nobody has reported that site down, and the existing
-//! record in the zone may point to it. A new line also waits for the first verdict on a site that would be chosen.
+//! A new line is not assigned yet if the site that lists it has no address: nobody has reported that site down, and the
+//! existing record in the zone may point to it. A new line also waits until the site that it would go to has its first
+//! health check result.
 
 mod choice;
 mod offer;
@@ -87,7 +89,7 @@ pub fn assign_with(
     after
 }
 
-/// What a service's policy may choose from, for each line that has a healthy site.
+/// For each line that has a healthy site, the sites from which the service's policy plugin may choose.
 pub fn offers(
     service: &Service,
     sites: &[Site],
@@ -120,7 +122,7 @@ pub fn offers(
 }
 
 /// The address families in which a service has records: those that its sites have, or else all that the service asks
-/// for. Sites that are host names count only if no other site has addresses. Otherwise a spare CDN would get all
+/// for. Sites that are host names count only if no other site has addresses, so that a spare CDN does not get all
 /// clients of a family that the other sites lack.
 pub(crate) fn service_families(
     service: &Service,

@@ -98,7 +98,8 @@ impl CnameChoice<'_> {
         let owners = &served.owners.lines;
         let lines: BTreeSet<&LineCode> = owners.keys().chain(self.zone.views).collect();
         for line in lines {
-            // A view without an owner has a copy of the nearest line above it.
+            // If the provider serves a line as a DNS view (a separate copy of the zone) and no site serves that line,
+            // use the sites of its nearest parent line.
             let families = line.lineage().find_map(|line| owners.get(&line));
             let sites = families.into_iter().flat_map(BTreeMap::values);
             let sites: BTreeSet<&SiteCode> = sites.flat_map(|owner| &owner.sites).collect();

@@ -34,7 +34,7 @@ pub struct Composed {
     pub desired: Vec<Desired>,
     /// Record sets that stay as they are, and why.
     pub kept: BTreeMap<RecordKey, Message>,
-    /// Record sets that are refused, and why.
+    /// The record sets that cannot be written to the provider as configured, and why.
     pub refused: Vec<Refusal>,
 }
 
@@ -221,8 +221,8 @@ impl Composition<'_> {
                     Err(why) => {
                         self.out.kept.insert(key, message!("line-kept", "kept: {why}"));
                     }
-                    // Keep the record set without refusing it: it is normal for all nodes of a cluster to have
-                    // addresses of one family only.
+                    // Leave the record set as it is, without reporting an error: it is normal for all nodes of a
+                    // cluster to have addresses of one family only.
                     Ok(_) if addresses.is_empty() => {
                         let why = message!(
                             "line-kept-cluster",

@@ -16,15 +16,16 @@ pub struct EvacuatedSite {
     /// The site named to take over the evacuated site's lines, where it can serve them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<SiteCode>,
-    /// Whether the evacuated site is back in service. The document is kept afterwards, because the revision of survivor
-    /// mode's plans must not decrease.
+    /// Whether the evacuated site is back in service. The document is kept afterwards, because its revision counts
+    /// towards that of the plans for DNS failover without a quorum, which must never decrease.
     pub has_returned: bool,
 }
 
 impl Document for EvacuatedSite {}
 
 impl EvacuatedSite {
-    /// A site's effective intent: the evacuated site counts as draining, unless it is forced down.
+    /// The operator's setting (automatic, draining or forced) that is in effect for a site: the evacuated site counts
+    /// as draining, unless it is forced down.
     pub fn intent(&self, site: &Site) -> Intent {
         match self.site == site.code && site.intent != Intent::ForcedDown {
             true => Intent::Draining,

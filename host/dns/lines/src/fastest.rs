@@ -10,7 +10,8 @@ const MAX_MARGIN_MS: u32 = 60_000;
 /// The largest `hold_ms`: one day.
 const MAX_HOLD_MS: u64 = 86_400_000;
 
-/// How the lines of a service follow the latency that their observers measure.
+/// The settings for moving each line of a service to the site with the lowest latency, as measured by members inside
+/// that line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Fastest {

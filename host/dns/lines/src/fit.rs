@@ -1,11 +1,12 @@
 //! Fits the desired record sets of services to what a zone holds and to how its provider answers. Pure.
 //!
-//! * A name's existing records stay until their line has an owner, so a new service leaves no gap.
-//! * A view is a separate zone that does not fall back to other lines, so it gets a copy of the records of its nearest
-//!   parent line.
-//! * Such a copy, and the line `default` if no site lists it, only fill a gap: unmanaged records take precedence.
+//! * A name's existing records stay until a site serves their line, so a new service leaves no gap.
+//! * A DNS view is a separate zone that does not fall back to other lines, so it gets a copy of the records of its
+//!   nearest parent line.
+//! * Such a copy is written only where no unmanaged record exists. The same holds for the line `default` if no site
+//!   lists it.
 //! * A service with `update_only` creates no record and enables none.
-//! * If clients would be left without an answer, the record set is refused with the reason.
+//! * If clients would be left without an answer, the record set is reported as an error with the reason.
 
 use std::collections::BTreeMap;
 
@@ -123,8 +124,8 @@ impl Fitting<'_> {
         }
     }
 
-    /// Keeps the owned record sets on lines that do not have an owner yet. They come from the fixed records or the
-    /// service that had the name before.
+    /// Keeps Portolan's existing record sets on lines that no site serves yet. These sets were written for the fixed
+    /// records or the service that had the name before.
     fn keep_until_decided(&mut self, served: &Served, name: &DomainName) {
         let (service, owners) = (&served.service, &served.owners.lines);
         let is_needed = |line: &LineCode| match &service.lines {
@@ -243,8 +244,8 @@ impl Fitting<'_> {
         self.refuse(key.clone(), reason);
     }
 
-    /// Refuses the record set of the line `default`, if the service's settings or a paused record leave it without an
-    /// answer. Otherwise no site can serve the line, which [`crate::why_unserved`] reports.
+    /// Reports an error for the line `default` if the service's settings or a paused record leave that line without an
+    /// answer. If the cause is that no site can serve the line, [`crate::why_unserved`] reports it instead.
     fn lacks_default(&mut self, service: &Service, key: RecordKey) {
         let lines = service.lines.as_ref();
         let (cause, remedy) = if lines.is_some_and(|it| !it.contains(&key.line)) {

@@ -1,4 +1,5 @@
-//! Services whose lines go to the site that hosts a cluster's masters, or the active instance of a site resource.
+//! Services whose DNS records follow a database: their lines go to the site that hosts a cluster's masters, or the
+//! active instance of another replicated resource.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -102,7 +103,7 @@ impl MasterSites {
         self.sites.iter().any(|it| it.eq_ignore_ascii_case(code.as_str()))
     }
 
-    /// Whether all sites of a line's owner are among those with the most masters.
+    /// Whether all sites that serve a line are among those with the most masters of the cluster.
     pub fn serve(&self, owner: &Owner) -> bool {
         owner.sites.iter().all(|code| self.has(code))
     }

@@ -19,8 +19,8 @@ pub enum Health {
         /// When the wait ends and the lines may return. Milliseconds since 1970.
         at_ms: u64,
     },
-    /// A verdict is expected soon: the check is new, or the target has been silent for less time than the service
-    /// waits.
+    /// The health is not known yet, but will be soon: either the check is new, or the target has stopped answering and
+    /// the service is still waiting before it counts that as a failure.
     Pending,
     /// The health is not known, and no verdict is expected soon.
     Unknown,
@@ -46,12 +46,13 @@ pub trait HealthView {
     fn health(&self, service: &Service, site: &Site, family: Family) -> Health;
     /// Whether a site has an address of the family.
     fn has_address(&self, site: &Site, family: Family) -> bool;
-    /// The health of each address that [`Self::health`] is based on. It may be left unknown if the site has only one
-    /// address.
+    /// The health of each of a site's addresses, from which [`Self::health`] is derived. An implementation may leave it
+    /// unknown if the site has only one address.
     fn addresses(&self, _: &Service, _: &Site, _: Family) -> Vec<(IpAddr, Health)> {
         Vec::new()
     }
-    /// Like [`Self::health`], but for the clients on one line. The two differ if the line has its own observers.
+    /// Like [`Self::health`], but for the clients on one line. The two differ if members inside that line probe the
+    /// site themselves.
     fn health_on(&self, _: &LineCode, service: &Service, site: &Site, family: Family) -> Health {
         self.health(service, site, family)
     }
@@ -65,7 +66,8 @@ pub trait HealthView {
     ) -> Vec<(IpAddr, Health)> {
         self.addresses(service, site, family)
     }
-    /// The smoothed latency from a line's observers to a site. `None` if they do not measure it.
+    /// The smoothed latency to a site, measured by the members that probe from inside a line. `None` if they do not
+    /// measure it.
     fn latency_ms(&self, _: &LineCode, _: &Service, _: &Site) -> Option<u32> {
         None
     }
@@ -81,7 +83,8 @@ pub trait HealthView {
     fn is_evacuated(&self, code: &SiteCode) -> bool {
         self.evacuated().is_some_and(|it| it.site == *code)
     }
-    /// A site's effective intent: the operator's, unless the site is evacuated.
+    /// The operator's setting (automatic, draining or forced) that is in effect for a site. An evacuated site counts as
+    /// draining, unless it is forced down.
     fn intent(&self, site: &Site) -> Intent {
         self.evacuated().map_or(site.intent, |it| it.intent(site))
     }

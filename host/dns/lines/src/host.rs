@@ -1,4 +1,5 @@
-//! A site that is a host name: a CDN, a WAF, a cloud's balancer. Pure.
+//! Sites that are given by a host name instead of addresses, such as a CDN, a WAF or a cloud load balancer. Does no
+//! I/O.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -12,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::service::Service;
 use crate::site::Site;
 
-/// The label that replaces the `*` of a wildcard name in health checks.
+/// The label that replaces the `*` when a health check needs a concrete host name for a wildcard name.
 const ANY_LABEL: &str = "portolan";
 
 /// The host name that a site has in place of addresses.
@@ -70,8 +71,8 @@ impl SiteHost {
     }
 }
 
-/// A check that asks for `name` in its `Host` header and by SNI, unless it names a host itself. The servers behind a
-/// host name are shared, and tell their customers apart by that name.
+/// A copy of a health check that sends `name` in its `Host` header and as SNI, unless the check names a host itself.
+/// The servers of a CDN or a similar host are shared, and tell their customers apart by that name.
 pub(crate) fn asking_for(check: &Check, name: &DomainName) -> Check {
     let name = host_for(name);
     let mut check = check.clone();

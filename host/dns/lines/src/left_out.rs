@@ -1,4 +1,4 @@
-//! Decides which addresses of a line's owner stay out of its record. Pure.
+//! Decides which addresses of the site that serves a line are left out of the line's DNS record. Pure.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -1,8 +1,8 @@
 //! Reduces record sets for a provider that lacks lines or weights, in a zone with several providers. Pure.
 //!
-//! A zone's only provider refuses a record set that it cannot hold, and the operator changes the set. With several
-//! providers, the set is meant for those that can hold it, but the clients of the others still need an answer. Those
-//! providers get the closest record set that they support, and their plans carry a warning.
+//! If a zone has only one provider, a record set with a line or weights that the provider does not support is an error
+//! for the operator to fix. If it has several, the set is written in full to those that support it. The others get the
+//! closest record set that they support, with a warning, so that their clients still get an answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 

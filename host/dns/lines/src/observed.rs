@@ -1,4 +1,5 @@
-//! The verdicts of the observers of lines, and the checks that these observers run.
+//! The health of targets as seen from each ISP line, and the checks that the members inside those lines (observers)
+//! run.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use crate::service::Service;
 use crate::site::{Site, SiteAddresses};
 use crate::targets::{self, Target};
 
-/// The verdicts on one target, from each line that has observers.
+/// Whether one target is up, as decided for each ISP line that has members probing from inside it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LineVerdicts {
     /// The verdict of each line. There is at least one.
@@ -26,14 +27,14 @@ impl LineVerdicts {
         line.lineage().filter_map(|line| self.lines.get(&line))
     }
 
-    /// The verdict for a line: from its own observers, or else from those of the nearest parent line that decide.
-    /// `None` if the voters decide.
+    /// Whether the target is up for a line, as decided by the members that probe from inside that line, or else from
+    /// inside its nearest parent line. `None` if none of them decide, so that the Raft voters' verdict applies.
     pub fn verdict(&self, line: &LineCode) -> Option<&Verdict> {
         self.along(line).find_map(LineVerdict::in_force)
     }
 
-    /// The latency from the observers of a line, or else of its nearest parent line whose observers have a verdict or a
-    /// latency.
+    /// The target's latency from a line. It comes from the line itself or its nearest parent line, whichever first has
+    /// a verdict or a latency from the members that probe there.
     pub fn latency_ms(&self, line: &LineCode) -> Option<u32> {
         let has_say = |it: &&LineVerdict| it.in_force().is_some() || it.latency_ms.is_some();
         self.along(line).find(has_say)?.latency_ms

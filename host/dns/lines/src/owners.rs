@@ -23,15 +23,15 @@ pub struct Owner {
     /// The addresses of these sites that the record does not hold, because they are not known to be healthy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub left_out: BTreeSet<IpAddr>,
-    /// The addresses of checked sites that the record holds. A site's new address is admitted only after its first
-    /// verdict.
+    /// The addresses of health-checked sites that are in the DNS record. A site's new address is added only after its
+    /// first check result.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub admitted: Vec<IpAddr>,
     /// The better-ranked sites that are or were out of service. Until a fail-back, they get the line only if no other
     /// site is healthy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub held: BTreeSet<SiteCode>,
-    /// The sites in `held` that are healthy again and wait for the fail-back, the best first.
+    /// The better-ranked sites that are healthy again and wait for a manual or scheduled fail-back, the best first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waits_for: Vec<SiteCode>,
     /// Whether the site has the line because it is faster than the first in the line's order.
@@ -52,8 +52,8 @@ impl Owner {
         weights.filter(|it| !it.is_empty())
     }
 
-    /// Which of a site's `addresses` the record holds. The addresses may have changed since the owner was decided: if
-    /// no admitted one is left, the new ones are used without waiting for a verdict.
+    /// Which of a site's `addresses` go into the DNS record. Normally these are the addresses that were approved after
+    /// a health check. If the site no longer has any of those, its new addresses are used without waiting for a check.
     pub(crate) fn holds(&self, addresses: &[IpAddr]) -> Vec<IpAddr> {
         let those = |is_held: &dyn Fn(&IpAddr) -> bool| {
             let held: Vec<IpAddr> = addresses.iter().copied().filter(is_held).collect();
@@ -103,8 +103,8 @@ impl Owners {
         }
     }
 
-    /// Releases one line, or all, to the recovered sites that wait for a fail-back; the next decision moves the lines.
-    /// Returns those sites by line. A site that has not recovered yet stays held.
+    /// Performs a manual fail-back on one line, or on all: the recovered sites that wait for it may get the line at the
+    /// next assignment. Returns those sites by line. A site that is still down needs another fail-back later.
     pub fn fail_back(&mut self, only: Option<&LineCode>) -> BTreeMap<LineCode, BTreeSet<SiteCode>> {
         let mut released: BTreeMap<LineCode, BTreeSet<SiteCode>> = BTreeMap::new();
         let lines = self.lines_mut().iter_mut();

@@ -93,7 +93,7 @@ pub struct Proposed {
     pub(crate) reason: Message,
 }
 
-/// Marks an owner that a policy has chosen or confirmed.
+/// Present on a line's assignment to sites if a policy plugin has chosen or confirmed those sites.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Steered {
     /// The weights that the policy gave the owner's sites. Empty if there is only one site, or if the built-in rule's

@@ -22,7 +22,8 @@ pub struct Surroundings<'a> {
     pub addresses: &'a SiteAddresses,
 }
 
-/// The first field of a service that would make members do something outside its zone that they do not do already.
+/// The first field of a service that has a new effect outside the service's zone, such as making members probe another
+/// port or run a command. A user who may only change that zone must not set it.
 pub fn beyond_its_zone(service: &Service, around: &Surroundings<'_>) -> Option<InvalidField> {
     let before = around.services.iter().find(|it| it.name == service.name);
     if service.survivor.is_some() && before.is_none_or(|it| it.survivor != service.survivor) {
@@ -41,8 +42,8 @@ pub fn beyond_its_zone(service: &Service, around: &Surroundings<'_>) -> Option<I
         );
         return Some(InvalidField::new("follow", why));
     }
-    // A new check with credentials is refused whatever the current sites are, because a site that is added later would
-    // get the credentials too.
+    // Refuse a new check with credentials even if no current site would receive them, because a site that is added
+    // later would.
     if let Some(check) = &service.check
         && !check.kind.credentials().is_empty()
         && before.is_none_or(|it| it.check != service.check)
@@ -62,8 +63,8 @@ fn check_of<'a>(service: &'a Service, site: &Site) -> Option<&'a CheckKind> {
     check.map(|check| &check.kind)
 }
 
-/// Why a check at a site would reveal more than is public, or than the checks that already run there. `None` if it
-/// would not.
+/// Why a user who may only change one zone must not run this check at a site: it would reveal something that is neither
+/// public nor already checked there. `None` if the check is harmless.
 fn new_probe(kind: &CheckKind, site: &Site, around: &Surroundings<'_>) -> Option<Message> {
     let of_services = around.services.iter().filter_map(|it| check_of(it, site));
     let running: Vec<&CheckKind> =

@@ -75,7 +75,8 @@ pub struct Service {
     /// does not run there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_resort: Option<SiteCode>,
-    /// If set, a line goes to the healthy site that its observers reach fastest.
+    /// If set, a line goes to the healthy site with the lowest latency, as measured by the members that probe from
+    /// inside that line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fastest: Option<Fastest>,
     /// If set, a plugin proposes which of the healthy sites serve each line.
@@ -85,8 +86,8 @@ pub struct Service {
     /// healthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follow: Option<FollowedCluster>,
-    /// If set, the service is served at the site of this site resource's active instance, as long as that site is
-    /// healthy.
+    /// If set, the name of a site resource (a replicated system that is active at one site at a time). The service is
+    /// served at the site where the resource is active, as long as that site is healthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follow_resource: Option<String>,
     /// What happens to the service's lines if the provider does not support lines.
@@ -103,7 +104,8 @@ pub struct Service {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survivor: Option<SurvivorMode>,
     /// The recovery time objective: for how many milliseconds the service's clients may fail after the loss of a site.
-    /// A forecast that exceeds it is reported as a risk. If left out, any time under a day is accepted.
+    /// If the predicted recovery takes longer, that is reported as a risk. If left out, any time under a day is
+    /// accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_recovery_ms: Option<u64>,
     /// How much data a shard of the service's cluster may lose when a site is lost: counted in writes for Kvrocks, and
@@ -112,12 +114,13 @@ pub struct Service {
     pub max_data_loss: Option<u64>,
 }
 
-/// The settings of survivor mode.
+/// The settings of survivor mode, in which a service's sites keep failing over its DNS records while the Raft group has
+/// no quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SurvivorMode {
-    /// How often a site without a quorum renews its heartbeat value in the DNS zone, in milliseconds. A site whose
-    /// value does not change for three intervals counts as gone.
+    /// How often each site signals that it is alive while the Raft group has no quorum, in milliseconds. It does so by
+    /// changing a record in the DNS zone. A site whose record does not change for three intervals counts as gone.
     #[serde(default = "survivor_interval_ms")]
     pub interval_ms: u64,
 }
@@ -126,7 +129,8 @@ fn survivor_interval_ms() -> u64 {
     20_000
 }
 
-/// The allowed range of survivor mode's `interval_ms`. The provider is read twice in each interval.
+/// The allowed range of `interval_ms`: how often a site without a Raft quorum updates a DNS record to signal that it is
+/// alive. The provider is read twice in each interval.
 const SURVIVOR_INTERVALS: RangeInclusive<u64> = 1_000..=600_000;
 
 fn both_families() -> BTreeSet<AddressType> {
@@ -187,7 +191,8 @@ pub enum Target {
 }
 
 impl Target {
-    /// Whether the records point to cluster nodes or to a resource's instance, rather than to sites.
+    /// Whether the records point to individual servers (cluster nodes, or a resource's active instance) rather than to
+    /// sites.
     pub fn is_of_nodes(&self) -> bool {
         !matches!(self, Self::Sites(_))
     }

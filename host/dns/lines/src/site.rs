@@ -38,15 +38,17 @@ pub struct Site {
     /// its member is alive, unless its uplink is down. A member with several uplinks has a site for each.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<MemberId>,
-    /// The other members that run at this site. They count only for forecasts and evacuations.
+    /// The other members that run at this site. They matter only for predicting what the loss of the site would do, and
+    /// for evacuating it.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub other_members: BTreeSet<MemberId>,
     /// The names of fixed records that are allowed to go down with the site; `*.sh.example.com` stands for all names
-    /// below. Forecasts report any other fixed record that points to the site.
+    /// below. Any other fixed record that points to the site is reported as a risk when the loss of the site is
+    /// predicted.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub own_names: BTreeSet<DomainName>,
-    /// The harmless differences between this site's web servers and those of other sites, by the IDs that forecasts
-    /// show.
+    /// The differences between this site's web servers and those of other sites that the operator accepts as harmless,
+    /// by the IDs under which they are reported.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub accepted_differences: BTreeSet<String>,
     /// The lines that the site serves.

@@ -18,8 +18,8 @@ use crate::site::{Site, SiteAddresses};
 const ID_BYTES: usize = 12;
 /// The time that the leader needs to collect the votes and store a verdict.
 const VOTING_MS: u64 = 2_000;
-/// The longest wait for a target's first verdict. It is capped because a new service's name does not resolve during the
-/// wait.
+/// The longest time that line assignment waits for a new target's first health check result. It is capped because a new
+/// service's name does not resolve during the wait.
 const MAX_FIRST_VERDICT_MS: u64 = 30_000;
 
 /// A server address or a member whose health is checked. Sites and services with the same check at the same address
@@ -50,8 +50,8 @@ impl Target {
         TargetId(hex::encode(&Sha256::digest(text)[..ID_BYTES]))
     }
 
-    /// How long decisions wait for the target's first verdict, in milliseconds: until it would be down if it never
-    /// answered.
+    /// How long line assignment waits for the first up or down decision on this target, in milliseconds: the time that
+    /// it takes to declare a target down that never answers.
     pub fn first_verdict_ms(&self) -> u64 {
         let pace = self.pace();
         let probes = u64::from(pace.down_after) * (pace.timeout_ms + pace.interval_ms);
@@ -132,8 +132,8 @@ pub fn all<'a>(
     let mut add = |target: Option<Target>, purpose: Message| {
         if let Some(target) = target {
             let (_, purposes) = targets.entry(target.id()).or_insert_with(|| (target, Vec::new()));
-            // Compare only with the last purpose: repeats of a purpose are consecutive, and a full search would be slow
-            // when thousands of services share a target.
+            // A target lists each site or service that uses it once. Compare only with the last entry: repeats are
+            // consecutive, and a full search would be slow when thousands of services share a target.
             if purposes.last() != Some(&purpose) {
                 purposes.push(purpose);
             }

@@ -59,7 +59,7 @@ struct Outage<'a, S> {
 impl<S: HealthView> Outage<'_, S> {
     fn report(&self, sites: &[Site]) -> Option<Message> {
         let lines = service_lines(self.service, sites);
-        // Group the lines by finding, because many lines usually have the same one.
+        // Group the lines by problem, because many lines usually have the same one.
         let mut findings: BTreeMap<Message, Vec<&str>> = BTreeMap::new();
         for family in service_families(self.service, sites, self.view) {
             for line in &lines {
@@ -111,8 +111,8 @@ impl<S: HealthView> Outage<'_, S> {
         ))
     }
 
-    /// Describes what clients get from an owner that has no health verdict. Such a site keeps the line even if it is
-    /// dead.
+    /// Describes what clients get if the site that serves their line has unknown health, because too few voters can
+    /// check it. Such a site keeps the line even if it is dead.
     fn unchecked(&self, owner: &Owner, line: &LineCode, family: Family) -> Option<Message> {
         let site = self.runs.iter().find(|site| {
             owner.sites.contains(&site.code)
@@ -316,7 +316,7 @@ mod tests {
         }
         let reason = given(json!({}), &[sh()], &["sh"]).unwrap();
         assert!(reason.contains("down at all of its sites: sh"), "{reason}");
-        // Next, a line that was served before its only site went down.
+        // The second case: the line was already served when its only site went down.
         let (service, sites) = (service_of(json!({})), [sh()]);
         let owners = assign(&service, &sites, &Down(&[]), &Owners::default(), 7);
         let reason = why_unserved(&service, &owners, &sites, &Down(&["sh"])).unwrap();

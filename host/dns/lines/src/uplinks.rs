@@ -1,4 +1,5 @@
-//! Sites that are uplinks of one member, and sites whose routers push their addresses. Pure.
+//! Rules for sites that stand for different internet uplinks of one member, and for sites whose routers report their
+//! addresses. Pure.
 //!
 //! A live member does not prove that each of its uplinks works. So when a member has several sites, each site needs its
 //! own evidence of health, and no two may be detected through the same uplink.
@@ -12,7 +13,7 @@ use portolan_types::message;
 use crate::service::Service;
 use crate::site::Site;
 
-/// The families whose addresses the site's router pushes.
+/// The address families for which the site's router reports the addresses, using the dyndns2 protocol.
 pub fn pushed_families(site: &Site) -> BTreeMap<Family, &ByPush> {
     let each = site.detections();
     each.filter_map(|(family, methods)| Some((family, Detection::pushed(methods)?))).collect()
@@ -68,8 +69,9 @@ pub fn check_uplinks(
     services.try_for_each(|service| check_survivor(service, &group, "member"))
 }
 
-/// Refuses survivor mode at sites that are uplinks: a member without a quorum acts for one site only, and does not
-/// monitor its uplink. `at` is the field that the error names.
+/// Refuses survivor mode (DNS failover without a Raft quorum) for a service at a site that stands for one of a member's
+/// uplinks. A member without a quorum acts for one site only, and does not monitor its uplink. `at` is the field that
+/// the error names.
 pub fn check_survivor(service: &Service, sites: &[&Site], at: &str) -> Result<(), InvalidField> {
     let mut own = sites.iter().filter(|site| service.runs_at(&site.code));
     match own.find(|site| service.survivor.is_some() && is_uplink(site, sites)) {

@@ -12,8 +12,8 @@ use crate::{InvalidField, RecordType};
 const MAX_ATTRIBUTES: usize = 16;
 const MAX_NAME_BYTES: usize = 32;
 const MAX_VALUE_BYTES: usize = 2_048;
-/// Names that an attribute must not have, because the search of record sets looks for these JSON keys in the stored
-/// text.
+/// Names that an attribute must not have. The search for record sets scans the stored JSON text for these keys, and
+/// must not mistake an attribute for one of them.
 const RESERVED: [&str; 5] = ["key", "type", "line", "content", "enabled"];
 
 /// The value of a record's attribute. `false`, `""` and `[]` mean that the record does not have the attribute. `null`
@@ -109,7 +109,7 @@ impl Attributes {
         all
     }
 
-    /// The attributes that a record has once these are written: without those that are `false`, empty or `null`.
+    /// Only the attributes that are actually set: drops those whose value is `false`, empty or `null`.
     #[must_use]
     pub fn that_are_set(mut self) -> Self {
         self.0.retain(|_, value| value.is_set());
@@ -123,8 +123,8 @@ impl Attributes {
             .all(|(name, value)| standing.0.get(name).map_or(!value.is_set(), |it| it == value))
     }
 
-    /// The combined attributes of several records: the values that all of them have, and the switches that are on at
-    /// any.
+    /// Combines the attributes of several records. Keeps each value that all the records have, and each boolean that is
+    /// true in any of them.
     pub fn shared<'a>(records: impl Iterator<Item = &'a Self> + Clone) -> Self {
         let all = records
             .clone()

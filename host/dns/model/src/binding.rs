@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use crate::{BindingName, DnsProvider};
 
-/// A binding with its secrets decrypted.
+/// A provider binding (a DNS account and the plugin that serves it) with its secrets decrypted.
 #[derive(Debug, Clone)]
 pub struct UnsealedBinding {
     /// The binding's name.
@@ -94,8 +94,8 @@ pub trait Providers: Send + Sync {
     /// Called before a new binding is connected. Waits a while for a plugin that is compiled on its first use.
     async fn prepare(&self, _plugin: &str) {}
 
-    /// Reads the `rotating_credentials` file of a binding of this plugin, and returns why this member cannot use its
-    /// current content, if so.
+    /// Checks on this member the file from which a provider binding reads its `rotating_credentials`. Returns the
+    /// reason if the file's current content cannot be used with this plugin.
     async fn credentials_fault(
         &self,
         _plugin: &str,
@@ -104,6 +104,6 @@ pub trait Providers: Send + Sync {
         None
     }
 
-    /// Ticks whenever a plugin is added, removed, changed or compiled.
+    /// A watch channel that signals whenever a plugin is added, removed, changed or compiled.
     fn changes(&self) -> watch::Receiver<u64>;
 }

@@ -1,15 +1,16 @@
 //! Plans a zone: decides which record sets have to change, and which must not be touched.
 //!
 //! Everything here is pure. [`decide`] compares the desired record sets (in the form that the provider says it will
-//! store) with the record sets in the zone, and with those that Portolan owns. Its rules:
+//! store) with the record sets in the zone, and with the list of sets that Portolan has written or adopted (the owned
+//! sets). It follows these rules:
 //!
-//! * Only owned sets are changed or deleted. If an unmanaged set exists in place of a desired one, the desired one is
-//!   refused, unless the operator set `adopt`.
+//! * Only sets that Portolan owns are changed or deleted. If somebody else's set exists in place of a desired one, the
+//!   desired one is refused, unless the operator set `adopt`.
 //! * A problem with one record set keeps only that set from being written. Nothing at its name is deleted meanwhile,
 //!   except to make room for a set on another line.
 //! * A set is updated in place, and creates come before deletes. The only delete that comes first is that of an owned
 //!   set that clashes with its replacement (a CNAME with anything else).
-//! * An observation is always a whole zone: a partial read never reaches this module.
+//! * The existing sets are always those of the whole zone: a partial read never reaches this module.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -101,7 +102,8 @@ pub fn decide(input: PlanInput<'_>) -> Plan {
         }
     }
     decision.withhold_until_settled(|decision| {
-        // First settle which sets stay, because that decides which lines lack their default.
+        // First finish deciding which record sets stay. Only then is it known whether each line's set still has the set
+        // on the line `default` that the provider may require.
         decision.withhold_until_settled(|decision| {
             decision.withhold_what_clashes();
             decision.withhold_deletes_beside_refusals();
@@ -160,8 +162,8 @@ impl<'a> Decision<'a> {
         };
         let has_attributes = observed.has_attributes_of(target);
         let same = observed.data == target.data && has_attributes;
-        // Refuse a restricted record set of a service even while it is correct, so that the operator finds out before a
-        // failover needs to change it.
+        // If the provider does not let a service's record set be changed, report that even while the set is correct, so
+        // that the operator finds out before a failover needs to change it.
         if let Some(reason) = observed
             .restriction()
             .filter(|_| observed.is_alias() || same && desired.is_of_service())
@@ -223,8 +225,8 @@ impl<'a> Decision<'a> {
                 self.update(observed, target, reason, false);
             }
             None => {
-                // Someone else created the set while Portolan's create was under way. It is theirs, so drop the pending
-                // ownership.
+                // Someone else created this record set while Portolan was about to create it. Do not count the set as
+                // Portolan's.
                 if owned.is_some() {
                     self.forgotten.insert(key.clone());
                 }
@@ -321,8 +323,8 @@ impl<'a> Decision<'a> {
             self.awaited.insert(target.key.clone(), ());
             return self.leave_unchanged(&target.key, Action::waiting());
         }
-        // A missing set counts as drift only if no change is pending. Otherwise the change's own delete, or a create
-        // that never arrived, explains it.
+        // Report a missing record set as removed outside of Portolan only if Portolan has no unfinished change to it.
+        // An unfinished delete or create also explains why the set is missing.
         let vanished = owned.is_some_and(|it| it.last.is_some() && it.pending.is_empty());
         self.actions.push(Action {
             kind: ActionKind::Create,
@@ -380,7 +382,7 @@ impl<'a> Decision<'a> {
     }
 
     fn update(&mut self, before: &RecordSet, target: &RecordSet, reason: Message, drift: bool) {
-        // Preserve the set's comment, handle and other provider data, which Portolan does not manage.
+        // Preserve the record set's comment, provider IDs and other provider data, which Portolan does not manage.
         let after = RecordSet {
             comment: before.comment.clone(),
             extras: before.extras.clone(),
@@ -433,8 +435,8 @@ impl<'a> Decision<'a> {
         beside.filter(move |set| cannot_coexist(key, &set.key))
     }
 
-    /// Repeats `withhold` until it refuses no further action, because one refusal can cause another. The loop ends
-    /// because each round removes actions.
+    /// Calls `withhold` repeatedly until it removes no further action from the plan, because removing one action can
+    /// rule out another. The loop ends because each pass removes actions.
     fn withhold_until_settled(&mut self, withhold: impl Fn(&mut Self)) {
         loop {
             let left = self.actions.len();
@@ -476,8 +478,8 @@ impl<'a> Decision<'a> {
         });
     }
 
-    /// Refuses creates and deletes that would leave a line without a set on the line `default`, if the provider
-    /// requires one.
+    /// If the provider requires a record set on the line `default` beside each set on another line, refuses the creates
+    /// and deletes that would break this rule.
     fn withhold_what_lacks_a_default_line(&mut self) {
         if !self.input.caps.features.needs_default_line {
             return;
@@ -558,8 +560,8 @@ fn in_order(actions: Vec<Action>, needs_default_line: bool) -> Vec<Action> {
         let mut beside = at_name(&creates, &key.name).map(|(key, ())| key);
         beside.find(|it| it.displaces(key)).cloned()
     };
-    // If the provider requires the line `default` and that set is being replaced, the other lines' sets are deleted
-    // together with it.
+    // If the provider requires a record set on the line `default`, and that set is deleted to make room for its
+    // replacement, delete the other lines' sets just before it.
     let with_default = |key: &RecordKey| {
         let default = RecordKey { line: LineCode::default_line(), ..key.clone() };
         needs_default_line.then(|| replacement(&default)).flatten()

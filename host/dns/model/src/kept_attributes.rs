@@ -64,15 +64,16 @@ impl KeptAttributes {
         )
     }
 
-    /// The shared attributes of all address records that the name has had, so that a failover does not change the
-    /// result.
+    /// The attributes common to all address records that the name has or has had. Former records count too, so that a
+    /// failover does not change the result.
     pub fn of_addresses(&self) -> Attributes {
         let addresses = self.0.iter().filter(|it| matches!(it.key.rtype.as_str(), "A" | "AAAA"));
         Attributes::shared(addresses.map(|it| &it.attributes))
     }
 
-    /// Records the attributes that the provider has at the name. A change made there also applies to deleted records
-    /// that had the same attribute value: a proxy that is switched off during a failover stays off after the fail-back.
+    /// Remembers the attributes of the records that the provider has at the name. An attribute that was changed at the
+    /// provider also changes in the remembered, deleted records that had the same value. So a proxy that is switched
+    /// off during a failover stays off after the fail-back.
     pub fn learn(&mut self, standing: &[&RecordSet], owned: &Ownership) {
         let (known, mut gone): (Vec<_>, Vec<_>) =
             self.0.drain(..).partition(|it| it.is_in(standing));
@@ -100,8 +101,8 @@ impl KeptAttributes {
         self.0.splice(..0, gone.split_off(gone.len().saturating_sub(MAX_GONE)));
     }
 
-    /// Sets the attributes that each value of a desired set inherits from earlier or replaced records, where the
-    /// provider does not have them already, and remembers them.
+    /// Gives each value of a desired record set the attributes of its earlier record, or of the record that it
+    /// replaces, unless the provider has them already. Remembers the result.
     pub fn carry(
         &mut self,
         desired: &mut Desired,

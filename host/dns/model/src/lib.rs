@@ -1,4 +1,4 @@
-//! The types of DNS, and the port to DNS services. The crate does no I/O and knows nothing of plugins.
+//! The types of DNS, and the interface to DNS providers. The crate does no I/O and knows nothing of plugins.
 //!
 //! * `names`, `content`: zones, names, types, lines, TTLs, addresses and contents, validated when they are parsed.
 //!   `invalid`: the validation errors.

@@ -1,4 +1,5 @@
-//! A vendor's own codes for nested lines: `CT-gd` is `cn_telecom_guangdong` at Alibaba. Pure.
+//! Translates Portolan's codes for regional lines (provinces, countries, continents) to a vendor's own: `CT-gd` is
+//! `cn_telecom_guangdong` at Alibaba. Pure.
 //!
 //! Plugins read and write only their provider's line codes, and ownership is recorded under those codes. So a record
 //! set has the same key at the provider whether the operator writes `CT-gd` or the provider's code, and switching
@@ -11,8 +12,8 @@ use portolan_types::{Message, message};
 
 use crate::{Desired, InvalidValue, Line, LineCode, RecordKey, RecordSet, Refusal, at_name};
 
-/// Maps nested lines to a provider's own codes for them. If the map is empty, the provider accepts nested codes as they
-/// are. Cheap to clone.
+/// Maps Portolan's codes for regional lines, such as `CT-gd`, to a provider's own codes. If the map is empty, the
+/// provider accepts Portolan's codes as they are. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct LineMap {
     own: Arc<BTreeMap<LineCode, LineCode>>,
@@ -22,14 +23,15 @@ pub struct LineMap {
 /// The result of [`LineMap::translate`].
 #[derive(Debug, Default)]
 pub struct Translation {
-    /// For each provider code that was substituted, the nested line that it replaced.
+    /// For each provider's line code that was substituted, Portolan's code that it replaced, such as `CT-gd`.
     pub nested: BTreeMap<LineCode, LineCode>,
     /// The desired sets that were removed because their line cannot be translated.
     pub refused: Vec<Refusal>,
 }
 
 impl LineMap {
-    /// Validates and builds the map. `codes` maps each nested line to the provider's code for it.
+    /// Validates and builds the map. `codes` maps Portolan's code of each regional line, such as `CT-gd`, to the
+    /// provider's code for it.
     pub fn new(codes: &BTreeMap<String, String>) -> Result<Self, InvalidValue> {
         let (mut own, mut nested) = (BTreeMap::new(), BTreeMap::new());
         for (line, code) in codes {
@@ -52,7 +54,7 @@ impl LineMap {
         Ok(Self { own: own.into(), nested: nested.into() })
     }
 
-    /// Adds the nested lines that the provider's lines stand for.
+    /// Adds to a provider's list of lines the corresponding Portolan codes, such as `CT-gd`.
     pub fn add_lines(&self, lines: &mut Vec<Line>) {
         let nested = lines.iter().filter_map(|line| {
             Some(Line { code: self.alias(&line.code)?.clone(), label: line.label.clone() })
@@ -61,8 +63,8 @@ impl LineMap {
         lines.extend(nested);
     }
 
-    /// Adds each set that was read under its nested line code too, so that both codes find it. The added copy keeps the
-    /// provider's key inside.
+    /// Makes each record set that was read from the provider findable under Portolan's line code (such as `CT-gd`) too,
+    /// by adding a copy to the map. The copy's own key keeps the provider's code.
     pub fn add_aliases(&self, sets: &mut BTreeMap<RecordKey, RecordSet>) {
         let aliases = sets.values().filter_map(|set| {
             let key = on_line(&set.key, self.alias(&set.key.line)?);
@@ -72,7 +74,8 @@ impl LineMap {
         sets.extend(aliases);
     }
 
-    /// Gives desired and kept sets the provider's keys, and removes the aliases from the sets that were read.
+    /// Rewrites the line codes in `desired` and `kept` to the provider's own codes. Removes from `sets` the copies that
+    /// were added under Portolan's line codes.
     pub fn translate(
         &self,
         desired: &mut Vec<Desired>,
@@ -134,27 +137,29 @@ impl LineMap {
         done
     }
 
-    /// The provider's key for a set on a nested line, if it has a code of its own for that line.
+    /// The key with its regional line code, such as `CT-gd`, replaced by the provider's own code; `None` if the
+    /// provider has no code of its own for that line.
     pub fn own_key(&self, key: &RecordKey) -> Option<RecordKey> {
         Some(on_line(key, self.own.get(&key.line)?))
     }
 
-    /// Translates the key of a set that was read from the provider's line code back to the nested line, if there is
-    /// one.
+    /// Translates the line in a record key from the provider's own code back to Portolan's, such as `CT-gd`, if there
+    /// is one.
     pub fn nested_key(&self, key: &RecordKey, sets: &BTreeMap<RecordKey, RecordSet>) -> RecordKey {
         let nested = self.alias(&key.line).map(|line| on_line(key, line));
         let nested = nested.filter(|nested| !has_the_very_code(sets, nested));
         nested.unwrap_or_else(|| key.clone())
     }
 
-    /// The nested line that a provider's code stands for. `None` if there is none, or if both have the same code.
+    /// Portolan's code, such as `CT-gd`, for a provider's line code. `None` if there is none, or if both codes are the
+    /// same.
     fn alias(&self, code: &LineCode) -> Option<&LineCode> {
         self.nested.get(code).filter(|line| *line != code)
     }
 }
 
-/// Whether the name already has records on a provider line that is literally called like the key's line. An account may
-/// have a custom line `CT-gd`, whose records must stay on it.
+/// Whether the name already has records on a provider line with exactly the key's line code. An account may have a
+/// custom line called `CT-gd`, and such a code must not be translated.
 fn has_the_very_code(sets: &BTreeMap<RecordKey, RecordSet>, key: &RecordKey) -> bool {
     at_name(sets, &key.name).any(|(other, _)| other.line == key.line)
 }
@@ -191,8 +196,8 @@ mod tests {
         }
     }
 
-    /// Takes the lines of the desired, kept and existing sets. Returns the lines of the desired, kept and refused sets
-    /// after translation.
+    /// Runs a translation of line codes. Takes the lines of the desired record sets, of those to leave unchanged, and
+    /// of the existing ones. Returns the lines of the first two groups afterwards, and of the sets that were refused.
     fn translated([wanted, kept, read]: [&str; 3]) -> [String; 3] {
         let map = map(json!({"CT-gd": "gd", "country-JP": "jp", "country-CU": "country-CU"}));
         let all = |lines: &str| lines.split_whitespace().map(desired).collect::<Vec<_>>();

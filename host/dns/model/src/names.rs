@@ -528,8 +528,8 @@ fn set_id(text: &str) -> Result<String, Message> {
     Ok(text.to_owned())
 }
 
-/// Validates a site code. Any script is allowed, such as `上海`. Survivor mode needs a code that is also a DNS label:
-/// only ASCII letters, digits and `-`.
+/// Validates a site code. Any script is allowed, such as `上海`. Only DNS failover without a quorum (survivor mode) needs
+/// a code that is also a DNS label: ASCII letters, digits and `-`.
 fn site_code(text: &str) -> Result<String, Message> {
     let allowed = |c: char| c.is_alphanumeric() || c == '-' || c == '_';
     let edge = |c: char| c.is_alphanumeric();

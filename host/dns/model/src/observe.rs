@@ -16,7 +16,7 @@ pub struct Observation {
     pub sets: BTreeMap<RecordKey, RecordSet>,
     /// How many other record sets the zone has, whose keys Portolan would never write.
     pub foreign: usize,
-    /// The keys of the foreign sets that the provider lists in the zone although their names are outside of it.
+    /// The keys of the record sets that the provider lists in the zone although their names are outside of it.
     pub strays: Vec<RecordKey>,
 }
 

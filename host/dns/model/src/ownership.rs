@@ -1,12 +1,12 @@
-//! Records which record sets are owned. Pure.
+//! Tracks which record sets of a zone belong to Portolan, because it has written or adopted them. Pure.
 //!
 //! A change is recorded twice: as an intent before the provider is called, and as an outcome afterwards. If a leader is
 //! killed in between, the intent tells the next leader that the set which it finds in the zone is owned.
 
 use crate::{Action, ActionKind, Outcome, Owned, Ownership, Plan, ProviderError, RecordSet};
 
-/// Applies a plan's findings that need no provider call: forgets the sets that are no longer owned, and records the
-/// confirmed data.
+/// Updates the list of Portolan's own record sets with the results of a plan that need no provider call: removes the
+/// sets that are no longer its own, and stores the data of the sets that were found correct.
 pub fn settle(owned: &mut Ownership, plan: &Plan) {
     for key in &plan.forgotten {
         owned.remove(key);
@@ -35,8 +35,8 @@ pub fn intend(owned: &mut Ownership, action: &Action, now_ms: u64) {
         ActionKind::Update => {
             entry.last = entry.last.or_else(|| action.before.as_ref().map(|set| set.data.clone()));
         }
-        // Put the ownership in doubt: once the delete has taken effect, a set that appears under this key may belong to
-        // someone else.
+        // Mark the ownership of the record set as uncertain: once the delete has taken effect, a set that appears under
+        // this key may belong to someone else.
         ActionKind::Delete => {
             entry = entry.in_doubt();
             entry.pending.extend(contents(&action.before));
@@ -48,8 +48,8 @@ pub fn intend(owned: &mut Ownership, action: &Action, now_ms: u64) {
     *existing = entry;
 }
 
-/// Records the result of an action. An action that failed, was stale or has an unknown outcome stays an intent, which
-/// the next read of the zone resolves.
+/// Records that an action has succeeded at the provider. After a failure, a conflict or an unknown outcome, the action
+/// stays recorded as unfinished, until the next read of the zone shows what happened.
 pub fn learn(
     owned: &mut Ownership,
     action: &Action,

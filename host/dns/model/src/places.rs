@@ -1,4 +1,4 @@
-//! The ISPs, provinces, continents and countries that nested lines are named after.
+//! The ISPs, provinces, continents and countries that regional lines such as `CT-gd` and `country-JP` are named after.
 
 /// The ISPs of mainland China that have lines, and their names in published data.
 pub(crate) const ISPS: [(&str, &[&str]); 4] = [

@@ -102,8 +102,9 @@ pub struct Owned {
 }
 
 impl Owned {
-    /// Whether an existing set is owned. Until a create is known to have arrived, the set is owned only if all its
-    /// values are among those being written. A set that someone else created meanwhile stays theirs.
+    /// Whether an existing record set is Portolan's own. Until Portolan knows that its create has taken effect, that is
+    /// so only if all the set's values are among those that it tried to write. This protects a set that someone else
+    /// created meanwhile.
     pub fn recognises(&self, observed: &RecordData) -> bool {
         let is_pending = |value: &RecordValue| self.pending.contains(&value.content);
         self.last.is_some() || observed.values.iter().all(is_pending)
@@ -123,8 +124,8 @@ impl Owned {
         self.pending.is_empty() && self.last.as_ref() == Some(observed)
     }
 
-    /// Weakens the ownership, for when it is uncertain that the existing set is the one that Portolan wrote. An
-    /// existing set is then owned only if all its values are among those written.
+    /// Marks the ownership as uncertain, because the existing record set may not be the one that Portolan wrote. The
+    /// set then counts as Portolan's only if all its values are among those that Portolan wrote.
     #[must_use]
     pub fn in_doubt(mut self) -> Self {
         if let Some(last) = self.last.take() {
@@ -134,7 +135,7 @@ impl Owned {
     }
 }
 
-/// All record sets of a zone that are known to be owned.
+/// All record sets of a zone that belong to Portolan, because it has written or adopted them.
 pub type Ownership = BTreeMap<RecordKey, Owned>;
 
 /// For each desired set, the form in which the provider will store it, or why it cannot be written.
@@ -249,7 +250,8 @@ pub struct Plan {
     pub warnings: Vec<Refusal>,
     /// How many sets of the zone are neither desired nor owned.
     pub unmanaged: usize,
-    /// Owned sets whose existing data has to be recorded as the last known state.
+    /// Portolan's own record sets that were found correct at the provider, with the data to store as their last known
+    /// state.
     pub confirmed: BTreeMap<RecordKey, RecordData>,
     /// Sets that are no longer owned, or no longer exist.
     pub forgotten: BTreeSet<RecordKey>,

@@ -1,8 +1,8 @@
-//! The port to DNS providers: the interface through which the daemon reads and changes zones.
+//! The interface through which the daemon reads and changes zones at DNS providers.
 //!
-//! The port mirrors the plugin interface (`wit/dns-0.3.0/provider.wit`, whose documentation applies here too) with this
-//! crate's validated types. Installed plugins implement it, and so do the embedded DNS server and the in-memory
-//! provider for tests. One conformance suite runs on all of them.
+//! This Rust interface mirrors the plugin interface (`wit/dns-0.3.0/provider.wit`, whose documentation applies here
+//! too) with this crate's validated types. Installed plugins implement it, and so do the embedded DNS server and the
+//! in-memory provider for tests. One conformance suite runs on all of them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -120,7 +120,8 @@ pub struct RecordPage {
     /// How many other sets the page had, with names, types or lines that Portolan would never write. They are counted
     /// and left alone.
     pub foreign: usize,
-    /// The number of sets on all pages together, foreign ones included, if the service reports it.
+    /// The number of record sets on all pages together, if the service reports it. It includes the sets that were
+    /// skipped for a malformed key.
     pub total: Option<u32>,
     /// The cursor of the next page; none after the last.
     pub next: Option<String>,
@@ -133,7 +134,8 @@ pub enum ProviderError {
     #[error("the provider refuses the credential: {0}")]
     #[message("record-provider-refuses-credential", reason)]
     Auth(Message),
-    /// The plugin lacks a grant. The text names the grant and says how to give it.
+    /// The plugin needs a permission that the operator has not granted. The text names the permission and says how to
+    /// grant it.
     #[error("{0}")]
     Denied(Message),
     /// The zone or record does not exist.
@@ -221,7 +223,8 @@ pub trait DnsProvider: Send + Sync {
         !self.is_remote() || name.is_plain()
     }
 
-    /// The provider's own codes for nested lines. The other methods take these codes, not the nested ones.
+    /// The provider's own codes for regional lines such as `CT-gd`. The other methods take the provider's codes, not
+    /// Portolan's.
     fn line_map(&self) -> LineMap {
         LineMap::default()
     }

@@ -30,8 +30,8 @@ impl ReadBudget {
         Self { limit, spent: 0 }
     }
 
-    /// Halves the budget, for reads of single names: the names read so far get one half, and the list for the next name
-    /// gets the other.
+    /// Halves the memory budget, for reading names one by one. One half is for the names read so far, and the other for
+    /// the name being read.
     pub(crate) fn half(self) -> Self {
         Self { limit: self.limit / 2, ..self }
     }
@@ -80,7 +80,8 @@ pub(crate) fn key_texts(key: &RecordKey) -> usize {
     texts.map(|it| allocation(SHARED + it.len())).sum()
 }
 
-/// The worst-case memory of a set's attributes and facts. Even the smallest map has room for eleven entries.
+/// The worst-case memory of a record set's attributes and of the provider's notes on how it is served. Even the
+/// smallest B-tree map allocates room for eleven entries.
 pub(crate) fn details(details: &Details) -> usize {
     const MAP: usize = 640;
     let value = |it: &AttributeValue| match it {

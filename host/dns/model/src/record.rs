@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::names::{DomainName, LineCode, RecordType, SetId};
 use crate::{Attributes, ValueAttributes};
 
-/// How many characters of a record set's `extras` a message shows.
+/// How many characters of a record set's provider-specific data (`extras`) a message shows.
 const SHOWN_EXTRAS: usize = 200;
 
 /// What identifies a record set within a zone.
@@ -173,7 +173,8 @@ pub struct RecordSet {
     pub handle: String,
     /// Other data that the provider stores with the set. It is lost when the set is deleted.
     pub extras: String,
-    /// The set's attributes and facts; `None` for the many sets that have neither.
+    /// The record set's attributes, and how the provider serves it (such as through a proxy); `None` for the many sets
+    /// that have neither.
     pub details: Option<Box<Details>>,
 }
 
@@ -186,7 +187,7 @@ pub struct Details {
 }
 
 impl Details {
-    /// Boxes the details; `None` if there are neither attributes nor facts.
+    /// Boxes the details; `None` if they are empty.
     pub fn boxed(mut self) -> Option<Box<Self>> {
         self.attributes.retain(|_, it| !it.is_empty());
         (self != Self::default()).then(|| Box::new(self))
@@ -208,7 +209,7 @@ pub struct Facts {
 pub struct Restriction {
     /// Whether the set is an alias whose answers the provider computes. Otherwise the set is locked.
     pub is_alias: bool,
-    /// The plugin's explanation, worded to follow the set's name in a sentence.
+    /// The plugin's explanation of why the record set cannot be changed. Messages put it right after the set's name.
     pub reason: String,
 }
 
@@ -261,8 +262,8 @@ impl RecordSet {
         if self.facts().is_proxied { 0 } else { self.facts().resolver_ttl.unwrap_or(self.data.ttl) }
     }
 
-    /// A warning that names the comment and extras which deleting the set would lose, because the plugin cannot write
-    /// them again.
+    /// A warning that names the comment and provider-specific data that are lost if the record set is deleted, because
+    /// the plugin cannot write them again.
     pub fn discarded(&self) -> Option<Message> {
         let extras = Vec::from_iter(self.comment.as_deref().into_iter().chain(self.extras.lines()))
             .join("; ");
@@ -275,7 +276,7 @@ impl RecordSet {
         })
     }
 
-    /// A desired set: only key and data, without the handle, comment and extras that come from a provider.
+    /// A record set to write: only key and data, without the IDs, comment and other data that come from a provider.
     pub fn desired(key: RecordKey, data: RecordData) -> Self {
         Self {
             key,

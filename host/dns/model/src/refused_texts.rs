@@ -1,7 +1,8 @@
 //! Retries a record set without its comments or tags if the provider refuses them, so that they cannot block a
 //! failover.
 //!
-//! Boolean attributes are never left out, because a record without its proxy switch would publish the origin's address.
+//! A retry never leaves out boolean attributes. For example, a record must keep its `proxied` flag, so that the address
+//! of the origin server stays hidden.
 
 use portolan_types::{ToMessage as _, message};
 
@@ -20,7 +21,7 @@ pub enum Omission {
 }
 
 impl Omission {
-    /// The omissions in the order in which they are tried.
+    /// The ways to leave comments and tags out of a refused record set, in the order in which they are tried.
     pub const IN_TURN: [Self; 2] = [Self::Requested, Self::All];
 
     fn apply(self, attributes: &mut Attributes, requested: Option<&Attributes>) {
@@ -29,8 +30,8 @@ impl Omission {
         attributes.0.retain(|name, value| value.is_switch() || !is_omitted(name));
     }
 
-    /// The set without the text attributes that this omission covers; `None` if it has none. `requested` are the
-    /// attributes that an operator has set.
+    /// The record set without the comments and tags that this variant leaves out; `None` if it has none of them.
+    /// `requested` are the attributes that an operator has set.
     pub fn of_set(self, set: &RecordSet, requested: Option<&Attributes>) -> Option<RecordSet> {
         let mut plain = set.clone();
         plain.details.as_mut()?.attributes.values_mut().for_each(|it| self.apply(it, requested));

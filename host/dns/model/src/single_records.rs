@@ -37,8 +37,8 @@ const MAX_VALUES: u32 = 100;
 const CHANGES_PER_CALL: u32 = 50;
 /// Up to this many names are read one by one. For more, the whole zone is read.
 const NAMES_READ_SINGLY: usize = 8;
-/// No change of an `apply` call starts later than this after the first, because the records that were read go stale,
-/// and so does the caller's proof of leadership.
+/// Within one `apply` call, no change starts more than this long after the first. By then, the records that were read
+/// and the caller's check that it is still the leader may be out of date.
 const BEGINS_WITHIN: Duration = Duration::from_secs(30);
 
 /// A DNS provider that builds record sets from the single records of a vendor's API.
@@ -140,8 +140,8 @@ impl<S: RecordService> RecordSets<S> {
                     | ProviderError::Invalid(_)
                     | ProviderError::Conflict(_)),
                 ) if done == 0 => return self.explain(zone, change, records, error).await,
-                // A change that fails after its first step has an unknown outcome: `Transient` would promise that
-                // nothing was changed.
+                // If a change needs several requests and fails after the first, report its outcome as unknown. The
+                // error `Transient` is only for calls that changed nothing.
                 Err(ProviderError::Transient(text)) if done > 0 => {
                     let text = message!(
                         "record-after-of-steps",

@@ -266,7 +266,8 @@ impl<'a> Suite<'a> {
             let changes: Vec<Change> = some.iter().map(|set| change(None, Some(set))).collect();
             self.all_applied(STEP, &changes).await?;
         }
-        // `observe` itself refuses a set that is read twice, and pages that go in a circle.
+        // No separate check is needed for a set that is listed twice or for pagination that loops, because `observe`
+        // fails on both.
         let all = self.observe(STEP).await?;
         let mut deletes = Vec::new();
         for set in &desired {

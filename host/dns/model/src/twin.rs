@@ -1,7 +1,7 @@
 //! An in-memory DNS provider for tests (the "twin"), with faults on demand and a log of its calls.
 //!
-//! The twin follows the provider contract exactly: it detects stale changes, applying a change twice does nothing,
-//! extras are preserved, and TTLs are raised to [`Twin::min_ttl`].
+//! The in-memory provider follows the provider contract exactly: it detects stale changes, applying a change twice does
+//! nothing, provider-specific data is preserved, and TTLs are raised to [`Twin::min_ttl`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -98,7 +98,7 @@ pub struct Twin {
     pub page_size: usize,
     state: Mutex<State>,
     changes: watch::Sender<u64>,
-    /// Gets one permit for every call that hangs.
+    /// A semaphore that gains one permit whenever a call hangs, so that a test can wait for that moment.
     pub hanging: Semaphore,
 }
 
@@ -164,7 +164,7 @@ impl Twin {
         self.state.lock().sets.values().cloned().collect()
     }
 
-    /// The changes that were made through the port, in order.
+    /// The changes that were made through `apply`, in order.
     pub fn applied(&self) -> Vec<Change> {
         self.state.lock().applied.clone()
     }
@@ -477,7 +477,7 @@ fn elsewhere(name: &DomainName) -> Result<DomainName, ProviderError> {
     DomainName::parse(&format!("{name}.elsewhere.test")).map_err(|it| ProviderError::Invalid(it.0))
 }
 
-/// [`Providers`] that connect every binding to one twin.
+/// [`Providers`] that connect every provider binding to the same in-memory provider.
 pub struct Twins(pub Arc<Twin>);
 
 impl Providers for Twins {

@@ -1,4 +1,4 @@
-//! Decides the answer to a question. Pure: it depends only on the catalog and the client's line.
+//! Decides the answer to a DNS question. Pure: it depends only on the served zones and the client's line.
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::rdata::CNAME;
@@ -47,8 +47,9 @@ pub(crate) struct Answer {
     pub(crate) differs_by_line: bool,
     /// Whether a weighted value was selected at random.
     pub(crate) is_random: bool,
-    /// The name under which rate limiting counts this answer, if not the requested name. Any number of names can lie
-    /// below a wildcard or a delegation, or not exist, so these are counted together.
+    /// The name under which rate limiting counts this answer, if not the requested name. Answers from one wildcard,
+    /// from one delegation, or for nonexistent names of one zone are counted together, because a client can make up any
+    /// number of such names.
     pub(crate) source: Option<LowerName>,
 }
 
@@ -184,9 +185,9 @@ impl Search<'_> {
         true
     }
 
-    /// Whether a name server has an address, or lies outside of this zone. NS records that lead nowhere are left out,
-    /// because resolvers prefer the zone's NS records to the parent's and some would give up. If none is left,
-    /// resolvers keep using the parent's.
+    /// Whether a name server has an address in this zone, or lies outside of it. Answers leave out the NS records of
+    /// other name servers, because resolvers prefer the zone's NS records to the parent's, and some give up on a server
+    /// without an address. If no NS record is left, resolvers keep using the parent's.
     fn can_be_found(&self, server: &RData) -> bool {
         let RData::NS(host) = server else { return true };
         let host = LowerName::new(&host.0);

@@ -28,7 +28,7 @@ pub(crate) struct StoredSet {
 /// The record sets that a transaction changes, and those that could conflict with them.
 pub(crate) type Sets = BTreeMap<RecordKey, StoredSet>;
 
-/// The handle of one version of a record set: the revision that wrote it.
+/// An opaque ID for one version of a record set, made from the store revision that wrote it.
 pub(crate) fn handle(modified: Revision) -> String {
     modified.to_string()
 }

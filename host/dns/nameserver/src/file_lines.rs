@@ -1,7 +1,7 @@
-//! Collects the line codes that the lines files of all members define.
+//! Collects the line codes from all members' lines files, which assign client networks to DNS lines.
 //!
-//! Each member has its own lines file, or none. Any member may be asked to accept a record on a line that only another
-//! member's file defines.
+//! Each member has its own file that assigns client networks to lines, or none. A member may therefore be asked to
+//! accept a record on a line that only another member's file defines.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

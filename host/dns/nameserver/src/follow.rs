@@ -13,7 +13,8 @@ use crate::catalog::Catalog;
 use crate::documents::ALL;
 use crate::meter::Meter;
 
-/// The current catalog. Receivers read it without waiting and are notified of each new one.
+/// A watch channel with the current in-memory snapshot of all zones. Receivers read it without waiting and are notified
+/// of each new one.
 pub(crate) type Catalogs = watch::Sender<Arc<Catalog>>;
 
 /// Reads all zones from this member's copy of the store.
@@ -65,8 +66,8 @@ async fn take_changes(watch: &mut Watch, catalogs: &Catalogs, meter: &Meter) -> 
         };
         let mut catalog = Catalog::clone(&catalogs.borrow());
         let mut revision = None;
-        // Applies all waiting events, and publishes a catalog only between revisions. The events of one transaction
-        // arrive together, so no catalog shows part of a transaction.
+        // Apply all waiting store events, and publish a new snapshot of the zones only between revisions. The events of
+        // one transaction arrive together, so no snapshot shows part of a transaction.
         while let Some(event) = next {
             if revision.is_some_and(|revision| revision != event.revision) {
                 catalogs.send_replace(Arc::new(catalog.clone()));

@@ -1,6 +1,7 @@
 //! Finds the line of a client: in the member's lines files, or else in the group's imported line data.
 //!
-//! In the lines files the longest matching prefix wins. A network that is listed on several lines belongs to the first.
+//! In the files that assign client networks to lines, the longest matching prefix wins. A network that is listed on
+//! several lines belongs to the first.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -106,7 +107,8 @@ impl Lines {
         self.files.table.lines().chain(self.imported.lines())
     }
 
-    /// A sample client address for each line and for `default`, which is on that line whichever resolver it uses.
+    /// A sample client address for each line, including `default`. Each address maps to its line whichever resolver the
+    /// query comes through.
     pub(crate) fn clients(&self) -> BTreeMap<LineCode, IpAddr> {
         let files = &self.files.table;
         let mut clients = self.imported.clients(|client| files.locate(client).0.is_none());

@@ -1,7 +1,8 @@
 //! The lines files, which assign networks to lines. They are read at startup, and again whenever they change.
 //!
-//! A file that is missing, empty or has an invalid row may be an interrupted download, so it changes nothing: its last
-//! good list stays in force, also after a restart. Only if a file has never been good are its readable rows used.
+//! If a file that assigns networks to lines is missing, empty or has an invalid row, its last valid version stays in
+//! force, also after a restart, because the cause may be an interrupted download. The valid rows of a faulty file are
+//! used only if there never was a valid version.
 
 use std::cmp::Reverse;
 use std::fs::{self, File};
@@ -83,7 +84,7 @@ impl LinesFiles {
         Arc::clone(&self.lines.read())
     }
 
-    /// The errors in the lines files, each with what clients get meanwhile.
+    /// The errors in the files that assign networks to lines, each with how clients are answered until it is fixed.
     pub(crate) fn faults(&self) -> Vec<Message> {
         self.faults.read().clone()
     }

@@ -20,7 +20,7 @@ const NAMED: usize = 20;
 /// What is wrong with the lines files.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LinesReport {
-    /// The lines files that cannot be used, each with what its clients get meanwhile.
+    /// The files assigning networks to lines that cannot be used, each with how their clients are answered meanwhile.
     pub faults: Vec<Message>,
     /// Warnings about entries that are in force, but may be mistakes.
     pub warnings: Vec<Message>,
@@ -79,7 +79,8 @@ impl LinesView {
 }
 
 impl LinesReport {
-    /// Checks the lines files that the options name, as a new server without last good lists would read them.
+    /// Checks the configured files that assign networks to lines. They are read as on a first start, with no earlier
+    /// valid version to fall back on.
     pub fn check(options: &Options) -> Self {
         let files = match options.lines_files() {
             Ok(sources) => LinesFiles::open(sources, None),

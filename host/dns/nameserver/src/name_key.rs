@@ -25,7 +25,7 @@ impl Deref for NameKey {
 }
 
 impl NameKey {
-    /// The key under which a row is stored in the map.
+    /// The key of an entry in the zone's map of names.
     pub(crate) fn of_row(row: &Row<'_>) -> Self {
         Self(row.key().into())
     }

@@ -1,4 +1,4 @@
-//! The record sets at one name, packed into bytes, and the view of them that a client on a line gets.
+//! The record sets at one DNS name, packed into bytes, and the selection of those that a client on a given line gets.
 
 use bytes::Bytes;
 use hickory_proto::rr::{Name, Record, RecordType};

@@ -71,7 +71,7 @@ pub(crate) async fn run(
             notify_secondary(shared, of_family.unwrap_or(&listen[0]).ip(), *it, worker.part(it))
         });
         let all = join_all(all);
-        // Drop the parent worker: only the per-secondary parts report a status.
+        // Drop the status handle of the overall task, because each secondary's task reports its own status.
         drop(worker);
         tokio::select! {
             () = term.cancelled() => {}
@@ -115,7 +115,7 @@ async fn notify_secondary(shared: &Shared, listen: IpAddr, secondary: SocketAddr
         }
         tokio::select! {
             changed = catalogs.changed() => {
-                // This cannot fail, because the catalog's sender lives as long as `shared`.
+                // This cannot fail, because the sending half of the watch channel lives as long as `shared`.
                 if changed.is_err() {
                     return;
                 }

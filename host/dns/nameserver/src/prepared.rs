@@ -22,8 +22,7 @@ use crate::usual::Usual;
 /// The approximate size limit of one worker's response cache, in bytes. A full cache is cleared.
 const ROOM: usize = 8 << 20;
 
-/// A cached response to a bare query: one without the parts that differ between clients, such as its ID and EDNS
-/// options.
+/// A cached DNS response, without the parts that differ between clients, such as the query's ID and EDNS options.
 struct Prepared {
     bytes: Box<[u8]>,
     rotation: Option<Rotation>,
@@ -35,11 +34,12 @@ struct Prepared {
 /// The response cache of one UDP worker.
 #[derive(Default)]
 pub(crate) struct Responses {
-    /// The catalog that the cached responses were built from, and the signing period of their signatures.
+    /// The snapshot of the zones that the cached responses were built from, and the time period for which their
+    /// signatures were made.
     catalog: Weak<Catalog>,
     period: u32,
-    /// The cached responses, keyed by the bare query. If a response differs by line, the line is appended to its key,
-    /// and the bare query alone maps to `None`.
+    /// The cached responses, keyed by the query without its ID and EDNS options. If a response differs by line, the
+    /// line is appended to its key, and the key without a line maps to `None`.
     kept: HashMap<Box<[u8]>, Option<Arc<Prepared>>>,
     bytes: usize,
     key: Vec<u8>,
@@ -108,14 +108,14 @@ impl Responses {
         (out.len() <= query.longest(longest)).then_some(prepared.rcode)
     }
 
-    /// Encodes the response to the bare query in `self.key` for a client on this line, and caches it if possible.
+    /// Encodes the response to the normalized query in `self.key` for a client on this line, and caches it if possible.
     fn prepare(&mut self, reply: Reply, line: &str) -> Arc<Prepared> {
         let bytes = reply.encode();
         let rotation = Rotation::of(reply.message(), &bytes);
         let is_random =
             reply.is_random || (rotation.is_none() && addresses(&reply.message().answers) > 1);
-        // Do not cache NXDOMAIN, errors or random answers. Anyone can invent endless names, which must not evict the
-        // real ones.
+        // Do not cache NXDOMAIN, errors or randomly picked answers. For NXDOMAIN, the reason is that queries for
+        // endless made-up names must not evict the responses for real ones.
         let is_kept = !is_random && !matches!(reply.kind, Kind::NoName | Kind::Error);
         let prepared = Arc::new(Prepared {
             bytes: bytes.into(),

@@ -71,8 +71,8 @@ pub(crate) struct Reply {
     /// Whether a cookie proves the client's address.
     pub(crate) is_proven: bool,
     pub(crate) kind: Kind,
-    /// The name under which similar answers are counted: the requested name, or a common name for
-    /// answers to any number of names.
+    /// The name under which rate limiting counts this answer: the requested name, or else the wildcard, delegation or
+    /// zone that answers for many names alike.
     pub(crate) subject: LowerName,
     /// Whether clients on other lines may get another answer.
     pub(crate) differs_by_line: bool,

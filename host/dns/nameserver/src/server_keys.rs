@@ -38,8 +38,8 @@ impl ServerKeys {
     }
 }
 
-/// Provides the server's secrets. It derives them again in each second in which a query arrives, and so follows a
-/// rotation of the cluster key.
+/// Provides the secrets for DNS cookies and signatures. They are derived from the cluster key again at most once a
+/// second, so a rotation of that key takes effect.
 #[derive(Default)]
 pub(crate) struct KeySource {
     cluster: OnceLock<ClusterKey>,

@@ -21,7 +21,7 @@ pub(crate) fn now() -> u64 {
     portolan_types::now_ms() / 1_000
 }
 
-/// A signed request, and the keys of the zone that it is about.
+/// A request with a TSIG signature, and the TSIG keys of the zone named in its question.
 struct Keyed {
     request: SignedRequest,
     query: Message,

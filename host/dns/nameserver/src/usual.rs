@@ -67,8 +67,8 @@ impl<'a> Usual<'a> {
         })
     }
 
-    /// Appends the bare query, which is the cache key: the same question in lower case, without ID or EDNS options. It
-    /// has an OPT record only if the client asks for signatures.
+    /// Appends the key for the response cache: this query with its name in lower case, and without ID or EDNS options.
+    /// It has an OPT record only if the client asks for signatures.
     pub(crate) fn write_bare(&self, out: &mut Vec<u8>) {
         let flags = self.opt.as_ref().map_or(0, |opt| opt.flags);
         out.extend([0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, u8::from(flags != 0)]);
@@ -97,8 +97,8 @@ impl<'a> Usual<'a> {
         of_client.min(of_server).max(SMALLEST).into()
     }
 
-    /// Adapts the cached response to the bare query to this client's query: its ID, flags, spelling and EDNS options.
-    /// Owner names are pointers to the question, so they get its spelling too.
+    /// Adapts a cached response to this client's query: sets the ID, flags and EDNS options, and the letter case of the
+    /// queried name. Owner names are compression pointers to the question, so they get the same case.
     pub(crate) fn adapt(
         &self,
         response: &mut Vec<u8>,

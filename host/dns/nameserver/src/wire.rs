@@ -24,9 +24,8 @@ pub(crate) fn name(text: &str) -> Result<Name, String> {
 
 /// Converts a record's content in canonical form ([`portolan_dns::canonical`]) to record data.
 ///
-/// Three groups of types are parsed: those that the server itself evaluates, those that may be
-/// compressed (RFC 3597 §4), and those that people read in a log. All others are sent as plain
-/// octets.
+/// Record data is parsed into a typed value only if the server itself evaluates the type, if its names may be
+/// compressed (RFC 3597 §4), or if people read it in a log. The data of all other types is sent as plain octets.
 pub(crate) fn rdata(rtype: &RecordType, content: &str) -> Result<RData, String> {
     let data = bytes(rtype, content)?;
     let code = wire_type(rtype).ok_or_else(|| format!("{rtype} records are not served"))?;

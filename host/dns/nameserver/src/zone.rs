@@ -1,7 +1,7 @@
 //! A zone in memory, in the form that queries need.
 //!
-//! Cloning a zone is cheap and shares its names. The catalog that answers come from is never
-//! modified: a change makes a new one.
+//! Cloning a zone is cheap, because clones share the map of names. A zone that queries are being answered from is never
+//! modified: a change makes a new copy.
 
 use std::sync::Arc;
 

@@ -13,7 +13,7 @@ use crate::range::{AddressRange, index};
 use crate::read::rows;
 
 pub(crate) fn read(text: &str, networks: &mut Networks) -> Result<(), NetworksError> {
-    // By family: how many rows the summaries announce, and how many there are.
+    // For each address family: how many rows the file's summary lines announce, and how many the file has.
     let (mut announced, mut found) = ([0_usize; 2], [0_usize; 2]);
     for (number, row) in rows(text) {
         let wrong = |reason: Message| NetworksError::in_row(number, &reason);

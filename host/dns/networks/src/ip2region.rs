@@ -1,5 +1,5 @@
-//! Reads ip2region's text. After the first and the last address, its editions have these fields, with `0` for what is
-//! not known:
+//! Reads the text files of ip2region, an IP geolocation database. A row has the first and the last address of a range,
+//! and then these fields, which depend on the edition (`0` means unknown):
 //!
 //! ```text
 //! country|province|city|ISP|code

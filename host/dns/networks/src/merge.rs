@@ -29,9 +29,9 @@ struct Open {
     is_overruled: bool,
 }
 
-/// Merges the sources into a table. Also returns, for each source, how many of its networks are overruled: put wholly
-/// or partly on a different line. A line nested within the network's own does not count as different, and neither does
-/// a narrower network of the same source.
+/// Merges the sources' networks into one table from addresses to lines. Also returns, for each source, how many of its
+/// networks ended up wholly or partly on a different line. That count ignores a change to a sub-line (such as `CT` to
+/// `CT-gd`), and one caused by a narrower network of the same source.
 pub fn merge(sources: &[RankedNetworks<'_>]) -> (LineTable, Vec<usize>) {
     let (mut lines, mut known) = (Vec::new(), HashMap::new());
     let mut numbers = Vec::new();

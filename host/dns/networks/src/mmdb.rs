@@ -85,7 +85,8 @@ pub(crate) fn read(bytes: &[u8], networks: &mut Networks) -> Result<(), Networks
 }
 
 fn line_of(record: &LookupResult<'_, &[u8]>) -> Option<LineCode> {
-    // Ignore a field that is not a string: this publisher uses its name for something else.
+    // Ignore a field that is not a string, because then the database's publisher uses that field name for something
+    // else.
     let texts = |fields: &[Field]| -> Vec<&str> {
         let fields = fields.iter();
         fields.filter_map(|field| record.decode_path(field).ok()?).collect()

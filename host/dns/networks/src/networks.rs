@@ -13,7 +13,8 @@ use crate::packed::{MAX_LINES, MAX_NETWORKS, PackedNetworks};
 use crate::range::{AddressRange, highest, index};
 use crate::read::LineFormat;
 
-/// The address ranges in which no client on the internet can be. An inverted list leaves these out.
+/// The address ranges in which no client on the internet can be. They stay excluded when a list of networks is inverted
+/// to mean "all other addresses".
 const NOT_PUBLIC: [&str; 11] = [
     "0.0.0.0/8",
     "10.0.0.0/8",

@@ -16,8 +16,8 @@ pub const UNASSIGNED: IpAddr = IpAddr::V4(Ipv4Addr::new(240, 0, 0, 1));
 
 /// The line index that marks addresses which no source lists.
 pub(crate) const NO_LINE: u32 = u32::MAX;
-/// The index holds the start of one range in this many, so that it fits into the processor's cache when the ranges do
-/// not.
+/// The lookup index stores the start of every n-th address range, and this is n. The index then fits into the
+/// processor's cache even if the ranges do not.
 const BLOCK: usize = 16;
 /// How many addresses of each line are kept as examples.
 const EXAMPLES: usize = 8;
@@ -101,8 +101,9 @@ impl LineTable {
         lines.filter_map(|(line, examples)| (!examples.is_empty()).then_some(line))
     }
 
-    /// A sample address for each line: the first of its few examples that `is_usable`. The sample for `default` is not
-    /// private, so it is on that line whichever resolver asks for it.
+    /// A sample client address for each line: the first of the line's stored examples for which `is_usable` returns
+    /// true. The sample for `default` is never a private address, because a private address gets the line of its
+    /// resolver.
     pub fn clients(&self, is_usable: impl Fn(IpAddr) -> bool) -> BTreeMap<LineCode, IpAddr> {
         let lines = self.lines.iter().zip(&self.examples);
         let clients = lines.filter_map(|(line, examples)| {

@@ -231,7 +231,8 @@ fn the_packed_form_stays_as_it_is() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
-    /// The table agrees with a search of all networks, and a scope is the widest network with one result.
+    /// A lookup in the table gives the same line as a linear search of all networks. The returned scope is the widest
+    /// prefix around the address whose addresses all get that line.
     #[test]
     fn the_table_agrees_with_the_definition(
         sources in prop::collection::vec(

@@ -16,8 +16,8 @@ use crate::merge::{Merged, merge};
 use crate::read::{ImportContext, ReadOptions, read_file};
 use crate::{ImportError, ImportNote, ZoneDiff, ZoneSets, to_specs};
 
-/// The most dry runs of one import. The server names only one invalid set or line per dry run. After this many, its
-/// refusal ends the import.
+/// The most dry runs of one import. The server reports only one invalid record set or line per dry run, so the import
+/// drops it and tries again. After this many dry runs, a further refusal fails the import.
 const MAX_CHECKS: usize = 100;
 
 /// How to import a file.
@@ -228,7 +228,8 @@ impl FileImport {
         }
         let unlisted = message.split_once("lists the line ");
         let unlisted = unlisted.and_then(|(_, rest)| rest.split([' ', ';']).next());
-        // Do not blame the file for the line that the import option names: that is the operator's mistake.
+        // If the unknown line comes from the import's `line` option, do not report the file's records: the mistake is
+        // in the option.
         let is_on_it =
             |key: &&RecordKey| Some(key.line.as_str()) == unlisted && key.line != self.line;
         let keys = self.file.sets.keys().filter(is_on_it);

@@ -12,7 +12,8 @@ use crate::{DesiredSet, ZoneSets};
 #[derive(Debug)]
 pub(crate) struct Merged {
     pub(crate) sets: ZoneSets,
-    /// The sets that stay as they are, because an entry that cannot be imported may be about them.
+    /// The record sets that stay as they are, because an entry of the file that could not be imported may belong to
+    /// them.
     pub(crate) kept: Vec<RecordKey>,
 }
 
@@ -68,8 +69,9 @@ fn may_lack_a_value(file: &FileRecords, key: &RecordKey) -> bool {
     types.any(|rtype| file.doubts.contains(&(Some(key.name.clone()), rtype)))
 }
 
-/// Whether an entry that cannot be imported may have been meant as this set. It may if it has the set's name and any
-/// type, since the type may be the mistake, or if its name is unreadable and its type is the set's or unknown.
+/// Whether a record set may be missing from the file only because its entry could not be imported. That is so if a
+/// failed entry has the set's name, whatever its type. It is also so if a failed entry has an unreadable name, and
+/// either the set's type or an unknown one.
 fn may_lack_the_set(file: &FileRecords, key: &RecordKey) -> bool {
     let next = file.doubts.range((Some(key.name.clone()), None)..).next();
     let mut types = [None, Some(key.rtype.clone())].into_iter();

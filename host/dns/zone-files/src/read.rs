@@ -55,7 +55,8 @@ pub(crate) struct ReadOptions<'a> {
     pub(crate) with_ns: bool,
 }
 
-/// The caller's context for an import: a fact about the zone's provider, and access to included files.
+/// What an import needs from its caller: whether the zone's provider has name servers of its own, and a way to read
+/// included files.
 #[derive(Clone, Copy, Default)]
 pub struct ImportContext<'a> {
     /// Whether the zone's provider has no name servers to publish unless the file names them.

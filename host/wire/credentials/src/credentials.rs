@@ -27,7 +27,8 @@ pub struct Credentials {
 #[derive(Default)]
 struct Learned {
     tokens: Tokens,
-    /// The mask for all credentials and tokens. It is built when it is first needed.
+    /// The search patterns that find all credentials and tokens in a response, in order to hide them. They are built
+    /// when first needed.
     mask: Option<Arc<Mask>>,
 }
 
@@ -119,8 +120,9 @@ impl Credentials {
                     (pair.into(), Encoding::Base64)
                 }
             };
-            // Refuse a credential directly after an unfinished escape. A server would decode `%` and the start of the
-            // value as one character, and could echo the rest unmasked.
+            // Refuse a credential directly after an unfinished escape such as `%`. A server could decode the `%` and
+            // the start of the credential as one character, and echo the rest in a form that is no longer recognised
+            // and hidden.
             let is_sent = matches!(purpose, Use::Header | Use::Path | Use::Query | Use::Body);
             if is_sent && ends_within_escape(&text) {
                 let text = "a credential follows an unfinished escape, such as `%` or `\\`";
@@ -132,8 +134,8 @@ impl Credentials {
         Ok(text)
     }
 
-    /// Takes the declared tokens out of a response, and keeps each for nine tenths of its lifetime. If the response has
-    /// a token, all secrets in it are masked.
+    /// Removes the tokens that the plugin's manifest declares from a response, and stores each for nine tenths of its
+    /// lifetime. If the response has a token, all secrets in the response are masked.
     pub fn take_tokens(&self, headers: &mut [Header], body: &mut Vec<u8>, now: Instant) {
         let declared = self.asks.iter();
         let declared = declared.filter_map(|ask| Some((&ask.name, ask.token.as_ref()?)));
@@ -147,7 +149,8 @@ impl Credentials {
         if found.is_empty() {
             return;
         }
-        // Mask before removing the tokens: removing one can cut a secret in two, and neither half would be recognised.
+        // Mask the secrets in the response before removing the tokens. Removing a token first could cut a secret in
+        // two, and neither half would be recognised.
         let mask = self.mask();
         for bytes in headers.iter_mut().map(|(_, value)| value).chain([&mut *body]) {
             *bytes = mask.apply(std::mem::take(bytes));
@@ -159,8 +162,9 @@ impl Credentials {
 
     /// Stores a token, unless it contains another secret or a piece of one.
     ///
-    /// A plugin could make a service echo a secret in the place of a token. Storing that would give the secret the
-    /// token's uses, and one more layer of encoding with each round, until the mask no longer recognises it.
+    /// This check stops a plugin from making a service echo a secret where a token is expected. The plugin could then
+    /// use the secret in every way that is allowed for the token, and have it encoded repeatedly until it is no longer
+    /// recognised and hidden in responses.
     fn learn(
         &self,
         name: &str,
@@ -175,7 +179,8 @@ impl Credentials {
         let mut learned = self.learned.lock();
         if !learned.tokens.has_had(name, value) {
             let mask = learned.mask(&self.given);
-            // Replace secrets with a digit, which keeps JSON valid whether the secret is in a string or a number.
+            // For this check, replace the secrets in the response with a digit, which keeps JSON valid whether the
+            // secret is in a string or a number.
             let without_secrets = token.find(headers, body, |bytes| mask.replace(bytes, "1"));
             let is_untouched = without_secrets.is_some_and(|it| *it == value);
             if !is_untouched || mask.covers(value.as_bytes()) {
@@ -188,7 +193,8 @@ impl Credentials {
         learned.tokens.keep(name, value, renew_at);
     }
 
-    /// The mask for all current credentials and tokens, and for the tokens that have been replaced.
+    /// The matcher that hides secrets in responses: all current credentials and tokens, and the tokens that have been
+    /// replaced.
     pub fn mask(&self) -> Arc<Mask> {
         self.learned.lock().mask(&self.given)
     }
@@ -197,8 +203,8 @@ impl Credentials {
 impl Learned {
     fn mask(&mut self, given: &BTreeMap<String, SecretString>) -> Arc<Mask> {
         let tokens = self.tokens.all().map(|(_, value)| value);
-        // Mask credentials and tokens in separate passes. A plugin may be able to choose its token, and in a single
-        // pass it could use that to test guesses of how a credential begins.
+        // Mask the credentials first, and the tokens in a second pass. A plugin may be able to choose its token, and
+        // must not be able to guess the start of a credential by watching whether a token's match overlaps it.
         let both = || Arc::new(mask_of(given.values()).then(mask_of(tokens)));
         self.mask.get_or_insert_with(both).clone()
     }

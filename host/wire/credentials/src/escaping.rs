@@ -97,7 +97,8 @@ impl Escaping {
         })
     }
 
-    /// Reads what follows a marker: how many bytes belong to the escape, and what it stands for.
+    /// Parses the bytes after an escape character (`%`, `\` or `&`). Returns how many of them belong to the escape, and
+    /// the character that it stands for.
     fn read(self, rest: &[u8]) -> Option<(usize, Meaning)> {
         match self {
             Self::Percent => Some((2, hex_byte(rest)?)),

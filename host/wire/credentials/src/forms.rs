@@ -15,7 +15,8 @@ const SHORTEST: usize = 4;
 /// word.
 const NO_WORD: usize = 12;
 
-/// How many characters of a twice encoded secret identify it.
+/// How many characters from the middle of a twice encoded secret are searched for in responses, in place of its much
+/// longer full form.
 const EXCERPT: usize = 32;
 
 /// The byte patterns that reveal secrets. Escaped spellings are not among them; see [`Escaping`].

@@ -19,8 +19,8 @@ const FEW_BYTES: usize = 4 << 10;
 
 /// Finds secrets in each encoding that a plugin can have them sent in, and in the forms in which servers echo those.
 ///
-/// The mask covers what well-meaning servers do. A server that returns pieces of a credential, or disguises it, can
-/// still leak it to the plugin.
+/// Masking finds a credential in the forms in which ordinary servers echo it. A server that returns pieces of a
+/// credential, or deliberately disguises it, can still leak it to the plugin.
 #[derive(Default)]
 pub struct Mask {
     /// The search passes, which are applied one after the other.
@@ -96,8 +96,9 @@ impl Mask {
 impl Pass {
     /// The byte ranges of the secrets in `text`, in order, found under up to `layers` layers of escapes.
     ///
-    /// Each family of escapes is undone separately, and in every order. If all were undone at once, a `%` before a
-    /// secret in JSON would swallow its first characters.
+    /// Each kind of escape (percent, backslash, entity) is undone separately, and in every order. Undoing all kinds at
+    /// once could miss a secret: in JSON, a literal `%` before the secret would be decoded together with the secret's
+    /// first characters.
     fn find(&self, text: &[u8], layers: usize) -> Vec<Range<usize>> {
         let mut found = self.find_unescaped(text);
         if layers == 0 {
@@ -121,7 +122,8 @@ impl Pass {
         // Overlapping matches are reported in the order of their ends.
         for found in self.patterns.find_overlapping_iter(text) {
             let mut span = found.range();
-            // A match of an excerpt masks the whole run of encoded characters around it.
+            // If only an excerpt of an encoded secret was searched for and found, mask the whole run of base64 or
+            // hexadecimal characters around it.
             if found.pattern().as_usize() >= self.first_excerpt && span.end > run_end {
                 let belongs = |byte: &&u8| is_encoded(**byte);
                 span.start -= text[..span.start].iter().rev().take_while(belongs).count();
@@ -134,8 +136,9 @@ impl Pass {
     }
 }
 
-/// Adds a match to `spans`, merged with those that it overlaps. Otherwise a plugin could write most of a known value
-/// before a secret, let the secret's first character complete that match, and read the rest.
+/// Adds the range of a found secret to `spans`, merged with the ranges that it overlaps, so that all of them are masked
+/// in full. Dropping an overlapping match would let a plugin expose a secret by making another match end in its first
+/// character.
 fn merge(spans: &mut Vec<Range<usize>>, mut span: Range<usize>) {
     while let Some(before) = spans.pop_if(|before| before.end > span.start) {
         span = span.start.min(before.start)..span.end.max(before.end);

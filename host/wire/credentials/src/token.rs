@@ -64,7 +64,8 @@ impl TokenAsk {
         }
     }
 
-    /// Finds the token in a response without changing the response. The header or body is first passed through `view`.
+    /// Finds the token in a response without changing the response. The function `view` transforms a copy of the header
+    /// or body before it is searched.
     pub(crate) fn find(
         &self,
         headers: &[Header],

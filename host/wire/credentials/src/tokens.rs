@@ -22,8 +22,8 @@ pub(crate) struct Tokens {
 
 struct Token {
     value: SecretString,
-    /// From this time on, the plugin is told to log in again. The value stays usable for a call that has just seen the
-    /// token as fresh.
+    /// From this time on, the plugin is told to log in again. The token can still be used afterwards, because a running
+    /// call may have checked it just before.
     renew_at: Instant,
 }
 

@@ -40,7 +40,8 @@ pub(crate) enum Size {
     String,
     /// A name, which may point to another part of the message.
     Name,
-    /// The field takes the rest of the data, or no name follows it, so that its length does not matter.
+    /// The field's length need not be known, because the field takes the rest of the data or no compressed name can
+    /// follow it.
     Rest,
 }
 

@@ -58,7 +58,8 @@ const FINE: Says =
 impl Server {
     /// Accepts a request, and asserts that its signature is valid.
     fn accept(request: &[u8]) -> Self {
-        // The record's last 6 octets are id, error and other length; the MAC has 32 before them.
+        // The TSIG record ends with the 32-octet MAC, followed by 6 octets for the original ID, the error and the
+        // length of other data.
         let (signed, mac) = (request.len() - 6 - 32, request.len() - 6);
         let last_mac = request[signed..mac].to_vec();
         let record = 13 + 10 + 13 + 10 + 32 + 6;
@@ -284,7 +285,7 @@ fn invalid_key_is_refused_without_showing_the_secret() {
 }
 
 proptest! {
-    // Failures are printed, not kept in a file.
+    // Let proptest print failing cases instead of saving them in a file.
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]

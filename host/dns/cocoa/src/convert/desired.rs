@@ -1,4 +1,4 @@
-//! The desired state after a push.
+//! The state that Portolan should have after applying a configuration from CocoaSyncer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,15 +12,15 @@ use serde_json::Value;
 use crate::contract_data::{ContractData, key};
 use crate::wire::{Hidden, ManagedService};
 
-/// The providers, sites and services as they should be after a push.
+/// The providers, sites and services as they should be after a configuration from CocoaSyncer is applied.
 #[derive(Default)]
 pub(crate) struct DesiredDeployment {
     pub(crate) bindings: BTreeMap<BindingName, BindingChange>,
-    /// All sites in the push.
+    /// The sites of all nodes in the pushed configuration.
     pub(crate) sites: Vec<Site>,
-    /// The site of each node in the push, if the node could be converted.
+    /// The site code for each node in the pushed configuration; `None` for a node that could not be converted.
     pub(crate) site_codes: Vec<Option<SiteCode>>,
-    /// All services in the push that run at a node.
+    /// The services in the pushed configuration that run at one node or more.
     pub(crate) services: Vec<Service>,
     pub(crate) removed_services: BTreeSet<ServiceName>,
     pub(crate) removed_sites: BTreeSet<SiteCode>,
@@ -44,13 +44,13 @@ impl DesiredDeployment {
         self.sites.iter().any(|site| key(&site.code) == key(code))
     }
 
-    /// The sites of the nodes with these indexes, without the nodes that were left out.
+    /// The sites of the CocoaSyncer nodes at these list indexes. Nodes that could not be converted are skipped.
     pub(super) fn sites_of(&self, nodes: &BTreeSet<usize>) -> BTreeSet<SiteCode> {
         let codes = nodes.iter().filter_map(|node| self.site_codes.get(*node));
         codes.flatten().cloned().collect()
     }
 
-    /// Records why a part of the push was left out. The error names the field in the request.
+    /// Records why a part of the pushed configuration is not applied. The error names the field in the request.
     pub(super) fn leave_out(&mut self, error: &SteeringError) {
         self.data.left_out.push(error.to_message());
     }

@@ -1,8 +1,9 @@
 //! Converts a CocoaSyncer deployment for `portolan dns import`, without regard to the resources that Portolan already
 //! has.
 //!
-//! After a push, the CocoaSyncer deployment still manages its own records. An import replaces the deployment instead: a
-//! site gets the address of its node and serves its lines at once, and a service creates its records.
+//! A CocoaSyncer deployment that pushes its configuration still manages its own DNS records. An import replaces the
+//! deployment: each site gets the address of its node and serves its lines at once, and each service creates its
+//! records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -192,7 +193,8 @@ impl Conversion {
         let mut service =
             json!({"zone": zone, "record": listed.given.record, "target": {"sites": sites}});
         if adopt {
-            // Set `adopt` on every import, so that it also reaches the services that an earlier import created.
+            // Set `adopt` even if the service exists, so that a repeated import also sets it on the services that an
+            // earlier import created.
             service["adopt"] = true.into();
         }
         self.resources.push(ImportedResource {
@@ -206,7 +208,7 @@ impl Conversion {
     }
 }
 
-/// The types of the records that these nodes maintain.
+/// The DNS record types (A, AAAA or both) for the address families of these nodes.
 fn types(nodes: &[&NodeInfo]) -> Vec<&'static str> {
     let any = |digit: char| nodes.iter().any(|node| node.network_type.contains(digit));
     match (any('4'), any('6')) {
@@ -216,7 +218,7 @@ fn types(nodes: &[&NodeInfo]) -> Vec<&'static str> {
     }
 }
 
-/// A node's address if it is public. The records of the node point to the same address.
+/// The IP address in a CocoaSyncer node's URL, if it is public. The node's DNS records point to this address.
 fn public_address(url: &str) -> Option<IpAddr> {
     let url = Url::parse(url).ok()?;
     let host = url.host_str()?.trim_matches(['[', ']']);

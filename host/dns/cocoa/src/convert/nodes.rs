@@ -184,8 +184,8 @@ impl NodeConverter<'_> {
         }
     }
 
-    /// Gives a site the address families of its pushed node. A push contains no addresses, so existing addresses of
-    /// those families stay, and the site's member detects the missing ones.
+    /// Gives a site the address families of its CocoaSyncer node. CocoaSyncer sends no addresses, so existing addresses
+    /// of those families stay, and the site's member detects the missing ones.
     fn set_addresses(&self, site: &mut Site, network: NetworkType, before: Option<&Site>) {
         let shown =
             before.map(|site| show::network_type(site, self.snapshot.data().node(&site.code)));
@@ -206,8 +206,8 @@ impl NodeConverter<'_> {
     }
 }
 
-/// Gives a site the lines of a push, unless it has them already. The site keeps any lines that CocoaSyncer does not
-/// know.
+/// Gives a site the lines that CocoaSyncer sent for it, unless it has them already. The site keeps any lines that
+/// CocoaSyncer does not know.
 fn set_lines(site: &mut Site, isps: &Isps, fresh: bool) {
     let shown = show::isps(site);
     if !fresh && shown == *isps {
@@ -232,7 +232,7 @@ fn detected() -> Addresses {
     Addresses::Detected(Detected { detect: vec![Detection::Sources(sources)] })
 }
 
-/// The `host:port` of a URL in the format of the contract: `https://node.example.com:44443`.
+/// The `host:port` of a node URL as CocoaSyncer writes it: `https://node.example.com:44443`.
 fn authority(url: &str) -> &str {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     rest.split('/').next().unwrap_or_default()

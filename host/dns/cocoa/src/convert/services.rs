@@ -61,8 +61,8 @@ pub(super) fn convert(
     }
 }
 
-/// Checks that the platform of a pushed service serves the service's zone. If no provider serves the zone yet, adds it
-/// to that platform's binding.
+/// Checks that the DNS account which a CocoaSyncer service names serves the service's zone. If no provider serves the
+/// zone yet, adds the zone to that account.
 fn assign_zone(
     listed: &ListedService<'_>,
     snapshot: &DeploymentSnapshot,
@@ -99,7 +99,8 @@ fn assign_zone(
     Ok(())
 }
 
-/// The desired service. `has_nodes` says whether the push lists the services of nodes.
+/// Converts a CocoaSyncer service, starting from the stored service if there is one. `has_nodes` says whether the
+/// request lists the services of each node.
 fn read(
     listed: &ListedService<'_>,
     snapshot: &DeploymentSnapshot,
@@ -123,8 +124,8 @@ fn read(
     Ok(service)
 }
 
-/// Creates the service for a pushed entry. Its records exist already, so it adopts them. Like CocoaSyncer, it only
-/// updates records.
+/// Creates a service for an entry from CocoaSyncer. The DNS records exist already, so the service takes them over. Like
+/// CocoaSyncer, it only updates records.
 fn new(listed: &ListedService<'_>) -> Result<Service, SteeringError> {
     let body: Value = json!({
         "name": listed.name,

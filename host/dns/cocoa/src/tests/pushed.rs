@@ -1,4 +1,4 @@
-//! Pushes that are applied, and the answers afterwards.
+//! Tests of CocoaSyncer configurations that are applied in full, and of the responses afterwards.
 
 use std::sync::Arc;
 
@@ -70,7 +70,7 @@ async fn lines_of_a_node_are_steered_only_once_its_site_has_an_address() {
     assert_eq!(service["target"], json!({"sites": ["BJ", "HK", "SH"]}));
     assert_eq!((&service["adopt"], &service["ttl"]), (&json!(true), &json!(600)));
 
-    // Once the site HK has an address, the next push assigns its lines.
+    // Once the site HK has an address, sending the configuration again gives the site its lines.
     let addresses = json!({"addresses": {"ipv4": ["8.8.8.8"], "ipv6": ["2400:3200::2"]}});
     rig.steering.catalogue.sites.patch("HK", addresses, None).await.unwrap();
     rig.push(pushed(nodes(), Value::Null, Value::Null)).await.unwrap();
@@ -143,7 +143,7 @@ async fn the_same_push_again_changes_nothing() {
     };
     let before = revision(&rig).await.unwrap();
     rig.push(push).await.unwrap();
-    // An answer can be sent back with its masked secrets.
+    // Sending the lists of a response back, with their masked secrets, changes nothing either.
     let masked = rig.answer().await;
     let lists = |name: &str| masked[name].clone();
     rig.push(pushed(Value::Null, lists("cocoaManagedService"), lists("cloudPlatformInfo")))
@@ -165,7 +165,7 @@ async fn push_removes_only_resources_that_a_push_created() {
     let rig = rig().await;
     rig.push(pushed(nodes(), json!([service()]), keys())).await.unwrap();
 
-    // A push with null lists removes nothing.
+    // A configuration with null lists removes nothing.
     rig.push(pushed(Value::Null, Value::Null, Value::Null)).await.unwrap();
     assert_eq!(rig.answer().await["otherCocoaSyncer"].as_array().unwrap().len(), 3);
 

@@ -1,4 +1,4 @@
-//! Pushes that are applied in part, and what is reported about the rest.
+//! Tests of CocoaSyncer configurations that are applied only in part, and of the errors reported for the rest.
 
 use serde_json::{Value, json};
 

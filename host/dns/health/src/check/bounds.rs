@@ -10,8 +10,8 @@ use super::spec::{Check, CheckKind, HttpCheck, Method, TlsCheck};
 const MAX_PATH: usize = 1024;
 const MAX_BODY_TEXT: usize = 1024;
 const MAX_RANGES: usize = 32;
-/// The limit of a check's `min_days`. No certificate authority issues server certificates for longer, and nobody renews
-/// one a year ahead.
+/// The largest `min_days` (required remaining validity of a certificate) that a check may set. Server certificates last
+/// about a year at most, so a larger value could hardly be met.
 const MAX_DAYS: u32 = 365;
 const MAX_COMMAND: usize = 63;
 

@@ -1,8 +1,10 @@
-//! Turns the probes of one observer into its vote for its line, and into a latency. Pure: times are arguments.
+//! Turns the probes of one observer (a member that probes from inside one ISP line) into its up or down vote for that
+//! line, and into a latency. Pure: times are arguments.
 //!
-//! A failed probe is evidence against a target only if the observer's own uplink works. Another target that is still
-//! marked up does not prove that, because targets change state one after another when an uplink breaks or returns. So
-//! the vote is "down" only if a probe of another site succeeded *between* two consecutive failures of this target.
+//! A failed probe is evidence against a target only if the probing member's own uplink works. So the member votes
+//! "down" only if a probe of another site succeeded *between* two consecutive failures of this target. It is not enough
+//! that another target is still marked up, because targets change state one after another when an uplink breaks or
+//! returns.
 
 use std::time::Duration;
 
@@ -17,7 +19,8 @@ const GAIN: f64 = 1.0 / 8.0;
 /// A latency is reported and stored again only when it has changed by at least this much, and by at least a tenth.
 const LEAST_CHANGE_MS: u32 = 2;
 
-/// What one observer says about a target for its line.
+/// The vote of one observer, a member that probes from inside an ISP line, on whether a target is reachable from that
+/// line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LineVote {
@@ -32,7 +35,7 @@ pub enum LineVote {
     Suspect,
 }
 
-/// What an observer knew about the other sites before a probe began.
+/// Whether the probing member could reach other sites before a probe began, which shows whether its own uplink works.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Elsewhere {
     /// The last probe of at least one other site succeeded. The newest such probe began at this time.
@@ -41,10 +44,12 @@ pub enum Elsewhere {
     Unreached,
 }
 
-/// Follows one observer's probes of one target, beside its [`Tally`](super::Tally).
+/// Derives a member's vote on one target for its ISP line, and the target's latency, from the member's probes. The up
+/// or down state itself is counted in a [`Tally`](super::Tally).
 #[derive(Debug, Clone, Default)]
 pub struct LineTally {
-    /// When the first probe of the current run of failures ended, or became overdue.
+    /// When the first probe of the current series of failures ended, or exceeded its expected duration if that came
+    /// first.
     failing_since: Option<Instant>,
     vote: Option<LineVote>,
     smoothed_ms: Option<f64>,
@@ -62,12 +67,13 @@ impl LineTally {
         self.reported_ms.filter(|_| self.vote == Some(LineVote::Up))
     }
 
-    /// Whether the next [`record`](Self::record) needs to know about the other sites.
+    /// Whether the next call of [`record`](Self::record) must be told if this member can reach other sites.
     pub fn needs_elsewhere(&self) -> bool {
         self.failing_since.is_some() && self.vote != Some(LineVote::Down)
     }
 
-    /// Records a probe that left the target in `state`. `ended` is when it ended, or became overdue if that was earlier.
+    /// Records a probe after which the target is in `state`. `ended` is when the probe ended, or exceeded its expected
+    /// duration if that came first.
     pub fn record(
         &mut self,
         result: &Result<Probed, ProbeFailure>,

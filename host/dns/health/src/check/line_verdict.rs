@@ -1,8 +1,9 @@
-//! Turns the votes of a line's observers into that line's verdict on a target. Pure: the time is an argument.
+//! Decides whether a target is up for one ISP line, from the votes of the line's observers: the members that probe from
+//! inside that line. Pure: the time is an argument.
 //!
-//! A line's observers decide if one side has more votes than the other and reaches the required number. Observers that
-//! are silent, or reach no site, abstain. If the observers do not decide, the verdict of the Raft voters applies to the
-//! line too.
+//! A line's observers decide if "up" or "down" has more votes than the other and reaches the required number. Observers
+//! that do not answer, or reach no site, abstain. If the observers do not decide, the line uses the Raft voters'
+//! verdict on the target.
 
 use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
@@ -49,7 +50,8 @@ pub fn median_ms(mut latencies_ms: Vec<u32>) -> Option<u32> {
     Some(latencies_ms[middle])
 }
 
-/// Whether a line's observers or the voting members decide a site's health on that line, and why.
+/// Who decides a site's health on an ISP line: the members that probe from inside the line (its observers), or the
+/// voting members, and why.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -70,7 +72,8 @@ pub enum LineBasis {
 pub struct LineVerdict {
     /// Whether the line's observers or the voters decide.
     pub basis: LineBasis,
-    /// The observers' last verdict. It is kept while the voters decide, so that its flaps still count afterwards.
+    /// The last up or down decision of the line's observers. It is kept while the Raft voters decide instead, so that
+    /// earlier outages still lengthen the fail-back delay afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     verdict: Option<Verdict>,
     /// The median of the observers' smoothed latencies.
@@ -79,7 +82,7 @@ pub struct LineVerdict {
 }
 
 impl LineVerdict {
-    /// The observers' verdict, if they decide.
+    /// The up or down decision of the line's observers; `None` while the Raft voters decide for this line instead.
     pub fn in_force(&self) -> Option<&Verdict> {
         let decides = self.basis == LineBasis::Observers;
         self.verdict.as_ref().filter(|_| decides)
@@ -122,9 +125,9 @@ impl LineVerdict {
         (!is_empty && !votes.votes.is_empty()).then_some(Self { basis, verdict, latency_ms })
     }
 
-    /// Whether this verdict may stay in force for a while after the observers stop deciding. A lost answer, a restart
-    /// or a new leader must not move a line back and forth. But "up" is never kept against a new failure: one that an
-    /// observer sees, or that the voters have seen since `recent_ms`.
+    /// Whether this verdict may stay in force for a while after the line's observers stop reaching a decision, so that
+    /// a lost answer, a restart or a new leader does not move the line back and forth. An "up" verdict may not stay if
+    /// an observer sees a failure, or the Raft voters have seen one since `recent_ms`.
     pub fn may_linger(
         &self,
         votes: &LineVotes,

@@ -54,8 +54,8 @@ impl Default for Pace {
 }
 
 impl Pace {
-    /// Whether the settings that decide how soon a target is down have their defaults. If so, a service waits longer
-    /// before it fails over from a server that is only silent.
+    /// Whether the interval, timeout and failure count all have their defaults. Only then does a service wait extra
+    /// time before it fails over from a server whose probes merely time out.
     pub fn is_patient(&self) -> bool {
         let timing = |it: &Self| {
             (

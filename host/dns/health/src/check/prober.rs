@@ -59,7 +59,8 @@ struct Shared {
     commands: BTreeMap<String, Vec<String>>,
     trust: Trust,
     permits: Semaphore,
-    /// How many permits overlapping probes must leave free for the first probes of other targets.
+    /// How many of the concurrency permits are reserved for targets that have no probe running. A second, overlapping
+    /// probe of a target may not use them.
     reserved: usize,
     private_networks: PrivateNetworks,
 }
@@ -98,8 +99,9 @@ impl Prober {
         }
     }
 
-    /// Whether a probe may start while an earlier probe of its target is still running. Half of the permits are
-    /// reserved for first probes. Commands never overlap, because they may not be safe to run concurrently.
+    /// Whether a probe may start while an earlier probe of its target is still running. Half of the concurrency permits
+    /// are reserved for targets that have no probe running. Commands never overlap, because they may not be safe to run
+    /// concurrently.
     pub fn may_overlap(&self, check: &Check) -> bool {
         !matches!(check.kind, CheckKind::Command { .. })
             && self.0.permits.available_permits() > self.0.reserved

@@ -19,7 +19,8 @@ pub struct Silence {
     lasted: Duration,
     /// The number of refused connections and wrong answers since the last successful probe.
     errors: u32,
-    /// Whether the target has failed so clearly, since it was last up, that no service waits for it any longer.
+    /// Whether the target has failed clearly since it was last up, not just timed out briefly. If so, services fail
+    /// over without their extra wait for a silent target.
     is_proven: bool,
 }
 
@@ -64,7 +65,8 @@ impl Silence {
         self.since.is_some() && !self.is_proven
     }
 
-    /// How many seconds the silence has lasted; `None` if the failure is proven, so that no service waits.
+    /// For how many seconds the target has not answered; `None` if it has clearly failed, so that services fail over
+    /// without waiting.
     pub fn seconds(&self) -> Option<u32> {
         (!self.is_proven).then_some(self.lasted.as_secs() as u32)
     }

@@ -106,7 +106,8 @@ impl Tally {
         self.due_in_doubt_ms(pace, random, self.state == TargetState::Up)
     }
 
-    /// Like [`due_ms`](Self::due_ms), but the caller says whether a failure still has to be confirmed.
+    /// When the next probe is due, as in [`due_ms`](Self::due_ms). The interval after a failure is shortened only if
+    /// the caller sets `is_in_doubt`.
     pub fn due_in_doubt_ms(&self, pace: &Pace, random: u64, is_in_doubt: bool) -> u64 {
         let Some(heard_ms) = self.heard_ms else {
             return self.since_ms;

@@ -1,5 +1,5 @@
-//! Turns the states that all voters report for a target into one verdict, and decides when its lines may
-//! return. Pure: the time is an argument.
+//! Combines the states that all Raft voters report for a target into one up or down verdict, and decides when a
+//! recovered target may serve its lines again. Pure: the time is an argument.
 //!
 //! # Down, and up again
 //! A target goes **down** when more than half of all voters see it down. Voters that do not answer and voters
@@ -9,8 +9,8 @@
 //! A target comes **up** again when more voters see it up than see it down *or do not answer*. Voters that answer but
 //! cannot probe it (no IPv6 there, a command that is not enabled) abstain:
 //!
-//! * Voters that cannot probe must not keep a healthy site out until somebody repairs their configuration. They could,
-//!   if the return needed a majority of all voters.
+//! * A return does not need a majority of all voters, so that voters that cannot probe do not keep a healthy site out
+//!   of service until somebody repairs their configuration.
 //! * Silent voters count against the return, because nobody knows what they see. This ensures that a majority has
 //!   answered (up > silent, so answered > silent), so a minority cannot bring a site back either. Silent voters never
 //!   block a return for ever: a leader hears from a majority, so if all answering voters see the target up, they
@@ -18,9 +18,9 @@
 //! * Voters that see the target down do not prevent the return if they are fewer than a majority. But they must be
 //!   outnumbered: at a tie the target stays as it is.
 //!
-//! So one voter of three cannot change a verdict while another can probe the target: alone it is no majority, and
-//! against one that disagrees or is silent it is a tie. A single voter decides on a return only if *all* others answer
-//! that they cannot probe, because waiting would never end. A single voter of three never takes a target down.
+//! With three voters, a single voter never takes a target down, because it is no majority. It brings a target back up
+//! only if *both* others answer that they cannot probe, because waiting for them would never end. Against one voter
+//! that disagrees or is silent, it only reaches a tie.
 //!
 //! # Flap damping
 //! Lines return when the target has been up for `stable_ms` without a break. The time is doubled if the
@@ -33,8 +33,8 @@ use serde::{Deserialize, Serialize};
 use super::pace::{HOUR_MS, Pace};
 use super::state::TargetState;
 
-/// How many flaps are stored. This many double even the smallest `stable_ms`, 1, up to the one-hour limit, so more
-/// would only enlarge the document.
+/// How many recent outages of a target are stored. Each doubles the fail-back delay, and this many raise even a delay
+/// of 1 ms to the one-hour limit.
 const MAX_FLAPS: usize = 24;
 
 /// How many voters see a target in which state.
@@ -122,8 +122,9 @@ pub struct Verdict {
     pub since_ms: u64,
     /// When the target went down: the last time, and the times within an hour before that.
     pub flaps: Vec<u64>,
-    /// Set if the target's current or last outage was only a short silence: the longest patience (a service's wait for
-    /// a silent target) that it has outlasted, in seconds. Stored from feature level 4.
+    /// Set if the target's current or last outage consisted only of timeouts, and was short. Services wait different
+    /// times before they fail over from such a target; this is the longest of those waits that has run out, in seconds.
+    /// Stored from feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent_s: Option<u32>,
 }
@@ -150,8 +151,8 @@ impl Verdict {
         }
     }
 
-    /// Whether the target is down only because of a silence shorter than `patience_s`, so that a service with this
-    /// patience does not fail over yet.
+    /// Whether the target is down only because it has not answered for less than `patience_s` seconds. A service that
+    /// waits that long for a silent target does not fail over yet.
     pub fn is_excused_by(&self, patience_s: u32) -> bool {
         !self.up && self.silent_s.is_some_and(|it| it < patience_s)
     }
@@ -172,8 +173,8 @@ impl Verdict {
         Some(self.since_ms.saturating_add(wait))
     }
 
-    /// The flaps within an hour of `at_ms`, plus `at_ms` itself. A stored flap may be later than `at_ms`, because the
-    /// clocks of leaders differ, so the hour extends in both directions.
+    /// The times within an hour of `at_ms` at which the target went down, plus `at_ms` itself. The hour extends in both
+    /// directions, because a time stored by a leader with a different clock may be later than `at_ms`.
     fn flaps_with(&self, at_ms: u64) -> Vec<u64> {
         let recent = |flap: &u64| flap.abs_diff(at_ms) < HOUR_MS;
         let counted = self.flaps.len().saturating_sub(self.silent_s.is_some().into());

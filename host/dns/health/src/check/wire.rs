@@ -36,7 +36,8 @@ pub(super) struct CheckSpec {
     /// Up to 16 additional request headers. They must not contain secrets.
     #[serde(skip_serializing_if = "Option::is_none")]
     headers: Option<BTreeMap<String, String>>,
-    /// The names of up to 4 site credentials with the origin `checks`, which are sent with the request.
+    /// The names of up to 4 stored credentials to send with the request. Each must be a credential of the site whose
+    /// `origin` is `checks`.
     #[serde(skip_serializing_if = "Option::is_none")]
     credentials: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]

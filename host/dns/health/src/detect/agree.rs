@@ -1,4 +1,4 @@
-//! Two sources must agree before an address counts.
+//! Queries external services for this host's public address, and accepts an address only if two of them agree.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -27,8 +27,8 @@ where
     Err(if answers < QUORUM { Failure::TooFew(said) } else { Failure::Disagreement(said) })
 }
 
-/// The address that at least two sources report, and more sources than report any other. A tie gives no result: a
-/// single wrong source never causes one, but a site whose outbound traffic alternates between lines does.
+/// The address that the most sources report, if at least two do. A tie gives `None`. Ties occur when a site's outbound
+/// traffic alternates between uplinks, never because of a single wrong source.
 fn leading(said: &[SourceAnswer]) -> Option<IpAddr> {
     let mut voices: BTreeMap<IpAddr, usize> = BTreeMap::new();
     for address in said.iter().filter_map(|said| said.answer.as_ref().ok()) {

@@ -16,7 +16,7 @@ use super::agree::agree;
 use super::error::{Failure, SourceAnswer};
 use super::method::{AddressRecord, ByDns, Reflector};
 
-/// The address on which two reflectors agree.
+/// Asks name servers that answer with the client's address, and returns the address on which two of them agree.
 pub(super) async fn detect(asking: &Asking<'_>, by: &ByDns) -> Result<IpAddr, Failure> {
     let (reflectors, patience) = (by.reflectors(), asking.detector.timeout);
     agree(&reflectors, |reflector| async move {

@@ -49,8 +49,8 @@ pub struct SourceAnswer {
 }
 
 impl DetectError {
-    /// Whether no source reported any address. Sources that disagree, or a single answer, still show that the uplink
-    /// works.
+    /// Whether no source reported any address. This is false if even one source answered, or if sources disagreed,
+    /// because any answer shows that the uplink works.
     pub fn is_silence(&self) -> bool {
         self.tried.iter().all(|tried| match &tried.failure {
             Failure::Nothing(_) => true,

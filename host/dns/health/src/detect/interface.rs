@@ -32,7 +32,7 @@ struct InterfaceAddress {
     unfit: Option<&'static str>,
 }
 
-/// The address of this family that the options choose on the interface.
+/// Picks an address of this family from a network interface, as the options in `by` specify.
 pub(super) fn detect(family: Family, by: &ByInterface) -> Result<IpAddr, Failure> {
     let held = addresses(&by.name, family).map_err(Failure::Nothing)?;
     choose(by, &held).map_err(Failure::Nothing)

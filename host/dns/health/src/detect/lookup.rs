@@ -1,7 +1,7 @@
-//! Resolves the host names of web sources and DNS reflectors.
+//! Resolves the host names of the web pages and name servers that tell a client its own address.
 //!
-//! The last answer for each name is cached, because the system's resolver is reached over the default route. Without
-//! the cache, a failure of that uplink would make every other uplink look dead too.
+//! The last answer for each name is cached, and used when a lookup fails. The system's resolver is reached over the
+//! default route, and a failure of that one uplink must not make the other uplinks look dead too.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 /// How many host names are cached: far more than the sites of one member use.
 const REMEMBERED: usize = 1_024;
-/// The time limit of a lookup is divided by this if an earlier answer for the name is cached.
+/// A host name lookup gets its usual time limit divided by this number if a cached answer is there to fall back on.
 const SHORT_WAIT: u32 = 4;
 
 /// Looks names up, and remembers the answers.

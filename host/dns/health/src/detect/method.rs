@@ -15,8 +15,8 @@ use super::admissible::admissible;
 use super::interface::is_interface_name;
 use super::uplink::Uplink;
 
-/// How many sources a method may list. Two must agree, so fewer could never succeed, and more than the limit would take
-/// too long to ask.
+/// How many external sources a detection method may list. It needs at least two, because two must agree on the address.
+/// The upper limit bounds the time that asking them takes.
 const SOURCES: std::ops::RangeInclusive<usize> = 2..=16;
 /// The length of the network part in autoconfigured IPv6 addresses (RFC 4291 §2.5.4). Bits.
 pub(super) const DEFAULT_PREFIX_LENGTH: u8 = 64;
@@ -127,7 +127,7 @@ pub struct Reflector {
     pub record: AddressRecord,
 }
 
-/// The type of the record in which a reflector answers.
+/// The type of the record in which a name server returns the client's own address.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum AddressRecord {
@@ -209,7 +209,8 @@ impl Detection {
         matches!(self, Self::Sources(_) | Self::Dns(_))
     }
 
-    /// The options of `push`, if that is the method in this list.
+    /// The options of the detection method `push` (the site's router reports the address), if that is the method in
+    /// this list.
     pub fn pushed(methods: &[Self]) -> Option<&ByPush> {
         match methods {
             [Self::Push(by)] => Some(by),

@@ -13,8 +13,8 @@ use super::interface::{address_of, is_interface_name};
 
 /// An uplink is down after this many detections in a row without any answer.
 const DOWN_AFTER: u32 = 2;
-/// An uplink is up again after this many detections in a row with an answer. Uplinks are also tried this many times per
-/// detection interval, so recovery takes one interval.
+/// An uplink is up again after this many successful attempts in a row to reach the address detection services. It is
+/// also the number of attempts per detection interval, so recovery takes one interval.
 pub const UPLINK_UP_AFTER: u32 = 6;
 
 /// The uplink through which a detection method sends its traffic: `"ppp0"` or `"192.168.2.10"`.
@@ -122,7 +122,8 @@ impl UplinkTally {
 mod tests {
     use super::*;
 
-    /// In `outcomes`, `.` is silence. In the result, `d` is down.
+    /// Simulates an uplink, one character per detection. In `outcomes`, `.` means that no source answered. In the
+    /// result, `d` means down and `u` means up.
     fn states(outcomes: &str) -> String {
         let (mut tally, mut down_ms) = (UplinkTally::default(), None);
         let states = outcomes.chars().map(|outcome| {

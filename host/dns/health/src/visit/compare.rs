@@ -19,7 +19,8 @@ pub struct Difference {
     /// The ID with which an operator accepts the difference, such as `title-3fa9c1`. It changes when the compared
     /// values change.
     pub id: String,
-    /// A description with both values, worded to follow the spare server as the subject of a sentence.
+    /// Describes the difference with both servers' values. The text is a sentence without its subject, which is the
+    /// spare server.
     pub text: Message,
     /// Whether clients would fail at the spare. Such a difference cannot be accepted.
     pub is_worse: bool,

@@ -22,7 +22,8 @@ pub(super) struct Choice<'a, S> {
     pub(super) sites: &'a [Site],
     pub(super) view: &'a S,
     pub(super) before: &'a Owners,
-    /// The owner that is restored at the end of an evacuation. If set, it replaces the line's owner in `before`.
+    /// The sites that served the line before an evacuation and get it back because the evacuation has ended. If set,
+    /// they count as the line's current owner in place of the one in `before`.
     pub(super) restored: Option<&'a Owner>,
     pub(super) advice: &'a Advice,
     /// All families that the service has records in.
@@ -79,7 +80,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         Some(owner)
     }
 
-    /// The owner by the built-in rule.
+    /// Chooses the sites that serve the line by the built-in ranking, without a policy plugin.
     fn by_rule(&self, candidates: &[Candidate<'a>]) -> Option<Owner> {
         let faster = self.faster(candidates);
         let mut chosen = match faster {
@@ -157,8 +158,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         candidates
     }
 
-    /// The best candidate. With `spread`, also the other candidates with the same health and tier, if they are healthy
-    /// and list the line.
+    /// The best site for the line. If the service sets `spread` and that site is healthy and lists the line, also the
+    /// other sites that are equally healthy and list the same line.
     fn best(&self, candidates: &[Candidate<'_>]) -> Vec<SiteCode> {
         let Some(first) = candidates.first() else {
             return Vec::new();
@@ -197,7 +198,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         }
     }
 
-    /// For a new line, the best tier that has a site which lists the line and still waits for its first address.
+    /// If the line is not served yet: the best tier (how directly a site lists the line) among the sites that list
+    /// it but still have no address. Sites of a worse tier must not take the line meanwhile.
     fn awaited(&self) -> Option<Tier> {
         let is_awaited = |site: &&Site| {
             let has_address = |family: &Family| self.view.has_address(site, *family);
@@ -210,8 +212,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         tiers.min().filter(|tier| matches!(tier, Tier::Lists(_)))
     }
 
-    /// Whether it is too early to give a new line to `best`, because a site that still waits for its first verdict
-    /// would beat it.
+    /// Whether it is too early to give a new line to the site `best`, because a better-ranked site has no health check
+    /// result yet.
     fn is_early(&self, best: &Candidate<'_>) -> bool {
         let may_beat = |(rank, site): (Rank<'_>, &Site)| {
             (Fitness::Healthy, rank) < (best.fitness, best.rank)
@@ -222,8 +224,9 @@ impl<'a, S: HealthView> Choice<'a, S> {
         self.standing().is_none() && self.able().any(may_beat)
     }
 
-    /// Whether no regular site can serve the line in any family. Dual-stack clients fall back from a dead family to the
-    /// other, but not from a family that leads to the last resort.
+    /// Whether the line must go to the service's `last_resort` site, because no regular site can serve it in any
+    /// address family. One failed family is not enough: dual-stack clients switch to the working family only if their
+    /// connection fails.
     fn needs_last_resort(&self) -> bool {
         let mut families = self.families.iter();
         !families.any(|&family| Self { family, restored: None, ..*self }.has_regular_site())
@@ -233,8 +236,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         let mut regular = self.able().filter(|it| it.0.tier != Tier::LastResort);
         regular.any(|(_, site)| match self.fitness(site) {
             Some(fitness) => fitness < Fitness::LastResort,
-            // A site without a verdict counts for a new line, because the existing record may point to it and it may
-            // well work.
+            // For a new line, count a site that has no health check result yet as usable: the existing record may point
+            // to it, and it may well work.
             None => {
                 !self.before.lines.contains_key(self.line)
                     && self.view.intent(site) == Intent::Auto
@@ -257,8 +260,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         let is_held = |site: &&Site| {
             let is_out = match (site.intent, self.health(site)) {
                 (Intent::ForcedUp, _) => false,
-                // An evacuated site is never held: its outages are expected, and ending the evacuation counts as its
-                // fail-back.
+                // An evacuated site does not wait for a manual or scheduled fail-back: its outages are expected, and
+                // ending the evacuation counts as its fail-back.
                 (Intent::Auto, _) if self.view.is_evacuated(&site.code) => false,
                 (Intent::Draining | Intent::ForcedDown, _) | (_, Health::Down) => true,
                 (_, Health::Returning { .. }) => !self.owns(&site.code),
@@ -283,7 +286,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         !owner.sites.contains(code) && rank(code).is_some_and(displaces)
     }
 
-    /// The site that gets the line for its latency, if that is not the first candidate.
+    /// The site that gets the line because it has the lowest latency, if that is not the best-ranked site anyway.
     fn faster(&self, candidates: &[Candidate<'a>]) -> Option<&'a Site> {
         let fastest = self.service.fastest?;
         let healthy = candidates.iter().filter(|it| it.fitness == Fitness::Healthy);

@@ -1,5 +1,5 @@
-//! What a policy may choose from for one line. A policy decides for both families at once, because the same clients
-//! use both, and a line has one demand.
+//! The sites from which a policy plugin may choose for one line. The plugin decides for IPv4 and IPv6 together, because
+//! the same clients use both, and a line's traffic is reported as one figure.
 
 use std::collections::BTreeMap;
 
@@ -20,12 +20,13 @@ pub(super) const FULL_WEIGHT: u32 = 100;
 pub struct OfferedSite {
     /// Why the site may serve the line: for example, it lists the line, or is a fallback.
     pub tier: Tier,
-    /// The site's priority within its tier.
+    /// The site's priority number. It ranks the site among those that may serve the line for the same reason (the same
+    /// `tier`).
     pub priority: u32,
     pub code: SiteCode,
     /// The address families in which the site is healthy.
     pub families: Vec<Family>,
-    /// The site's latency, as the line's observers measure it.
+    /// The site's latency, measured by the members that probe from inside the line.
     pub latency_ms: Option<u32>,
 }
 
@@ -36,19 +37,21 @@ pub struct Offer {
     pub candidates: Vec<OfferedSite>,
     /// The sites that serve the line now, with their weights.
     pub owners: Shares,
-    /// What the built-in rule would choose, in the first family that has a healthy site.
+    /// The sites that would serve the line without the policy plugin, in the first address family that has a healthy
+    /// site.
     pub built_in: Shares,
-    /// Whether the line cannot be moved now, because of the policy's hold time or an evacuation.
+    /// Whether the policy plugin cannot move the line now, because it did so less than `hold_ms` ago or a site is
+    /// evacuated.
     pub is_pinned: bool,
-    /// What the built-in rule would choose in each family that has a healthy site.
+    /// The sites that would serve the line without the policy plugin, for each address family that has a healthy site.
     pub(super) by_family: BTreeMap<Family, Shares>,
 }
 
 impl Offer {
     /// Merges the offer for the same line in another address family into this one.
     pub(super) fn join(mut self, other: Self) -> Self {
-        // Show the policy the owners that differ from the built-in rule, so that it sees its own move even if that
-        // affected only one family.
+        // If IPv4 and IPv6 have different owners, show the policy plugin those that differ from the built-in choice.
+        // The plugin then sees its earlier move even if that affected only one family.
         if self.owners == self.built_in && other.owners != other.built_in {
             self.owners = other.owners;
         }
@@ -64,8 +67,8 @@ impl Offer {
         self
     }
 
-    /// Translates a policy's choice into a proposal for each address family. A family follows the built-in rule if the
-    /// policy chose the same, or if none of the chosen sites is healthy in that family.
+    /// Translates a policy plugin's choice of sites into a proposal for each address family. A family keeps the
+    /// built-in choice if the plugin chose the same sites, or if none of the chosen sites is healthy in that family.
     pub fn resolve(&self, chosen: &Shares, reason: &str) -> BTreeMap<Family, Proposed> {
         let is_built_in = match chosen.len() {
             1 => chosen.keys().eq(self.built_in.keys()),

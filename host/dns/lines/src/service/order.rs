@@ -40,7 +40,7 @@ pub enum Tier {
     Lists(usize),
     /// The site takes over the lines of other sites: it has a `fallback`, or is a spare.
     TakesOver,
-    /// The site serves only while no other site is healthy.
+    /// The site serves the line only while no other site is healthy.
     LastResort,
 }
 
@@ -160,8 +160,8 @@ impl Service {
 
 /// The tier and the priority of the nearest of the `listed` lines that contains `line`.
 ///
-/// Listing `default` counts only for province, country and continent lines. For other lines, only `fallback` decides
-/// which site takes them over.
+/// A site that lists `default` thereby also lists all province, country and continent lines. It does not list other
+/// lines such as `CT`, and takes those over only if it has a `fallback` priority.
 fn nearest(line: &LineCode, listed: &[SiteLine]) -> Option<(Tier, u32)> {
     let mut levels = line.lineage().enumerate();
     levels.find_map(|(level, above)| {

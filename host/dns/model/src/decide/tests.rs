@@ -537,9 +537,9 @@ proptest! {
         prop_assert!(again.confirmed.is_empty() && again.forgotten.is_empty());
     }
 
-    /// After every step, no CNAME is beside other data, and no line lacks its default if the provider
-    /// insists on it. A name that had an answer still has one, except between the delete of an owned set
-    /// and the create of the clashing set that replaces it.
+    /// After every step of a plan, no CNAME is beside other data, and each line's set has a set on the line `default`
+    /// if the provider requires one. A name that had an answer still has one, except between deleting a set and
+    /// creating the conflicting set that replaces it.
     #[test]
     fn every_step_of_a_plan_is_safe(given in any_given()) {
         let plan = given.decide();

@@ -1,4 +1,4 @@
-//! The port to a DNS service whose API has single records instead of record sets.
+//! The interface to a DNS service whose API has single records instead of record sets.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -50,7 +50,8 @@ pub struct Record {
     /// The record's value. In a listed record, the content may have any spelling. In a written one, it is in canonical
     /// form or plain text.
     pub value: RecordValue,
-    /// The record's facts and attributes. The attribute map has a single entry, whose key does not matter.
+    /// The record's attributes, and how the provider serves it (such as through a proxy). The attribute map has a
+    /// single entry, whose key does not matter.
     pub details: Option<Box<Details>>,
 }
 

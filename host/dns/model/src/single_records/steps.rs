@@ -4,8 +4,8 @@ use super::service::{Record, RecordRequest};
 use crate::{Attributes, RecordSet, RecordValue};
 
 /// The fewest requests that turn `records` into the desired set. Records are updated in place, so that they keep their
-/// other data at the vendor. Pauses come after the other writes, and deletes last, so that the name is served at every
-/// moment.
+/// other data at the vendor. Records are disabled after the other writes and deleted last, so that the name is served
+/// at every moment.
 pub(super) fn steps(records: &[Record], desired: Option<&RecordSet>) -> Vec<RecordRequest> {
     let Some(desired) = desired else {
         return records.iter().cloned().map(RecordRequest::Delete).collect();

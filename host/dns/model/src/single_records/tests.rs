@@ -128,7 +128,7 @@ async fn single_records_keep_the_contract_of_record_sets() {
     assert_eq!(report, suite::Report::default());
 }
 
-/// A service with pauses, and weights from 1 to 100.
+/// A fake DNS service that can disable records, and supports weights from 1 to 100.
 fn weighing(implicit: Option<u32>) -> Service {
     let range = 1..=100;
     Service(Mutex::new(State {

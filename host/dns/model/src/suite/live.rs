@@ -21,7 +21,8 @@ pub enum Place {
 }
 
 impl Place {
-    /// Places one of the suite's names, and returns it relative to the zone.
+    /// Turns one of the conformance suite's record names into a name relative to the zone, below the test subtree if
+    /// that is used.
     pub(super) fn name(self, name: &str) -> String {
         match (self, name) {
             (Self::Zone, _) => name.to_owned(),

@@ -76,7 +76,8 @@ fn reply(
         Response::Reply(reply) => Some(reply),
         Response::Transfer(transfer) => Some(transfer.over_udp(shared, source)),
     };
-    // Ask the rate limiter only once per query, even if the cached response is too long and another is built.
+    // Ask the rate limiter only once per query, even if the cached response turns out to be too long and a new response
+    // is built.
     let mut verdict = None;
     let mut admit = |kind, subject: &LowerName| {
         *verdict.get_or_insert_with(|| shared.admit(source, kind, subject)) == Verdict::Send

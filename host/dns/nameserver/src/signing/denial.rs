@@ -37,8 +37,9 @@ pub(crate) fn add_proofs(
             Some(RData::CNAME(target)) => &target.0,
             _ => question.name,
         };
-        // Prove a delegation for a child zone on the same server, even if this zone has no NS records for it. Otherwise
-        // validators would take the child's answers for forged answers of this zone.
+        // If this server also serves a child zone at the name, let the NSEC record show a delegation, even if the
+        // parent zone has no NS records for it. This keeps validators from rejecting the child's answers as forged
+        // answers of the parent.
         let lower = LowerName::new(name);
         let is_child = lower != apex.origin && catalog.zone(&lower).is_some();
         let (denied, mut types) = match is_child {

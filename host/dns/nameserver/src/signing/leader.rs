@@ -80,7 +80,7 @@ impl ZoneSigning {
             for ((zone, _), stepped) in some.iter().zip(join_all(steps).await) {
                 match stepped {
                     Ok(look) => drop(looks.insert(zone.clone(), look)),
-                    // An operator changed the keys in the meantime. That change triggers another round.
+                    // An operator changed the keys in the meantime. That change makes the loop check the zone again.
                     Err(error) if error.is_lost_race() => {}
                     Err(error) => return Err(error),
                 }

@@ -36,7 +36,7 @@ impl MemberReports {
         silent.map(|(id, _)| *id).collect()
     }
 
-    /// The problems that keep members from serving a zone signed.
+    /// The problems that keep members from serving a zone with signatures.
     pub(super) fn faults(&self, zone: &ZoneName) -> Vec<Message> {
         let mut faults = Vec::new();
         for (id, report) in &self.0 {

@@ -1,4 +1,4 @@
-//! The keys of a zone in the catalog, and the signing of a response.
+//! The DNSSEC keys of a zone that is served from memory, and the signing of a response.
 
 use std::sync::{Arc, OnceLock};
 
@@ -34,8 +34,8 @@ impl SignedZone {
         let mut ours = self.keys.records(&self.name, rtype)?;
         let theirs = apex.and_then(|it| it.get(&LineCode::default_line(), rtype));
         let theirs = theirs.map_or_else(Vec::new, |it| it.all(&Name::root()));
-        // With another signer, withhold Portolan's CDS and CDNSKEY if they would stand alone or ask for deletion: a
-        // parent that followed them would remove the other signer's DS.
+        // If another DNS provider signs the zone too, withhold Portolan's CDS and CDNSKEY records when they are the
+        // only ones or request deletion. They must not cause the parent to remove the other provider's DS record.
         if rtype != RecordType::DNSKEY
             && apex.is_some_and(|it| it.has(RecordType::DNSKEY))
             && (theirs.is_empty() || self.keys.is_ending())

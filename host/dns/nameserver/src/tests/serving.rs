@@ -180,8 +180,8 @@ async fn idle_connections_shut_no_client_out() {
     }
     let mut late = TcpStream::connect(served.address).await.unwrap();
     assert_eq!(exchange(&mut late, &question).await.answers.len(), 1);
-    // The neighbour's connection survives although it is the oldest, because the address with the most connections is
-    // evicted first.
+    // The other client's connection survives although it is the oldest, because the address with the most connections
+    // is evicted first.
     assert_eq!(exchange(&mut neighbour, &question).await.answers.len(), 1);
     let end = timeout(PATIENCE, idle[0].read(&mut [0; 1])).await;
     assert_eq!(end.unwrap().unwrap_or(0), 0);

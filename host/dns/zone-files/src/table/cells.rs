@@ -64,7 +64,7 @@ pub(super) fn is_forwarding(rtype: &str) -> bool {
     rtype.to_ascii_uppercase().contains("URL")
 }
 
-/// Parses a status or a yes/no cell. `正常`, `启用` and `暂停` are recorded from real exports; the other words are guessed.
+/// Parses a status or a yes/no cell. `正常`, `启用` and `暂停` were seen in real exports; the other words are guessed.
 pub(super) fn is_on(text: &str) -> Result<bool, Message> {
     const ON: &str =
         "正常 启用 已启用 开启 已开启 啟用 是 enable enabled normal active on yes true 1";

@@ -1,6 +1,7 @@
 //! The header of a table, which gives the meaning of each column.
 //!
-//! These headers are recorded, from exports that users have published and from programs that read them:
+//! The following header rows were seen in vendors' exports that users have published, and in programs that read such
+//! exports:
 //!
 //! ```text
 //! Alibaba          记录类型,主机记录,解析线路,记录值,MX优先级,TTL值,状态(暂停/正常),备注     also 状态(启用/暂停)
@@ -8,7 +9,8 @@
 //! DNSPod, English  Type,Host,Split Zone,Value,MX,TTL,Remarks
 //! ```
 //!
-//! The column names that are not in these recorded headers are guessed from the wording of the vendors' consoles.
+//! The parser also accepts column names that were not seen in real exports. Those are guessed from the wording of the
+//! vendors' consoles.
 
 use portolan_types::{Message, message};
 

@@ -64,8 +64,8 @@ const PROVINCES: &str = "nm=内蒙,neimenggu,InnerMongolia xz=xizang";
 const ALIBABAS_LINES: &str = "
     search=搜索引擎,SearchEngine baidu=百度,baidu google=谷歌,google biying=必应,bing sougou=搜狗,sogou qihu=奇虎
     youdao=有道,youdao yahoo=雅虎,yahoo drpeng=鹏博士,中国鹏博士 btvn=广电网,中国广电网 cstnet=科技网 aliyun=阿里云";
-/// The network part of Alibaba's codes for parts of China, such as `region` in `cn_region_xibei`. The next list has the
-/// region part.
+/// Maps the middle word of Alibaba's line codes for parts of China, such as `telecom` in `cn_telecom_hebei`, to
+/// Portolan's code for the enclosing line.
 const ALIBABAS_NETWORKS: &str = "region=country-CN telecom=CT unicom=CU mobile=CMCC edu=CNEdu";
 const ALIBABAS_REGIONS: &str = "
     dongbei=东北 huabei=华北 huadong=华东 huanan=华南 huazhong=华中 xibei=西北 xinan=西南

@@ -76,8 +76,8 @@ impl RowReader<'_> {
             return Err(self.place.note_in(&column_letters(self.row.cells.len() - 1), reason));
         }
         let name = self.name()?;
-        // Note a name that ends in the zone's name. The import takes it as absolute, while a vendor would read it as
-        // `www.example.com.example.com`.
+        // Add a note to the report if the name ends in the zone's name. The import takes `www.example.com` as an
+        // absolute name, while the vendor would read it as `www.example.com.example.com`.
         if self.text(Column::Name).ends_with(&format!(".{zone}")) {
             notes.add(
                 self.place,
@@ -218,8 +218,8 @@ impl RowReader<'_> {
                     );
                     return self.within(Column::Priority, Err(reason));
                 }
-                // The priority column conflicts with the value only if it is not 0, which DNSPod writes where the
-                // column does not apply.
+                // Report a priority column that differs from the priority in the value. Ignore a 0, which DNSPod writes
+                // where the column does not apply.
                 (Some(written), Some(priority)) if priority != 0 && priority != written => {
                     let reason = message!(
                         "import-is-and-value-has-priority",

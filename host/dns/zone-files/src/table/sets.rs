@@ -1,7 +1,7 @@
 //! Joins the records of a table into record sets.
 //!
-//! A vendor stores single records, and lets paused ones stand beside any others. The rules of a record set also apply
-//! to its paused values. Where a paused record conflicts with a served one, the served one wins.
+//! Vendors let a paused record stand beside any other record, but in Portolan the rules of a record set also apply to
+//! its paused values. So where a paused record conflicts with a served one, the served one wins.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -60,8 +60,8 @@ pub fn read_delimited(text: &str, delimiter: u8) -> Result<Sheet, TableError> {
         } else if written.contains('\n') || written.matches('"').count() % 2 == 1 {
             return Err(TableError::OpenQuote(number));
         } else {
-            // Split the row as it is written. A program that does not quote cells has left the quotation marks of
-            // `"a" "b"` as a part of the text.
+            // The row is not valid quoted CSV, so split it at the delimiters and keep its quotation marks. They are
+            // part of a value such as the TXT content `"a" "b"`, written by a program that does not quote cells.
             Box::new(written.split(char::from(delimiter)))
         };
         let cells = cells.filter(|cell| delimiter != b' ' || !cell.is_empty());

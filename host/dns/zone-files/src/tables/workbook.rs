@@ -141,9 +141,9 @@ fn add(
     collector.add(sheet, place, &value.to_string(), is_number)
 }
 
-/// Repacks the XML parts of an xlsx without compression, if they have at most `room` bytes. Sizes are measured, because
-/// those that an archive declares can be wrong. Styles are left out, because the library copies a font for each style
-/// that uses it.
+/// Rewrites an xlsx archive with its XML parts uncompressed, and fails if they exceed `room` bytes. It counts the
+/// actual bytes, because an archive can declare wrong sizes. Styles are left out to save memory, because the workbook
+/// library copies a font for each style that uses it.
 pub(crate) fn unpack(bytes: &[u8], mut room: u64) -> Result<Vec<u8>, TableError> {
     let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(damaged)?;
     let mut unpacked = ZipWriter::new(Cursor::new(Vec::new()));

@@ -1,8 +1,9 @@
 //! Marks: the comments in which an exported zone file stores what the format cannot express, such as lines and weights.
 //! Pure.
 //!
-//! A record that another DNS server should serve has its marks in a comment after it. Any other record is commented
-//! out, with its marks before it so that its content can be any text:
+//! In an export, a record that any DNS server should serve has its extra properties (such as its weight) in a comment
+//! after it. Any other record, such as a paused one, is commented out, with the properties in front so that its content
+//! can be any text:
 //!
 //! ```text
 //! www 60 IN A 192.0.2.1 ; weight 9, set_id "blue", adopt true
@@ -42,7 +43,8 @@ pub(super) struct Marks {
 }
 
 impl Marks {
-    /// Formats a record's line of the zone file, with the marks before or after it.
+    /// Formats a record's line of the zone file, with a comment for the properties that the format cannot express, such
+    /// as line and weight.
     pub(super) fn around(&self, record: &str) -> String {
         let line = self.line.as_ref().map(|line| match line.contains([' ', '"']) {
             true => format!("{LINE}{}", json!(line)),
@@ -65,14 +67,16 @@ impl Marks {
         }
     }
 
-    /// Parses the marks in the comment after a record; `None` if it is an ordinary comment.
+    /// Parses the properties (such as the weight) that an export writes in the comment after a record; `None` if it is
+    /// an ordinary comment.
     pub(super) fn after_record(comment: &str) -> Option<Self> {
         let comment = format!("{comment}, ");
         let (marks, rest) = Self::read(&comment, ", ");
         (rest.is_empty() && !marks.hide_the_record()).then_some(marks)
     }
 
-    /// Parses a commented-out record into its marks and the record's text; `None` if it is an ordinary comment.
+    /// Parses a record that an export has commented out into its properties (such as line and weight) and the record's
+    /// text; `None` if it is an ordinary comment.
     pub(super) fn before_record(comment: &str) -> Option<(Self, &str)> {
         let (marks, record) = Self::read(comment, ": ");
         marks.hide_the_record().then_some((marks, record))
@@ -82,7 +86,8 @@ impl Marks {
         self.line.is_some() || self.is_off || self.is_idle || self.has_own_type
     }
 
-    /// Parses the marks at the start of `text`, each followed by `end`. Returns them and the remaining text.
+    /// Parses the record properties (such as line and weight) at the start of a comment's `text`, each followed by
+    /// `end`. Returns them and the remaining text.
     fn read<'a>(mut text: &'a str, end: &str) -> (Self, &'a str) {
         let mut marks = Self::default();
         while let Some(rest) = marks.read_one(text, end) {
@@ -111,7 +116,8 @@ impl Marks {
     }
 }
 
-/// Whether an unrecognised comment looks like an export's marks that someone has edited.
+/// Whether an unrecognised comment looks like an edited version of the record properties (such as line and weight) that
+/// an export writes in comments.
 pub(super) fn resembles_marks(comment: &str) -> bool {
     let words: Vec<&str> = comment.split_whitespace().collect();
     let is_number = |word: &str| word.starts_with(|it: char| it.is_ascii_digit());

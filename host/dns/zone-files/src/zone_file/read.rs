@@ -137,7 +137,8 @@ impl Reader<'_> {
         self.repeated.add(&(self.place)(line), reason);
     }
 
-    /// Skips a comment, with a note if it looks like the marks of an export.
+    /// Skips a comment. Adds a note to the report if it resembles the record properties (such as line and weight) that
+    /// an export writes in comments.
     fn remark(&mut self, line: usize, comment: &str) {
         if resembles_marks(comment) {
             let reason = message!(
@@ -167,7 +168,8 @@ impl Reader<'_> {
                 self.record(&Record { line, ..record }, Marks { weight, ..marks }, "");
             }
             Err(reason) if self.file.is_complete => self.problem(line, reason, None, None),
-            // Outside of an export this may be an ordinary comment, so it is noted and does not stop the import.
+            // In a file that Portolan did not export, this may be an ordinary comment that only resembles a record. So
+            // report it as left out, and do not fail the import.
             Err(reason) => {
                 let reason = message!(
                     "import-comment-begins-like-record-export",

@@ -16,8 +16,8 @@ const TYPES: [(&str, u16, Encode); 5] = [
     ("EUI64", 109, |words, _| identifier(words, 8)),
 ];
 
-/// Converts a record to the generic form: `TYPE` with its number, and the content in octets, which is `None` if it is
-/// invalid. Returns `None` for a type that needs no conversion.
+/// Converts a record to the generic form of RFC 3597. Returns the type as `TYPE` with its number, and the content as
+/// octets (`None` if the content is invalid). The whole result is `None` for a type that needs no conversion.
 pub(super) fn convert(
     rtype: &str,
     words: &[&str],

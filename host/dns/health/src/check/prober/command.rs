@@ -46,8 +46,8 @@ pub(super) async fn run(
     }
 }
 
-/// A command and everything that it starts, in a process group of its own. If it is dropped before its end,
-/// for example at the deadline, the whole group is killed. Otherwise a shell's children would outlive it.
+/// A running command and its child processes, in a process group of their own. Dropping this value before the command
+/// ends, for example at the deadline, kills the whole group, so that no child of a shell survives.
 struct Group(Child);
 
 impl Group {

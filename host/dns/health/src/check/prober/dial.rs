@@ -27,9 +27,9 @@ fn is_self_connected(stream: &TcpStream) -> bool {
     matches!((stream.local_addr(), stream.peer_addr()), (Ok(own), Ok(peer)) if own == peer)
 }
 
-/// Decides who is at fault when nothing could be sent to `address`. An error that is not known to come from
-/// the other side counts as this host's: no descriptors left, forbidden by a firewall, no such address
-/// family.
+/// Decides whether an error in reaching `address` is the target's fault or this host's. Errors not known to come from
+/// the network or the target count as this host's, such as no free file descriptors, a local firewall rule or an
+/// unsupported address family.
 pub(super) fn unreachable(address: IpAddr, error: &io::Error) -> ProbeFailure {
     match error.kind() {
         ErrorKind::ConnectionRefused

@@ -53,7 +53,7 @@ impl Trust {
         Ok(Self { verified, anybody, verifier })
     }
 
-    /// Performs the TLS handshake. `named` is used as the server name if the check does not set one.
+    /// Performs the TLS handshake. `named` is the server name (SNI) to use if the check does not set one.
     pub(super) async fn handshake(
         &self,
         stream: TcpStream,

@@ -20,10 +20,11 @@ use crate::check::spec::TlsCheck;
 use crate::visit::{Certificate, Page, Scheme, Visit};
 
 const PATIENCE: Duration = Duration::from_secs(3);
-/// How long to wait for a greeting after connecting. A server that speaks first is not a web server.
+/// How long to wait after connecting for the server to send a greeting. A server that sends data before it gets a
+/// request is not a web server.
 const GREETING: Duration = Duration::from_millis(300);
-/// Well-known ports of protocols other than HTTP, which are never explored. Their servers may take a web request for an
-/// attack, and ban the member.
+/// Well-known ports of protocols other than HTTP. No trial web request is sent to them, because their servers may take
+/// it for an attack and ban the member.
 const OTHER_PORTS: [u16; 24] = [
     21, 22, 25, 53, 110, 143, 389, 445, 465, 587, 993, 995, 1433, 1521, 1883, 3306, 3389, 5432,
     5672, 6379, 6666, 9092, 11211, 27017,

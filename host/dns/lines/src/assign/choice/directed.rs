@@ -21,8 +21,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         // When the masters move, the line follows at once. If they stay and their site flaps, the line waits until the
         // site is stable.
         let have_moved = self.standing().is_none_or(|it| it.since_ms < masters.since_ms);
-        // Use the site's configured intent, ignoring an evacuation: an evacuated site keeps the line until the masters
-        // leave.
+        // Ignore an evacuation when judging the site, because an evacuated site keeps the line until the cluster's
+        // masters have left it.
         let is_fit = |site: &Site| match self.fitness_with(site.intent, site) {
             Some(Fitness::Returning) => have_moved,
             fitness => fitness == Some(Fitness::Healthy),
@@ -82,7 +82,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         former.filter(|it| self.view.is_evacuated(&it.site))
     }
 
-    /// The former owner to store with the new `owner`, so that it can be restored when the evacuation ends.
+    /// The owner that the line had before the evacuation. It is stored with the new `owner`, so that it can be restored
+    /// when the evacuation ends.
     pub(super) fn remembered(&self, owner: &Owner) -> Option<FormerOwner> {
         let (site, standing) = (&self.view.evacuated()?.site, self.standing()?);
         let leaves = self.owns(site) && !owner.sites.contains(site);
@@ -113,8 +114,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
             return None;
         }
         let sites = former.sites.iter().filter(|it| self.owns(it) || is_fit(it));
-        // Start a hold time, because the policy's last advice was given while the site was evacuated and would move the
-        // line away again.
+        // Keep the policy plugin from moving the line for its `hold_ms`. Its last advice dates from the evacuation, and
+        // would move the line away from the restored site again.
         let steered = self.service.policy.as_ref().map(|_| Steered {
             moved_ms: Some(self.now_ms),
             ..former.steered.clone().unwrap_or_default()

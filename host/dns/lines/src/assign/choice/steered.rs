@@ -1,8 +1,8 @@
 //! The role of a service's policy plugin in choosing a line's owner: which sites it is offered, and how its advice is
 //! applied.
 //!
-//! A policy's advice may be stale, so it can give a line only to sites that are healthy now. A failover therefore never
-//! waits for the policy.
+//! A policy plugin's advice may be stale, so it is applied only to sites that are healthy now. If the advised sites
+//! fail, the line fails over without waiting for new advice.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,8 @@ fn healthy<'c, 'a>(candidates: &'c [Candidate<'a>]) -> impl Iterator<Item = &'c 
 }
 
 impl<S: HealthView> Choice<'_, S> {
-    /// What the policy may choose from in this family. None if no site is healthy.
+    /// The sites from which the policy plugin may choose for this line and address family. `None` if no site is
+    /// healthy.
     pub(in crate::assign) fn offer(&self) -> Option<Offer> {
         let candidates = self.candidates(&self.held());
         healthy(&candidates).next()?;
@@ -47,7 +48,7 @@ impl<S: HealthView> Choice<'_, S> {
         })
     }
 
-    /// The owner that follows from the policy. None if the built-in rule decides.
+    /// The sites that serve the line according to the policy plugin. `None` if the built-in ranking of sites decides.
     pub(super) fn by_policy(&self, candidates: &[Candidate<'_>]) -> Option<Owner> {
         let plugin = &self.service.policy.as_ref()?.plugin;
         let (standing, is_intact) = (self.standing(), self.is_intact(candidates));
@@ -79,7 +80,8 @@ impl<S: HealthView> Choice<'_, S> {
             confirmed.steered.get_or_insert_default();
             return Some(confirmed);
         }
-        // A move that a failure forces starts no hold time, so that the policy can correct it at once.
+        // After a move that a failure has forced, the policy plugin may move the line again at once, without waiting
+        // for `hold_ms`.
         let moved_ms = is_intact.then_some(self.now_ms);
         Some(Owner {
             why: match is_intact {
@@ -120,14 +122,16 @@ impl<S: HealthView> Choice<'_, S> {
         })
     }
 
-    /// Whether the policy has moved the line within the hold time. Allows for a former leader whose clock was ahead.
+    /// Whether the policy plugin moved the line less than `hold_ms` ago. Allows for a former leader whose clock was
+    /// ahead.
     fn is_recent(&self) -> bool {
         let moved_ms = self.standing().and_then(|it| it.steered.as_ref()?.moved_ms);
         let both = moved_ms.zip(self.service.policy.as_ref());
         both.is_some_and(|(moved_ms, policy)| age_ms(moved_ms, self.now_ms) < policy.hold_ms)
     }
 
-    /// The weights that the built-in rule gives these sites, scaled to the range of a policy's.
+    /// The weights that these sites have without a policy plugin, scaled down to at most 100 so that they are
+    /// comparable with a plugin's weights.
     fn own_shares(&self, codes: &[SiteCode]) -> Shares {
         let sites = self.sites.iter();
         let of_sites: BTreeMap<_, _> =

@@ -1,4 +1,4 @@
-//! Evacuations, returns, and services that follow masters.
+//! Tests of line assignment when a site is evacuated or returns, and for services that follow a cluster's masters.
 
 use portolan_dns::SiteCode;
 

@@ -60,7 +60,7 @@ impl Story {
         }
     }
 
-    /// Decides while these sites are down, and returns the sites of a line.
+    /// Assigns the lines while the given sites are down, and returns the sites that serve one line.
     fn owner_of(&mut self, line: &str, down: &[&'static str]) -> String {
         self.down = down.to_vec();
         let decide = |before| assign(&self.service, &self.sites, self, before, self.now_ms);

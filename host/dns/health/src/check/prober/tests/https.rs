@@ -111,7 +111,7 @@ async fn certificate_must_be_valid_for_min_days() {
 
 #[tokio::test]
 async fn a_server_that_does_not_speak_tls_is_down() {
-    // This server speaks first, as mail servers do.
+    // This server sends a plain-text greeting before the client says anything, as mail servers do.
     let listener = TcpListener::bind((HERE, 0)).await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let talker = tokio::spawn(async move {

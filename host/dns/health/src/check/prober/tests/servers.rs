@@ -172,7 +172,8 @@ async fn head(stream: &mut (impl AsyncRead + Unpin)) -> String {
 pub(super) struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
-    /// Creates an authority. Give each a different `name`, or only their signatures tell them apart.
+    /// Creates a certificate authority. Each authority in a test needs its own `name`, so that a verifier can tell them
+    /// apart without checking signatures.
     pub(super) fn new(name: &str) -> Self {
         let mut params = CertificateParams::new([]).unwrap();
         params.distinguished_name.push(DnType::CommonName, name);
