@@ -64,11 +64,11 @@ use crate::shards::Shards;
 use crate::store::ClusterStore;
 
 /// How long after a change in the store the leader looks for new clusters. The delay lets the request that created a
-/// cluster push the first topology to its nodes. That request may run on any member, so the leader cannot wait for it.
-/// If it takes longer, the leader also pushes the topology, which is harmless and is reported as a repair.
+/// cluster send the first topology to its nodes. That request may run on any member, so the leader cannot wait for it.
+/// If the request takes longer, the leader also sends the topology, which is harmless and is reported as a repair.
 const LOOK_FOR_CLUSTERS: Duration = Duration::from_millis(500);
-/// How often the task of a replica set checks whether its cluster is sharded. A replica set has no slots, but it may be
-/// deleted and a sharded cluster may take its name before the rounds notice.
+/// How often the slot migration task of a replica set checks whether its cluster has become sharded. That happens if
+/// the replica set is deleted and a sharded cluster takes its name before the leader notices.
 const LOOK_FOR_SLOTS: Duration = Duration::from_secs(10);
 /// How long running tasks may take to end when this member stops leading or shuts down.
 const WIND_UP: Duration = Duration::from_secs(3);

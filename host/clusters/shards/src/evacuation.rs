@@ -1,7 +1,8 @@
 //! Decides the next step for a cluster during the evacuation of a site, or the site's return.
 //!
-//! A step follows from the stored cluster and fresh probes alone, so any leader can take the next step. What a return
-//! must restore is marked on each node, so the mark disappears when a node is removed.
+//! Each step follows from the stored cluster and fresh probes alone, so any leader can take the next one. The changes
+//! that the site's return must undo are recorded on the affected nodes, so the record disappears when a node is
+//! removed.
 
 use portolan_engine::{NodeId, Role};
 use portolan_types::message;
@@ -98,8 +99,8 @@ pub(crate) struct RelocationStep {
 }
 
 impl RelocationStep {
-    /// Decides the next step. `outlooks` is the forecast of the relocation, from the same survey. With `force`, masters
-    /// that cannot move are left in place.
+    /// Decides the next step. `outlooks` is the forecast for each shard, made from the same probes. With `force`,
+    /// masters that cannot move are left in place.
     pub(crate) fn decide(
         survey: Survey<'_>,
         relocation: Relocation<'_>,
@@ -152,8 +153,8 @@ impl RelocationStep {
             }
             if node.role == Role::Slave && !node.is_drained {
                 (node.is_drained, node.mark(site).has_drained) = (true, true);
-                // Set the flag here. Otherwise each push would store it for its own node, and race with the other
-                // pushes.
+                // Store `is_kept_from_elections` for all drained nodes in this one write. If it were stored while each
+                // node gets its topology, those writes would conflict.
                 node.is_kept_from_elections |= survey.cluster.uses_gossip()
                     && seen.is_ok()
                     && !survey.settings_of(&node.id).abstains;

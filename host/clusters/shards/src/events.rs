@@ -132,8 +132,8 @@ pub(crate) fn writes_lost(index: usize, amount: &Message, cause: &Message) -> Ne
     (EventKind::WritesLost, text)
 }
 
-/// The event that reports further lost writes, if a former master's log shows more stray writes (`logged`) than its
-/// sequence number suggested. That happens when the node had lost writes and accepted new ones in their place.
+/// The event that reports further lost writes, if a former master's log shows more unreplicated writes (`logged`) than
+/// its sequence number suggested. That happens when the node had lost writes and accepted new ones in their place.
 pub(crate) fn recounted_strays(
     index: usize,
     addr: &NodeAddr,

@@ -68,8 +68,7 @@ pub trait Group: Send + Sync {
     /// Whether every member can read what a feature writes.
     fn supports(&self, feature: Feature) -> bool;
 
-    /// Runs an effect outside the store that accompanies a change. It is skipped if the change was only drafted and not
-    /// committed.
+    /// Runs an action outside the store that goes with a change to the store. A dry run skips the action.
     fn side_effect(&self, effect: &dyn Fn()) {
         effect();
     }
@@ -213,7 +212,7 @@ async fn deleted(member: Member, key: String, from: Revision) {
             Ok(change) if *change.key == *key && change.record.is_none() => return,
             Ok(_) => {}
             Err(WatchError::Closed) => return,
-            // The deletion may be among the changes that were missed.
+            // Events were missed because of compaction, so check directly whether the cluster was deleted.
             Err(WatchError::Compacted { oldest }) => {
                 let cluster = documents.load::<Cluster>(&key, Consistency::Stale);
                 if matches!(cluster.await, Ok(None)) {

@@ -46,7 +46,7 @@ pub(crate) fn migrations(cluster: &ClusterRef) -> String {
     format!("migrations/{cluster}")
 }
 
-/// The key of the last readings of a cluster's masters.
+/// The key of the last known sequence numbers of a cluster's masters.
 pub(crate) fn sequences(cluster: &ClusterRef) -> String {
     format!("reached/{cluster}")
 }

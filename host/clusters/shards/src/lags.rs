@@ -1,4 +1,4 @@
-//! How far the replicas were behind in the last hour, as the leader's rounds have seen it.
+//! How far the replicas were behind in the last hour, according to the leader's probes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

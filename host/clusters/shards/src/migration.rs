@@ -101,7 +101,7 @@ pub struct Job {
     /// Whether the migration starts even if no replica of the target follows its master.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
-    /// The target's process when the last attempt began. It is kept until the outcome of that attempt is known.
+    /// The target's server process when the last attempt began. It is kept until the outcome of that attempt is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub receiver: Option<ImportProcess>,

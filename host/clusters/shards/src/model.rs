@@ -127,8 +127,8 @@ impl Loss {
         Self { count, unit, reason, kept_by: None, is_accepted: false }
     }
 
-    /// Whether an operator has accepted a loss whose data a replica still holds. An accepted loss without such a
-    /// replica belongs to an earlier process of the master, and says nothing about the current one.
+    /// Whether an operator has accepted a loss whose data a replica still has, so that this replica may be overwritten.
+    /// An accepted loss without such a replica concerns an earlier process of the master, and does not count.
     pub(crate) fn is_keeper_given_up(&self) -> bool {
         self.is_accepted && self.kept_by.is_some()
     }
@@ -283,7 +283,7 @@ impl Cluster {
         }
     }
 
-    /// The names of the server settings that a topology push overwrites on the nodes.
+    /// The names of the server settings that Portolan overwrites when it sends a node its topology.
     pub(crate) fn replaced_settings(&self) -> Vec<&'static str> {
         portolan_engine::replaced_settings(self.engine, self.mode, self.min_replicas.is_some())
     }

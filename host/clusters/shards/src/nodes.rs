@@ -1,9 +1,10 @@
 //! The nodes of clusters: probes them, and gives them their topology.
 //!
 //! * `identity` and `provenance` say whether the server at a node's address is that node.
-//! * `door` is the only way to change a server. `push`, `leaving`, `originals` and `early_fences` go through it.
-//! * `sentinels` finds out whether Sentinels decide for a replica set.
-//! * `rehearsal` and `comparison` check a failover beforehand, and `suitability` a migration.
+//! * `door` sends every command that changes a server. `push`, `leaving`, `originals` and `early_fences` go through it.
+//! * `sentinels` finds out whether Sentinels are in charge of a replica set's failovers.
+//! * `rehearsal` and `comparison` check beforehand that a failover would work, and `suitability` does so for a
+//!   migration.
 
 mod comparison;
 mod desired;
@@ -96,8 +97,8 @@ pub(crate) struct Nodes {
     pub(crate) early_fences: EarlyFences,
     pub(crate) site_health: Arc<OnceLock<Box<dyn SiteHealth>>>,
     known_processes: KnownProcesses,
-    /// A lock that is held while original settings are stored, so that parallel pushes do not race for the cluster's
-    /// document.
+    /// A lock that is held while a node's original settings are stored, so that such writes for several nodes do not
+    /// conflict on the cluster's document.
     recording: Arc<tokio::sync::Mutex<()>>,
     /// A lock that is held during the pause between two checks of an exited master, so that all such masters share one
     /// polling rate.

@@ -24,8 +24,8 @@ impl Patience {
     pub(crate) const USUAL: Self =
         Self { silent: Duration::from_secs(5), hung: Duration::from_secs(10) };
 
-    /// The patience for a cluster. It is zero if an operator has set `failover_after` or made probes faster. `options`
-    /// must have the `settings` applied.
+    /// How long a master of this cluster may be silent before it is replaced. The times are zero if an operator has set
+    /// `failover_after` or made probes faster. `options` must have the `settings` applied.
     pub(crate) fn of(options: &ShardsOptions, settings: &ClusterSettings) -> Self {
         let usual = ShardsOptions::default();
         let is_chosen = settings.failover_after.is_some()

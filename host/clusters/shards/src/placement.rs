@@ -88,8 +88,8 @@ pub(crate) fn warnings(cluster: &Cluster) -> impl Iterator<Item = Message> {
     in_one_place(cluster).chain(self_sufficient_site(cluster))
 }
 
-/// Warns if one site has the majority of a Redis or Valkey cluster's masters. Cut off, they would keep accepting
-/// writes, because they still reach most masters.
+/// Warns if one site has the majority of a Redis or Valkey cluster's masters. If that site is cut off, its masters keep
+/// accepting writes, because they still form a majority.
 fn self_sufficient_site(cluster: &Cluster) -> Option<Message> {
     if !cluster.uses_gossip() || cluster.settings.min_replicas_to_write > Some(0) {
         return None;
@@ -116,7 +116,8 @@ fn in_one_place(cluster: &Cluster) -> impl Iterator<Item = Message> {
             Some(site) if nodes.clone().all(|it| it.is_at(site)) => {
                 Some(message!("cluster-shard-all-copies-one-place-site", "shard {index} has all copies in one place, the site {site}: add a replica elsewhere"))
             }
-            // Nodes at different sites may be reached through one host.
+            // Warn about a shared host only if the nodes are not at different sites: nodes at several sites may be
+            // reached through one host.
             _ if shard.sites().len() < 2 && nodes.all(|it| it.addr.host() == host) => {
                 Some(message!("cluster-shard-all-copies-one-place", "shard {index} has all copies in one place, the host {host}: add a replica elsewhere"))
             }

@@ -108,22 +108,21 @@ impl<'a> ProbedShard<'a> {
         answers.filter(|(_, probe)| probe.role == Role::Slave)
     }
 
-    /// The replicas that follow the shard's master, and are not known to have writes of their own.
+    /// The replicas that follow the shard's master, and are not known to have writes that the master lacks.
     pub fn followers(self) -> impl Iterator<Item = (&'a Node, &'a Probe)> {
         self.answering()
             .filter(move |(node, probe)| !node.needs_resync && self.shard.is_followed_by(probe))
     }
 
-    /// The replicas whose data is a part of the shard's history: they follow its master, and were seen with all of
-    /// its data.
+    /// The replicas that follow the shard's master and have been seen with all of its data.
     pub fn copies(self) -> impl Iterator<Item = (&'a Node, &'a Probe)> {
         self.followers().filter(|(node, _)| node.has_synced)
     }
 }
 
 impl Shard {
-    /// Whether a node is a replica that knows of this shard's last change of master. Only then can its sequence
-    /// number be compared with the master's: a former master can have a history of its own.
+    /// Whether a node is a replica that knows of this shard's last change of master. Only then can its sequence number
+    /// be compared with the master's, because a former master may have diverged.
     pub fn is_followed_by(&self, probe: &Probe) -> bool {
         let has_topology = match probe.cluster_state {
             ClusterState::Outside => false,
@@ -133,8 +132,7 @@ impl Shard {
         has_topology && probe.role == Role::Slave && !self.is_left_by(probe)
     }
 
-    /// Whether a push would leave the role and master of a node outside cluster mode unchanged, or the node is a new,
-    /// empty replica.
+    /// Whether a node outside cluster mode already has its stored role and master, or is a new, empty replica.
     pub(crate) fn is_settled_for(&self, node: &Node, probe: &Probe) -> bool {
         let is_empty = probe.lineage.as_ref().map_or(probe.sequence <= 1, |it| it.keys == 0);
         probe.role == node.role && !self.is_left_by(probe)

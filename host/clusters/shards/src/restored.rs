@@ -58,7 +58,8 @@ impl FirstSightings {
     /// Records the probes of a round, and returns whether another controller has given a node a new topology version or
     /// has removed a replica.
     pub(crate) fn show_rival(&mut self, cluster: &Cluster, seen: &[ProbeResult]) -> bool {
-        // Consider only synced nodes: this group also resets a replica when it needs a full copy or is removed.
+        // Consider only synced nodes. Others may have been reset by this group itself, for a full copy or a removal,
+        // which is no sign of another controller.
         let settled = BTreeSet::from_iter(
             cluster
                 .nodes()

@@ -128,18 +128,18 @@ impl Shards {
         }
     }
 
-    /// Sets the source of site health, which the rounds ask whether a silent master's site is lost. Only the first call
-    /// has an effect.
+    /// Sets the source of site health, which the leader asks whether a silent master's site is lost. Only the first
+    /// call has an effect.
     pub fn use_site_health(&self, sites: Box<dyn SiteHealth>) {
         self.nodes.site_health.get_or_init(|| sites);
     }
 
-    /// The failures that the rounds observe while this member leads.
+    /// The node failures and write outages that this member's probes observe while it leads.
     pub fn sightings(&self) -> &Sightings {
         &self.nodes.sightings
     }
 
-    /// The replica lag histories that the rounds record while this member leads.
+    /// The replica lag histories that this member records while it leads.
     pub fn lags(&self) -> &Lags {
         &self.nodes.lags
     }

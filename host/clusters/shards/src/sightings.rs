@@ -1,5 +1,5 @@
-//! Timed observations from the leader's rounds of nodes that fail and shards that accept no writes. Incidents and
-//! availability figures are derived from them.
+//! Records when the leader's probes find nodes failing and shards accepting no writes. Incidents and availability
+//! figures are derived from these records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,11 +18,11 @@ const REFUSES_MS: u64 = 5_000;
 /// How long a master that was never seen to accept writes may refuse them before that counts as a failure, in
 /// milliseconds. The nodes of a new cluster have to meet first.
 const NEVER_TOOK_MS: u64 = 15_000;
-/// The most unread sightings that are kept for one cluster.
+/// The most unread observations of failures that are kept for one cluster.
 const KEPT: usize = 16;
 
-/// The observed state of a cluster after a round in which something changed. A sighting without shards means that the
-/// cluster's rounds have ended.
+/// The observed state of a cluster after a probe round in which something changed. An empty list of shards means that
+/// this member has stopped probing the cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClusterSighting {
     /// The cluster's name, as `namespace/cluster`.
@@ -71,7 +71,7 @@ struct Times {
     now_ms: u64,
 }
 
-/// Turns the rounds of one cluster into sightings.
+/// Turns the probe rounds of one cluster into records of failing nodes and write outages.
 #[derive(Default)]
 pub(crate) struct Lookout {
     shards: Vec<ShardSighting>,
@@ -82,8 +82,8 @@ pub(crate) struct Lookout {
 }
 
 impl Lookout {
-    /// Records a round that probed `cluster` and decided on `after`. Returns the sightings of all shards if anything
-    /// has changed.
+    /// Records a probe round. `cluster` is the probed cluster, and `after` is the cluster after the leader's decision.
+    /// Returns the observed state of all shards if anything has changed.
     pub(crate) fn look(
         &mut self,
         (cluster, after): (&Cluster, &Cluster),
@@ -94,8 +94,8 @@ impl Lookout {
         let pairs = cluster.probed(seen).zip(&after.shards);
         let mut shards =
             Vec::from_iter(pairs.map(|(shard, after)| self.shard(shard, after, times)));
-        // Once one shard's stall is confirmed, confirm the others too: without full slot coverage, all Redis and Valkey
-        // masters refuse writes.
+        // Once one shard's write outage is confirmed, confirm those of the other shards too: without full slot
+        // coverage, all Redis and Valkey masters refuse writes.
         if shards.iter().flat_map(|it| &it.stall).any(|it| it.is_confirmed) {
             let refusing = shards.iter_mut().filter(|it| it.failing.is_empty());
             refusing.flat_map(|it| &mut it.stall).for_each(|it| it.is_confirmed = true);
@@ -147,8 +147,8 @@ impl Lookout {
                 let last = self.processes.insert(id, (master.id.clone(), process.clone()));
                 let is_restarted =
                     last.is_some_and(|(node, last)| node == master.id && last != process);
-                // A real stall that ended before it was confirmed is confirmed for this one round, so that it is still
-                // counted. The next round ends it.
+                // A write outage from a restart or a failed master may end before it is confirmed. Report it as
+                // confirmed for one more round, so that it is still counted.
                 let was_real = |it: &NodeFailure| match it.addr == master.addr {
                     true => is_restarted && it.since_ms.is_some(),
                     false => failing.iter().any(|node| node.addr == it.addr),
@@ -177,7 +177,7 @@ fn place(node: &Node) -> String {
     node.site().unwrap_or(node.addr.host()).to_ascii_lowercase()
 }
 
-/// The sightings of all clusters, while this member leads. Clones share the same data.
+/// The observed node failures and write outages of all clusters, while this member leads. Clones share the same data.
 #[derive(Clone, Default)]
 pub struct Sightings(Arc<Mutex<SightingsByCluster>>);
 
@@ -205,13 +205,13 @@ impl Sightings {
         unread.push(sighting);
     }
 
-    /// Removes and returns the sightings since the last call, in order for each cluster.
+    /// Removes and returns the observations since the last call, in order for each cluster.
     pub fn take(&self) -> Vec<ClusterSighting> {
         std::mem::take(&mut self.0.lock().unread).into_values().flatten().collect()
     }
 
-    /// Makes the next [`take`](Self::take) return the unread sightings since `since_ms`, or the latest sighting of each
-    /// cluster that has none.
+    /// Makes the next [`take`](Self::take) return the unread observations since `since_ms`. For a cluster that has
+    /// none, it returns the latest observation.
     pub fn rewind(&self, since_ms: u64) {
         let SightingsByCluster { latest, unread } = &mut *self.0.lock();
         unread.retain(|_, all| {
@@ -231,7 +231,7 @@ mod tests {
     use super::*;
     use crate::model::samples::cluster;
 
-    /// Whether a round confirms a stall. Each node answers with a role and a process.
+    /// Whether a probe round confirms a write outage, if the two nodes answer with these roles and process ids.
     fn confirms(lookout: &mut Lookout, cluster: &Cluster, nodes: [(Role, &str); 2]) -> bool {
         let seen = nodes.map(|(role, process)| {
             Ok(Probe {

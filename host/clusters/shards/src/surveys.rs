@@ -1,5 +1,5 @@
-//! The last probes of the nodes of clusters with sites, and of replica sets. The leader's rounds keep them, so that
-//! forecasts and the Sentinel port need not contact any node.
+//! The last probes of the nodes of clusters with sites, and of replica sets. The leader keeps them, so that forecasts
+//! and the Sentinel port need not contact any node.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub(crate) struct NodeAnswers {
     ids: Vec<NodeId>,
     pub(crate) seen: Vec<ProbeResult>,
     pub(crate) settings: Vec<FailoverSettings>,
-    /// The earlier readings of the masters that did not answer.
+    /// The last successful probe results of the masters that did not answer this time.
     pub(crate) readings: Vec<(NodeId, DataReading)>,
 }
 

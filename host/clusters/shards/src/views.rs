@@ -258,7 +258,7 @@ impl NodeStatus {
     }
 }
 
-/// The secrets with which a view decrypts passwords, or `None` if the view hides them.
+/// The key material with which passwords are decrypted for an API response, or `None` if the response hides passwords.
 type Reveal<'a> = Option<&'a NodeSecrets>;
 
 impl ClusterView {

@@ -116,8 +116,8 @@ impl Forecaster {
         let site = &find(&sites, &scenario.site)?.name;
         let to = scenario.to.as_ref().map(|to| find(&sites, to)).transpose();
         let to = to.map_err(|error| SitesError::invalid("to", error.to_message()))?;
-        // A site that is up can take over even if some of its services fail: those are risks in the forecast, which an
-        // operator may accept.
+        // A site that is up can take over even if some of its services fail their checks. Those failures are risks in
+        // the forecast, which an operator may accept.
         let can_take_over = |it: &SiteView| it.is_healthy || it.is_up_itself;
         if !sites.iter().any(|it| can_take_over(it) && it.name != *site) {
             return Err(SitesError::Conflict(message!(
@@ -245,7 +245,7 @@ impl Forecaster {
             forecast.unknowable.extend(part.unknowable);
         }
         let mut survivors = forecast.quorum.left.clone();
-        // For a planned move, this member's trials count too, because the plan begins on this member.
+        // For a planned move, this member also runs the forecast's tests, because the plan begins on this member.
         survivors.extend((scenario.change != SiteChange::Loss).then_some(self.member.id()));
         let mut hearing = self.witness.hear(evidence.needs, &survivors, &answering, effort).await;
         let lost = &forecast.quorum.lost;
@@ -264,7 +264,8 @@ impl Forecaster {
             }
         }
         if !ports.is_empty() {
-            // If only one member would survive, the members that would be lost test its ports from outside.
+            // Ports must be tested from another member. If only one member would survive, the members that would be
+            // lost test its ports.
             let outside = if survivors.len() > 1 { &survivors } else { &answering };
             let heard = Box::pin(self.witness.hear(ports, outside, outside, effort)).await;
             hearing.dependencies.extend(heard.dependencies);
@@ -287,8 +288,8 @@ impl Forecaster {
         Ok(forecast)
     }
 
-    /// Replaces the members' own claim that they answer for a zone with trials of their DNS servers. Returns those
-    /// trials.
+    /// Replaces the assumption that the surviving members answer for a zone with test queries to their DNS servers.
+    /// Returns those tests.
     fn name_servers(
         &self,
         decided: &mut Vec<Dependency>,
@@ -343,8 +344,8 @@ impl Forecaster {
     }
 }
 
-/// Completes a forecast: each risk also becomes a failed dependency, and each dependency that stands in the way also
-/// becomes a risk.
+/// Completes a forecast, so that its lists of risks and dependencies agree: each risk is also listed as a failed
+/// dependency, and each blocking dependency as a risk.
 fn conclude(
     forecast: &mut Forecast,
     leader: MemberId,
@@ -376,7 +377,7 @@ fn conclude(
     forecast.dependencies.sort_by_key(|it| (it.state, it.kind));
 }
 
-/// The effort for a forecast that a user has requested.
+/// How thoroughly to test the dependencies of a forecast that a user has requested.
 pub(crate) fn effort_of(asks_providers: bool) -> Effort {
     if asks_providers { Effort::Full } else { Effort::Afresh }
 }
@@ -395,8 +396,8 @@ pub(crate) fn find<'a>(sites: &'a [SiteView], name: &str) -> Result<&'a SiteView
     })
 }
 
-/// Why a plan must not go on, given its forecast. A rollback is stopped only by an unfit site, so that the cause of a
-/// plan's failure does not prevent its rollback.
+/// Why a plan must not go on, given its forecast. For a rollback, only risks of the kind `Unfit` count, so that the
+/// cause of a plan's failure does not also prevent its rollback.
 pub(crate) fn objection(plan: &Plan, forecast: &Forecast) -> Option<Message> {
     let stops =
         |risk: &&Risk| !plan.force && (plan.rolls_back.is_none() || risk.kind == RiskKind::Unfit);

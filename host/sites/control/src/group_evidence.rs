@@ -8,8 +8,7 @@ use portolan_site_model::{
 };
 use portolan_types::{Message, message};
 
-/// The trials that show that the remaining voters reach one another. That the leader reaches them all does not prove
-/// it.
+/// The tests that show that the remaining voters reach one another. It is not enough that the leader reaches them all.
 pub(crate) fn quorum(rest: &QuorumForecast) -> impl Iterator<Item = Need> {
     rest.left.iter().filter(|_| rest.is_kept).map(|id| Need {
         kind: DependencyKind::Quorum,
@@ -19,8 +18,8 @@ pub(crate) fn quorum(rest: &QuorumForecast) -> impl Iterator<Item = Need> {
     })
 }
 
-/// The trials for the hooks that a scenario's plan would call. For a loss, those are the hooks of the site's evacuation
-/// and its loss hooks. Check hooks count for every scenario but a return.
+/// The reachability tests for the hooks that a scenario would call. For a site's loss, those are the site's evacuation
+/// hooks and its loss hooks. Hooks that serve as checks are tested in every scenario except a return.
 pub(crate) fn hooks(
     all: &[Stored<Hook>],
     scenario: &Scenario,

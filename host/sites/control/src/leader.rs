@@ -1,9 +1,9 @@
 //! The leader's work on sites.
 //!
 //! * `runner` carries out the open plan one `step` at a time, protected by a `fence` against former leaders.
-//! * `schedule` opens and closes windows.
-//! * `readiness` evaluates whether each site can be lost, and `gauges` exports the result.
-//! * `follow` keeps services and the masters that they follow at one site.
+//! * `schedule` opens and closes maintenance windows.
+//! * `readiness` evaluates whether the system would survive the loss of each site, and `gauges` exports the result.
+//! * `follow` keeps DNS services at the same site as the masters that they follow.
 //! * `losses` calls hooks after the loss of a site.
 //! * `leadership` keeps the Raft leader away from an evacuated site.
 

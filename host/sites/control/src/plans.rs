@@ -213,8 +213,8 @@ impl Plans {
         phases.insert(Phase::Verify);
         let mut hooks = all_hooks(&self.store).await?;
         if let (Direction::Evacuate, Some(out)) = (direction, out) {
-            // Leave out the hooks of phases that the evacuation has already run and no return has touched, so that
-            // nothing is moved twice.
+            // Leave out the hooks of phases that an earlier evacuation has already run and that were not undone since,
+            // so that nothing is moved twice.
             let returned = opposed.as_ref().map(begun_phases).unwrap_or_default();
             hooks.retain(|it| {
                 it.phase == Phase::Verify

@@ -1,7 +1,7 @@
 //! The state machine of a plan, and the rules for when a site counts as out of service. This module does no I/O.
 //!
-//! One plan is open at a time, and one site is out of service at a time. A phase is recorded before its first step
-//! runs, so a return undoes all that may have happened.
+//! At most one plan is in progress, and at most one site is out of service. Each phase is recorded before its first
+//! step runs, so that the site's return undoes everything that may have happened.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -39,13 +39,13 @@ pub(crate) struct Fleet {
 
 #[derive(Default)]
 struct Known {
-    /// The bound resource, with the digest of its plugin. Its connections and its cache last until the plugin or the
-    /// resource changes.
+    /// The resource bound to its plugin, with the plugin's digest. The binding keeps its connections and its cache
+    /// until the plugin or the resource changes.
     handle: Option<(String, Arc<Handle>)>,
     turn: Arc<Turn>,
 }
 
-/// The synchronisation state of a resource, which outlasts a change of its definition.
+/// The lock and the wake-up signal of a resource. They are kept when the resource's definition changes.
 #[derive(Default)]
 pub(crate) struct Turn {
     /// A lock that is held during an attempt to move the resource.

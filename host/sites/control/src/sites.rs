@@ -43,7 +43,7 @@ pub struct Ports {
     pub dns_port: Option<std::net::SocketAddr>,
     /// The plugins of site resources. Without plugins, no resource can be defined.
     pub plugins: Option<Plugins>,
-    /// Makes the group trust a resource's plugin from its first use on.
+    /// Records in the group that a resource's plugin is trusted, when the plugin is first used.
     pub adopter: Adopter,
 }
 
@@ -240,7 +240,7 @@ impl Sites {
             let ScheduledWindow { after_ms, last_plan, .. } = window.document;
             let recent = last_plan
                 .filter(|id| now_ms() < after_ms + FAILED_RUN_MS && state.open_plan != Some(*id));
-            // The plan may have been deleted to make room for newer plans.
+            // Ignore a missing plan: it may have been deleted to make room for newer plans.
             let run = self.store.plan_if(recent).await.unwrap_or_default();
             status.failed_runs.extend(run.filter(|it| it.reason.is_some()));
         }

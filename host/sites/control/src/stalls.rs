@@ -75,9 +75,9 @@ async fn moving(sites: &Sites) -> Result<Option<Plan>, SitesError> {
 
 /// The longest stall so far, and whether a member has watched all the time.
 ///
-/// A member that is cut off from a node sees a stall that clients may not have, so the shortest stall among the
-/// complete observations counts. A member at the evacuated site may be cut off together with the old masters, so it
-/// counts only if there is no voter elsewhere.
+/// The result is the shortest stall that any member with a complete observation has seen, because a member that is cut
+/// off from a node sees a stall that clients may not have. Members at the evacuated site count only if there is no
+/// voter elsewhere, because they may be cut off together with the old masters.
 pub(crate) async fn longest(
     sites: &Sites,
     plan: &Plan,

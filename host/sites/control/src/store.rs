@@ -30,7 +30,7 @@ const MAX_SERVICES: usize = 5_000;
 const MAX_MASTERS: usize = 2_000;
 const MAX_LINES_OR_RISKS: usize = 500;
 
-/// The stored result of whether each site can be lost.
+/// The stored result of whether the system would survive the loss of each site.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredReadiness {
     pub(crate) sites: Vec<Readiness>,
@@ -105,8 +105,8 @@ impl SiteStore {
         self.member.has_feature(Feature::Evidence)
     }
 
-    /// Whether all members can visit servers as clients do, test one another's ports, and send the credentials of
-    /// checks. That needs feature level 4.
+    /// Whether all members can run the forecast tests of feature level 4: requesting pages as a client does, testing
+    /// one another's ports, and sending credentials with health checks.
     pub(crate) fn has_client_trials(&self) -> bool {
         self.member.has_feature(Feature::Watching)
     }

@@ -1,4 +1,4 @@
-//! Carries out the trials that a forecast needs, on this member and on others.
+//! Runs the tests that check a forecast's assumptions, on this member and on others.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -73,7 +73,7 @@ struct Question {
     effort: Effort,
 }
 
-/// A member's answer to a request for trials.
+/// A member's answer to a request to run a forecast's tests.
 #[derive(Default, Serialize, Deserialize)]
 struct Testimony {
     /// The member's findings, in the order of the trials.
@@ -82,7 +82,7 @@ struct Testimony {
     listeners: Listeners,
 }
 
-/// The combined answers of all members that were asked for trials.
+/// The combined answers of all members that were asked to run a forecast's tests.
 pub(crate) struct Hearing {
     pub(crate) dependencies: Vec<Dependency>,
     pub(crate) unknowable: Vec<Message>,
@@ -97,7 +97,7 @@ struct Remembered {
     finding: Finding,
 }
 
-/// Runs trials on this member, and asks other members to run them.
+/// Runs a forecast's tests on this member, and asks other members to run them.
 pub(crate) struct Witness {
     pub(crate) store: SiteStore,
     pub(crate) traffic: Arc<dyn Traffic>,
@@ -114,8 +114,8 @@ pub(crate) struct Witness {
 pub(crate) struct Memory(Mutex<HashMap<Trial, Remembered>>);
 
 impl Witness {
-    /// Has each of the `survivors` run the trials of all needs, except the trials that only this member has to run. The
-    /// `others` only report where they listen.
+    /// Asks the members that would survive (`survivors`) to run the test of each of the `needs`. Some tests run only on
+    /// this member. The members in `others` only report where they listen.
     pub(crate) async fn hear(
         &self,
         needs: Vec<Need>,
@@ -340,7 +340,7 @@ impl Witness {
     }
 }
 
-/// The effort with which a trial must be run. `None` if the `last` result can be reused.
+/// How thoroughly a test must be run. `None` if its `last` result can be reused.
 fn effort_for(trial: &Trial, asked: Effort, last: Option<&Remembered>) -> Option<Effort> {
     let Some(last) = last else {
         return Some(asked);
@@ -358,7 +358,7 @@ fn effort_for(trial: &Trial, asked: Effort, last: Option<&Remembered>) -> Option
             (age >= REUSED_IF_ASKED || last.effort < asked || !is_proven).then_some(asked)
         }
         _ if is_proven => (age >= REUSED_IF_PROVEN).then_some(asked),
-        // Repeat a failed trial with at least its earlier effort: a read would not show that a refused write works
+        // Repeat a failed test at least as thoroughly as before: a read would not show that a refused write works
         // again.
         _ => (age >= REUSED_IF_FAILED).then_some(last.effort.max(asked)),
     }

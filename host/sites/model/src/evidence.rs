@@ -127,7 +127,7 @@ impl Dependency {
         }
     }
 
-    /// This dependency with other grounds.
+    /// This dependency with another kind of evidence.
     #[must_use]
     pub fn resting_on(self, grounds: Grounds) -> Self {
         Self { rests_on: Some(grounds), ..self }
@@ -208,8 +208,8 @@ impl Need {
         let worst = findings.clone().min_by_key(|(_, it)| it.state);
         let is_disputed =
             findings.clone().any(|(_, it)| Some(it.state) != worst.map(|it| it.1.state));
-        // If members disagree on a trial of what clients see, it is only unproven: clients may well reach a spare that
-        // one member does not.
+        // If members disagree on a test of what clients see, the dependency is unproven and not failed: clients may
+        // well reach a standby site that one member does not.
         let is_about_clients = matches!(
             self.trial,
             Trial::Check(_) | Trial::Unchecked { .. } | Trial::Visit(_) | Trial::Port { .. }

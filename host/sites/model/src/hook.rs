@@ -41,9 +41,11 @@ pub enum Occasion {
     Evacuate,
     /// The hook runs in returns.
     Return,
-    /// The hook runs once after the unplanned loss of a site, `after` the site's `traffic` or its `data` has left.
+    /// The hook runs once after the unplanned loss of a site, when the site's DNS lines (phase `traffic`) or its
+    /// masters (phase `data`) have moved away. `when` is `after`.
     Loss,
-    /// The hook runs for each forecast, which depends on its success. It is a `GET`, `before` the phase that needs it.
+    /// The hook is a check: it runs for each forecast, and its failure is a risk. It is a `GET`, and runs `before` the
+    /// phase that needs it.
     Check,
 }
 

@@ -46,7 +46,7 @@ pub struct TrafficSite {
     pub lines: Vec<ServedLine>,
 }
 
-/// The sites that suit the services that follow one cluster.
+/// The sites that suit the DNS services that follow one cluster's masters.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Followers {
     /// The healthy sites that serve the services' lines, and then the sites that would take the lines over, the best

@@ -110,10 +110,10 @@ pub struct ResourceState {
     pub error: Option<Message>,
     /// When an observation was last stored. Milliseconds since 1970.
     pub observed_ms: u64,
-    /// The move that an operator or the loss rule has ordered, until that move has ended.
+    /// The move that an operator or the `on_loss` rule has ordered, until that move has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub order: Option<MoveOrder>,
-    /// Why the last ordered move has failed, or why the loss rule orders none.
+    /// Why the last ordered move has failed, or why the `on_loss` rule orders none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<Message>,
     /// Set if the last ordered move may have lost data. It says how far the move's target was behind.
@@ -230,8 +230,8 @@ impl ResourceState {
         all
     }
 
-    /// Whether a move that Portolan has recently asked for is still in progress, and so explains the current state. A
-    /// move that has ended explains nothing.
+    /// Whether a move that Portolan has recently asked for is still in progress, so that no other instance has become
+    /// active yet.
     pub fn is_moving(&self, now_ms: u64) -> bool {
         self.moved_ms
             .is_some_and(|it| age_ms(it, now_ms) < MOVE_TAKES_MS && self.switched_ms < Some(it))
@@ -260,7 +260,7 @@ impl ResourceState {
         after
     }
 
-    /// Whether an observation differs from an earlier one in more than figures and wording.
+    /// Whether an observation differs from an earlier one in more than its numbers and the wording of its messages.
     pub fn is_news_after(&self, before: &Self) -> bool {
         let facts = |it: &Self| {
             let plain = it.instances.iter().map(|it| Instance {

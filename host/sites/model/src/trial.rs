@@ -49,7 +49,7 @@ pub enum Trial {
         /// The site whose check is borrowed, if any site has a suitable one.
         like: Option<String>,
     },
-    /// Visits a spare and the active server, and compares them.
+    /// Requests the same pages from a standby server and from the active server, and compares the responses.
     Visit(ServerPair),
     /// Queries a name server for a zone, or connects to a Sentinel port.
     Port {
@@ -140,14 +140,15 @@ pub enum Effort {
 /// The outcome of a trial at one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// Whether the trial has proven its need, has failed, or has shown neither.
+    /// Whether the test has proven the dependency, has failed, or has shown neither.
     pub state: Proof,
-    /// What was found, as a sentence. A successful trial may leave this empty, and the claim of its need is then shown.
+    /// What was found, as a sentence. A successful test may leave this empty, and the statement that it proves is then
+    /// shown.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub reason: Message,
     /// How long ago the trial was run. `None` if it was not run.
     pub age_ms: Option<u64>,
-    /// The grounds of the finding. Left out if they are the usual ones for this kind of trial.
+    /// The kind of evidence behind the result. Left out if it is the usual kind for this test.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rests_on: Option<Grounds>,
     /// Whether the member abstains because it has no way to run the trial.

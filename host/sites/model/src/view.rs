@@ -33,7 +33,7 @@ pub struct SiteView {
     pub resources: Vec<SiteInstance>,
     /// The members at the site.
     pub members: BTreeSet<MemberId>,
-    /// Whether the site can be lost safely, as last evaluated.
+    /// Whether services and data would recover from the loss of this site, as last evaluated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub readiness: Option<Readiness>,
     /// Set while the site is out of service.
@@ -71,7 +71,7 @@ pub struct SiteNode {
     pub is_drained: bool,
 }
 
-/// Whether a site can be lost safely.
+/// Whether services and data would recover from the loss of a site.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SiteReadiness")]
 pub struct Readiness {
@@ -99,7 +99,8 @@ pub struct Evacuation {
     pub order: Order,
     /// The phases that have begun. A return undoes these.
     pub phases: BTreeSet<Phase>,
-    /// Whether the evacuation is done and no return has begun. Outages of what has left the site are then expected.
+    /// Whether the evacuation is done and no return has begun. Outages of the evacuated parts of the site are then
+    /// expected.
     pub is_complete: bool,
     /// Since when the site is out of service, in milliseconds since 1970.
     pub since_ms: u64,
@@ -133,7 +134,8 @@ pub struct WindowView {
 /// What the status needs to know of sites.
 #[derive(Debug, Clone, Default)]
 pub struct SitesStatus {
-    /// The sites that cannot be lost safely. Empty while there is only one site, or a site is out of service.
+    /// The sites whose loss could leave a service or a shard without recovery. Empty while there is only one site, or a
+    /// site is out of service.
     pub at_risk: Vec<Readiness>,
     /// The site that is out of service.
     pub evacuation: Option<Evacuation>,

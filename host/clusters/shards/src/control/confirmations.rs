@@ -17,9 +17,8 @@ use crate::probed::ProbeResult;
 /// The running check of each node. A check returns whether the node is silent.
 type Asked = BTreeMap<NodeId, AbortOnDropHandle<bool>>;
 
-/// After how many missed probes a node's last two probes before failover run overlapped. `None` if probes never
-/// overlap: at least one probe must have failed first, and if the options leave a pause between probes, that pause is
-/// respected.
+/// The number of missed probes after which the leader sends a node's last two probes before failover concurrently.
+/// `None` if it never does, because `failover_after` is below 3 or the options leave a pause between probes.
 fn overlaps_after(options: &ShardsOptions) -> Option<u32> {
     let are_back_to_back = options.probe_timeout() >= options.probe_interval().mul_f64(RECHECK);
     options.failover_after.checked_sub(2).filter(|misses| *misses > 0 && are_back_to_back)
@@ -41,10 +40,11 @@ pub(super) fn masters_in_doubt<'a>(
 
 /// The extra checks of silent nodes that run in parallel with one round of probes.
 pub(super) struct Confirmations {
-    /// For each node, the last probe that it may miss before it counts as down. That probe starts halfway through the
-    /// regular one, on a new connection.
+    /// An extra probe for each node that is about to count as down. It starts halfway through the regular probe, on a
+    /// new connection.
     last_probes: Asked,
-    /// Connection attempts that test whether the address of each master in doubt accepts connections.
+    /// Connection attempts to each master that is about to count as down, which test whether its address accepts
+    /// connections.
     dials: Mutex<Asked>,
 }
 

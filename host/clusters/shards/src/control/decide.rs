@@ -20,7 +20,8 @@
 //! Last, each node is assigned one `state`. The tables in `treatment` define how a node in each state is treated, and
 //! `repair` picks the next command for the node.
 //!
-//! In a cluster that is only watched, `watch` runs instead of the regular decision steps.
+//! In a cluster that Portolan only watches and does not manage, the `watch` module decides instead of the regular
+//! steps.
 
 mod appointment;
 mod authority;
@@ -67,10 +68,10 @@ pub(super) struct RoundInputs<'a> {
     pub(super) health: &'a ProbeHistory,
     /// The options, with the cluster's own settings applied.
     pub(super) options: &'a ShardsOptions,
-    /// Whether all members run a version that can read stored handovers and losses.
+    /// Whether all members run a version that can read stored handovers (planned failovers) and records of data loss.
     pub(super) is_upgraded: bool,
-    /// Whether all members run a version that can read a stored shortfall and the marks of replicas that await a log
-    /// comparison.
+    /// Whether the group is at feature level 3, so that the fields `shortfall` of a shard and `compare_from` of a node
+    /// may be stored.
     pub(super) is_at_level_3: bool,
     /// Whether to compare the full topology of nodes that have the right version.
     pub(super) compares: bool,
@@ -95,14 +96,14 @@ impl RoundInputs<'_> {
             || self.health.has_failed_takeover(&replica.id)
     }
 
-    /// Whether a command to hold one of the shard's replicas is still pending, so that the replica cannot answer.
+    /// Whether one of the shard's replicas is still executing a command to stop replicating, and so cannot answer.
     fn is_holding(&self, shard: ProbedShard<'_>) -> bool {
         let pending = &self.observation.holds.pending;
         shard.replicas().any(|(node, _)| pending.contains(&node.id))
     }
 }
 
-/// One part of the decision for a shard.
+/// One step of the leader's decision about a shard. It reads the probe results and adds to the plan.
 type Step = fn(&RoundInputs<'_>, ProbedShard<'_>, &mut RoundPlan);
 
 /// The result of a round's decision: what to store, report and send to the nodes.
@@ -162,8 +163,8 @@ impl RoundPlan {
         }
     }
 
-    /// Records the plan's findings in the probe history: trusted and suspect masters, spoilt copies and failed
-    /// takeovers.
+    /// Records in the probe history which masters are trusted or may have lost data, which replicas may have copied bad
+    /// data, and which failed to take over.
     pub(super) fn record_in(&self, health: &mut ProbeHistory) {
         for (master, reading) in &self.trusted {
             health.trust(master, reading.clone());
@@ -179,8 +180,8 @@ impl RoundPlan {
         }
     }
 
-    /// After the cluster could not be stored, keeps only the repairs that are still safe. Holds and fences are always
-    /// kept: they do not depend on the store.
+    /// Drops the planned node commands that are unsafe because the updated cluster could not be stored. Commands that
+    /// stop replication or block writes are always kept: they do not depend on the store.
     pub(super) fn fall_back(&mut self, stored: &Cluster) {
         let is_same = self.cluster.version == stored.version;
         self.trusted.clear();
@@ -194,7 +195,7 @@ impl RoundPlan {
         });
     }
 
-    /// Why Portolan must not replace a master by itself.
+    /// Why automatic failover is not allowed: another controller is in charge, or the option is switched off.
     fn veto(&self, options: &ShardsOptions) -> Option<Message> {
         let switched_off = message!(
             "cluster-automatic-failover-switched-off",

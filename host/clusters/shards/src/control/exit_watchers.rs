@@ -1,10 +1,12 @@
-//! Keeps an idle connection to each master, for the two moments in which probes are too slow.
+//! Keeps an idle connection to each master, to react faster than probes can when a master exits or is replaced during a
+//! stall.
 //!
-//! **The process ends.** A master can be back within milliseconds, with less data, and its replicas copy it within a second.
-//! The connection closes with the process, and the watcher holds the replicas at once. The master of a replica set is also
-//! fenced as it returns, because new writes would hide what it has lost.
+//! **The process ends.** A master can be back within milliseconds, with less data, and its replicas copy it within a
+//! second. The idle connection closes with the process, so the leader can stop the replicas' replication at once. The
+//! master of a replica set is also fenced as it returns, because new writes would hide what it has lost.
 //!
-//! **The master is replaced during a stall.** The watcher sends the early fence, which waits in the master's socket.
+//! **The master is replaced during a stall.** A command that blocks writes (the *early fence*) is sent on the idle
+//! connection. It waits in the master's socket and takes effect when the master resumes.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -54,10 +56,11 @@ struct Context {
     nodes: Nodes,
     cluster_ref: ClusterRef,
     holder: ReplicaHolds,
-    /// Wakes the rounds when a master has exited, and again when its replicas are held.
+    /// Starts the next probe round at once: when a master has exited, and again when its replicas have stopped
+    /// replicating.
     wake_up: Arc<Notify>,
-    /// The tasks that hold replicas and fence the master after an exit. They outlive their watcher, which ends when its
-    /// master is replaced.
+    /// The tasks that stop the replicas' replication and fence the master after the master's process exits. They
+    /// outlive the watcher task, which ends when its master is replaced.
     reactions: Arc<Mutex<JoinSet<()>>>,
 }
 
@@ -76,7 +79,8 @@ impl ExitWatchers {
         self.watchers.clear();
     }
 
-    /// Starts the watchers of masters that are new to this leader, before a round that may wait seconds for other nodes.
+    /// Starts watching for the exit of masters that are new to this leader. It runs before the probes, which may wait
+    /// seconds for other nodes.
     pub(super) fn watch_new_masters(
         &mut self,
         cluster: &Cluster,
@@ -96,8 +100,8 @@ impl ExitWatchers {
         }
     }
 
-    /// Starts a watcher for each master that answers and has no watcher. Orders the early fence for masters that were
-    /// replaced while down.
+    /// Starts a watcher task for each master that answers and has none. Tells the watchers of masters that were
+    /// replaced while down to send the command that blocks writes.
     pub(super) async fn watch(
         &mut self,
         cluster: &Cluster,
@@ -111,8 +115,8 @@ impl ExitWatchers {
                     .remove(&node.id)
                     .filter(|it| it.addr == node.addr && !it.task.is_finished());
                 let watcher = match (node.role, seen) {
-                    // Replace a watcher whose fence was ordered: the master answers again, so a fence that is still
-                    // under way would arrive too late.
+                    // Replace a watcher that was told to block its master's writes. The node answers and is the master
+                    // again, so that command must not be sent any more.
                     (Role::Master, Ok(probe)) => watcher
                         .filter(|it| it.process == probe.process && !it.order.initialized())
                         .or_else(|| {
@@ -124,7 +128,8 @@ impl ExitWatchers {
                             ))
                         }),
                     (Role::Master, Err(_)) => watcher,
-                    // A master that was replaced while it answered may stall before it hears of its successor.
+                    // Keep the watcher of a replaced master that has not heard of its successor yet: the node may stall
+                    // before it does.
                     (Role::Slave, Ok(probe))
                         if probe.role == Role::Master && cluster.uses_gossip() =>
                     {
@@ -157,13 +162,14 @@ impl Context {
         has_answered: bool,
     ) -> Watcher {
         let order = self.nodes.early_fences.register(&master.id);
-        // The watchers of a large cluster would otherwise each keep a copy of all shards.
+        // Give the watcher only its own shard, so that the watchers of a large cluster do not each keep a copy of all
+        // shards.
         let shards = Vec::from_iter(cluster.shard_of(&master.id).cloned());
         let own = Cluster { shards, ..cluster.clone() };
         let (context, node, expected, ordered) =
             (self.clone(), master.clone(), process.clone(), Arc::clone(&order));
         let watch = async move {
-            // A connection that fails shows an exit only if the master could be reached just before.
+            // Watch only a master that has just answered, because only then does a failed connection indicate an exit.
             if has_answered
                 || Box::pin(context.nodes.probe(&own, &node))
                     .await
@@ -217,7 +223,7 @@ impl Context {
     }
 
     /// Waits on an idle connection to the master. Returns true when the master has closed the connection, and false
-    /// after an early fence was ordered.
+    /// after the watcher was told to block the master's writes.
     async fn until_closed(
         &self,
         cluster: &Cluster,
@@ -238,8 +244,8 @@ impl Context {
             };
             let renewed = async {
                 sleep(RENEW).await;
-                // A stalled master accepts no new connection, so the old connection is kept. So is a connection that
-                // carries a fence.
+                // Keep the old connection if no new one opens, as with a stalled master, or if the command that blocks
+                // writes was sent on it.
                 let renewed = connect().await.ok().flatten();
                 if order.initialized() { pending().await } else { renewed }
             };
@@ -285,7 +291,7 @@ async fn react_to_exit(
     let replicas =
         shard.into_iter().flat_map(|shard| &shard.nodes).filter(|it| it.role == Role::Slave);
     let replicas = Vec::from_iter(replicas);
-    // If a hold fails, the next round retries it and reports the failure.
+    // A failure to stop a replica's replication is ignored here: the next probe round retries and reports it.
     let held = async {
         join_all(replicas.into_iter().map(|node| holder.hold(&cluster, node))).await;
         wake_up.notify_one();

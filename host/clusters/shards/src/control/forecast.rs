@@ -1,4 +1,4 @@
-//! Predicts what the rounds would do if a site were lost.
+//! Predicts which failovers the leader would make if a site were lost.
 //!
 //! The forecast changes the last probes as the site's loss would, and runs [`decide`] on them round after round until
 //! nothing more changes. This module models only what the nodes do by themselves: their elections, and when they refuse
@@ -41,8 +41,8 @@ pub struct SiteLoss<'a> {
 }
 
 impl SiteLoss<'_> {
-    /// Forecasts which shards lose their master or accept no writes after the site is lost. `readings` are the stored
-    /// readings of masters that do not answer.
+    /// Forecasts which shards lose their master or accept no writes after the site is lost. `readings` are the last
+    /// stored probe results of masters that do not answer.
     pub(crate) fn forecast(
         self,
         before: Survey<'_>,
@@ -132,7 +132,8 @@ impl<'a> Aftermath<'a> {
         self.health.record_probes(&self.cluster, &self.seen, |_| false, options, self.now);
         let evidence = self.cluster.shards.iter().map(|shard| Evidence {
             votes: shard.master().filter(|it| self.health.is_down(&it.id)).map(|_| self.loss.votes),
-            // Treat the lost master's process as ended, which skips the objections that expire by themselves.
+            // Treat the lost master's process as exited, so that the simulation skips the checks that only delay a
+            // failover.
             has_ended: self.loss.takes_master_of(shard),
             ..Evidence::default()
         });
@@ -166,7 +167,7 @@ impl<'a> Aftermath<'a> {
         has_changed
     }
 
-    /// Simulates a push: changes the node's probe to what the node reports once it has the current topology.
+    /// Simulates sending the current topology to a node, by changing its probe to what the node would then report.
     fn push(&mut self, node: &Node) {
         let cluster = &self.cluster;
         self.health.record_push(&node.id, cluster.version);
@@ -317,17 +318,18 @@ impl<'a> Aftermath<'a> {
     }
 
     /// The time until a failover in the slowest case, in milliseconds. The site falls silent without closing
-    /// connections, so every probe and vote runs into its timeout, and the replicas object to the failover for the
-    /// duration `objection`.
+    /// connections, so every probe and vote runs into its timeout. `objection` is how long the replicas keep reporting
+    /// their master as alive.
     fn detection_ms(&self, objection: Duration) -> u64 {
         let (interval, timeout) = (self.options.probe_interval(), self.options.probe_timeout());
         let vote = timeout + WAY;
         let misses = interval.mul_f64(RECHECK).max(timeout) * self.options.failover_after;
-        // A site without health checks looks like one silent machine.
+        // Without health checks, a lost site looks like one silent machine, so the leader waits as long as it does for
+        // a silent master.
         let misses = misses.max(Patience::of(self.options, &self.cluster.settings).silent);
         let probed = self.loss.election + interval + misses + vote;
         let unopposed = objection + interval.max(timeout + vote);
-        // Add the time to store the decision and push it to the nodes.
+        // Add the time to store the decision and send it to the nodes.
         u64::try_from((probed.max(unopposed) + WAY).as_millis()).unwrap_or(u64::MAX)
     }
 }

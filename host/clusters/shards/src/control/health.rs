@@ -70,29 +70,30 @@ struct NodeHealth {
     /// Whether this leader has seen the node as the master, and has since seen only refused connections. The node then
     /// cannot have accepted writes in between.
     has_only_ended: bool,
-    /// The node's last reading as the master, and its shard's slots at that time.
+    /// The node's last probe result as the master, and its shard's slots at that time.
     as_master: Option<(DataReading, SlotSet)>,
-    /// A replica's last reading before its restart. It is kept until the replica has a replication position of its own
-    /// again.
+    /// A replica's last probe result before its restart. It is kept until the replica has a replication position of its
+    /// own again.
     before_restart: Option<DataReading>,
-    /// Whether the replication position in the node's last reading was restored from before its restart, because the
+    /// Whether the replication position in the node's last probe result was copied from before its restart, because the
     /// server has forgotten it.
     has_restored_position: bool,
     /// The consecutive probes in which the node, as a replica, was not linked although its master was healthy.
     apart: Streak,
-    /// The node's last reading. A restarted master keeps its earlier reading until its data is checked.
+    /// What the node last reported about its data. For a restarted master, this stays the report from before the
+    /// restart until its data is checked.
     reading: Option<DataReading>,
-    /// The start of the round that took the node's last reading.
+    /// The start of the probe round in which the node last reported on its data.
     read_at: Option<Instant>,
-    /// Whether the node is a master whose process may have ended since its last reading.
+    /// Whether the node is a master whose process may have ended since it last answered.
     is_suspect: bool,
-    /// The node's sequence number in its second-to-last reading.
+    /// The node's sequence number in its second-to-last answer.
     before: Option<u64>,
     /// When the node's sequence number was last seen to change.
     written_at: Option<Instant>,
     /// The slots of the node's shard at its last answer, and whether they were the same at the previous answer.
     slots: (SlotSet, bool),
-    /// The last topology version that was pushed to the node successfully.
+    /// The last topology version that was sent to the node successfully.
     pushed_version: u64,
     /// When the node's last resynchronisation began, and the mark by which the engine recognises its completion. The
     /// mark is `None` if the attempt failed.
@@ -131,13 +132,14 @@ impl ProbeHistory {
         }
     }
 
-    /// Whether a probe comes from the same process as the node's last reading. A restarted master may have less data,
-    /// so it is not trusted until it is checked.
+    /// Whether a probe comes from the same server process as the node's last trusted answer. A restarted master may
+    /// have less data, so it is not trusted until it is checked.
     pub(super) fn is_trusted(&self, id: &NodeId, probe: &Probe) -> bool {
         self.reading(id).is_some_and(|known| known.process == probe.process)
     }
 
-    /// Records the reading of a master that was checked, or a reading that a previous leader stored.
+    /// Records a probe result as trusted: one from a restarted master that was checked, or one that a previous leader
+    /// stored.
     pub(super) fn trust(&mut self, id: &NodeId, reading: DataReading) {
         if self.reading(id).is_some() {
             // Forget running resynchronisations: a full copy from before the master's restart may contain writes that
@@ -205,7 +207,7 @@ impl ProbeHistory {
         self.of(id, |node| node.was_replica)
     }
 
-    /// The number of probes in a row in which the chosen master of a replica set has not been confirmed.
+    /// The number of probes in a row in which the chosen master of a replica set has not yet reported the master role.
     pub(super) fn waits_for_role(&self, id: &NodeId) -> u32 {
         self.of(id, |node| node.appointed.count)
     }
@@ -219,8 +221,8 @@ impl ProbeHistory {
         self.of(id, |node| node.failed_at.is_some_and(|at| self.now < at + FAILURE_COUNTS))
     }
 
-    /// Whether a replica has failed to take over during the master's current outage. A replica that has failed in an
-    /// earlier outage may have writes that no other has.
+    /// Whether a replica has failed to take over during the master's current outage. Failures in earlier outages are
+    /// ignored, because that replica may have writes that no other has.
     pub(super) fn has_failed_to_replace(&self, id: &NodeId, master: &NodeId) -> bool {
         let read_at = self.of(master, |node| node.read_at);
         self.has_failed_takeover(id) && self.of(id, |node| node.failed_at) >= read_at
@@ -231,7 +233,8 @@ impl ProbeHistory {
         self.nodes.get(id)?.as_master.as_ref()
     }
 
-    /// The number of probes in a row in which a linked replica has lacked many keys of its master, or its history.
+    /// The number of probes in a row in which a connected replica has lacked many of its master's keys, or has had an
+    /// unrelated replication history.
     pub(super) fn unlike_master(&self, id: &NodeId) -> u32 {
         self.of(id, |node| node.unlike_master.count)
     }
@@ -241,7 +244,7 @@ impl ProbeHistory {
         self.of(id, |node| node.resynced_at.map(|at| self.now - at))
     }
 
-    /// Whether a shard has lost slots since the last reading of its master. `slots` are the shard's current slots.
+    /// Whether a shard has lost slots since its master last answered a probe. `slots` are the shard's current slots.
     pub(super) fn had_other_slots(&self, id: &NodeId, slots: &SlotSet) -> bool {
         self.of(id, |node| !node.slots.0.without(slots).is_empty())
     }
@@ -283,18 +286,18 @@ impl ProbeHistory {
         since.map_or(Duration::ZERO, |since| self.now - *since)
     }
 
-    /// Whether this version of the topology was pushed to a node.
+    /// Whether this version of the topology was sent to a node.
     pub(super) fn was_pushed(&self, id: &NodeId, version: u64) -> bool {
         self.of(id, |node| node.pushed_version == version)
     }
 
-    /// Records that this version of the topology was pushed to a node.
+    /// Records that this version of the topology was sent to a node.
     pub(super) fn record_push(&mut self, id: &NodeId, version: u64) {
         self.nodes.entry(id.clone()).or_default().pushed_version = version;
     }
 
-    /// How long ago a node's resynchronisation began, and the engine's completion mark. The mark is `None` if the
-    /// attempt failed.
+    /// How long ago a node's resynchronisation began, and the marker by which the engine recognises its completion. The
+    /// marker is `None` if the attempt failed.
     pub(super) fn resync(&self, id: &NodeId) -> Option<(Duration, Option<u64>)> {
         self.of(id, |node| node.resync.map(|(at, mark)| (self.now - at, mark)))
     }

@@ -1,4 +1,5 @@
-//! Imposes the restraints of a round, and remembers those that a probe does not show.
+//! Restricts the replication and writes of nodes as the leader has decided, and remembers the restrictions that a probe
+//! does not show.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,12 +13,13 @@ use crate::model::{Cluster, Node};
 use crate::nodes::{DesiredTopology, Nodes};
 use crate::probed::ProbeResult;
 
-/// The restraints that this leader has imposed. They must be remembered, because a probe does not show a hold while the
-/// replica is linked or once it is a master.
+/// The restrictions on replication and writes that this leader has imposed. They must be remembered, because a probe
+/// does not show that a node is barred from reconnecting to its master while it is still connected, or once it is a
+/// master.
 #[derive(Debug, Clone, Default)]
 pub(super) struct HoldState {
-    /// The replicas whose hold is requested and not confirmed yet. Kvrocks answers nothing for up to a second
-    /// meanwhile.
+    /// The replicas that were told to stop replicating and have not confirmed it yet. Kvrocks answers nothing for up to
+    /// a second meanwhile.
     pub(super) pending: BTreeSet<NodeId>,
     pub(super) held: BTreeSet<NodeId>,
     /// The masters that are fenced until their data is checked, each with the topology version at which it was fenced.
@@ -26,14 +28,14 @@ pub(super) struct HoldState {
     pub(super) withholding: BTreeMap<NodeId, Option<String>>,
 }
 
-/// Holds and releases replicas. Clones share the same state.
+/// Keeps replicas from connecting to their masters, and lets them connect again. Clones share the same state.
 #[derive(Clone)]
 pub(super) struct ReplicaHolds {
     nodes: Nodes,
     holds: Arc<Mutex<HoldState>>,
-    /// The nodes that were asked for their restraints, so that `holds` lists all of them.
+    /// The nodes that were already asked which restrictions on replication they have. Their answers are in `holds`.
     recalled: Arc<Mutex<BTreeSet<NodeId>>>,
-    /// When the last hold of each replica was requested.
+    /// When each replica was last told to stop replicating.
     held_at: Arc<Mutex<BTreeMap<NodeId, Instant>>>,
 }
 
@@ -46,7 +48,8 @@ impl ReplicaHolds {
         self.holds.lock().clone()
     }
 
-    /// Asks each node once for the restraints that its probe does not show, so that the rounds lift those of a former leader.
+    /// Asks each node once for the restrictions on replication that its probe does not show, so that this leader can
+    /// lift those that a former leader imposed.
     pub(super) async fn recall(&self, cluster: &Cluster, seen: &[ProbeResult]) {
         let asked = cluster.nodes().zip(seen).filter_map(|((_, node), seen)| {
             let probe = seen.as_ref().ok().filter(|it| it.lineage.is_some())?;
@@ -67,15 +70,15 @@ impl ReplicaHolds {
         join_all(Vec::from_iter(asked)).await;
     }
 
-    /// Forgets all restraints, so that every node is asked for them again. Used after restraints were lifted outside
-    /// the rounds.
+    /// Forgets which restrictions on replication and writes the nodes have, so that every node is asked again. Used
+    /// after restrictions were lifted by other code than the probe rounds.
     pub(super) fn forget_all(&self) {
         *self.holds.lock() = HoldState::default();
         self.recalled.lock().clear();
     }
 
-    /// Marks a node's restraints as unknown after a failed command: a command whose answer is lost may have been
-    /// carried out.
+    /// Marks a node's restrictions on replication as unknown after a failed command: a command whose answer is lost may
+    /// have been carried out.
     fn doubt(&self, node: &Node) {
         self.recalled.lock().remove(&node.id);
     }
@@ -121,8 +124,8 @@ impl ReplicaHolds {
         self.holds.lock().fenced.retain(|_, at| *at >= version);
     }
 
-    /// Releases a replica whose master was healthy at `probed_at`. A hold that was requested after that time stays,
-    /// because it means that the master has exited since.
+    /// Lets a replica follow its master again, given that the master was healthy at `probed_at`. Does nothing if the
+    /// replica was told to stop replicating after that time, because the master has then exited since.
     pub(super) async fn release(
         &self,
         desired: &DesiredTopology,

@@ -1,5 +1,6 @@
-//! Lifts the precautions on all nodes when the last member shuts down cleanly. Otherwise a held replica would never
-//! follow its master again. The last member may have no quorum, so it reads its local copy of the store.
+//! Lifts the precautionary restrictions on replication and writes from all nodes when the last member shuts down
+//! cleanly, because no leader is left to lift them later. The last member may have no quorum, so it reads its local
+//! copy of the store.
 
 use std::time::Duration;
 
@@ -14,10 +15,10 @@ use crate::names::ClusterRef;
 use crate::nodes::DesiredTopology;
 use crate::shards::Shards;
 
-/// The request that asks a member whether it keeps running. Members that stop at the same time all lift the
-/// precautions, which is harmless.
+/// The request that asks a member whether it keeps running. Members that stop at the same time each take themselves for
+/// the last one and clean up the nodes, which is harmless.
 const STAYS: &str = "shards/stays";
-/// How long the servers may delay the shutdown.
+/// How long the cleanup of the database servers may delay this member's shutdown.
 const PATIENCE: Duration = Duration::from_secs(4);
 const CLUSTERS_AT_ONCE: usize = 256;
 

@@ -141,8 +141,9 @@ impl<'a> Migrator<'a> {
         let forgotten = self.was_forgotten(&cluster.document, &job, &next).await;
         let demoted = self.demoted_sender(&cluster.document, &job, &next).await;
         let is_known = self.has_known_end(&cluster.document, &job, &next).await;
-        // A Kvrocks source that has sent slots redirects their clients, and deletes their keys when it is fenced. After
-        // an abandoned attempt, only a new topology version in which the source owns the slots stops that.
+        // An attempt with an unknown outcome needs a new topology version. A Kvrocks source that has sent slots
+        // redirects their clients, and deletes their keys when it is fenced, until it gets a new version in which it
+        // owns the slots.
         let is_abandoned = !is_known
             && !cluster.document.uses_gossip()
             && matches!(
@@ -250,7 +251,7 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
             }
             if is_target && moved.remaining_slots(entry.slots, to).is_empty() {
                 entry.reason = None;
-                // On Kvrocks, the new owner may still forbid writes to the slots.
+                // On Kvrocks the migration keeps running, because the new owner may still forbid writes to the slots.
                 let is_over = cluster.engine == EngineKind::Redis || entry.slot_only;
                 let state = [JobState::Running, JobState::Done][usize::from(is_over)];
                 entry.enter(state);

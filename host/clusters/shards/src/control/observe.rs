@@ -31,8 +31,8 @@ use crate::probed::{ProbeResult, ProbedShard};
 const KEY_COMPARISON: Duration = Duration::from_secs(2);
 /// How long a replica may take to report its sequence number just before it takes over.
 const LAST_LOOK: Duration = Duration::from_millis(200);
-/// The interval and the number of extra probes of Kvrocks replicas during the last second in which they count as
-/// hearing their master.
+/// The interval and the number of extra probes of Kvrocks replicas whose last contact with a silent master is about to
+/// be too old to delay a failover.
 const LOOK_AGAIN: (Duration, u32) = (Duration::from_millis(100), 10);
 /// How long the logs of a replica and its restarted master may take to be compared.
 pub(crate) const COMPARE: Duration = Duration::from_secs(3);
@@ -146,7 +146,8 @@ impl Observer<'_> {
         let restarted = seen.as_ref().ok().filter(|it| !self.health.is_trusted(&master.id, it));
         let is_contested = shard.replicas().any(|(_, seen)| is_master(seen));
         let refuses = self.health.refusals(&master.id) > 0;
-        // An address at which nothing listens refuses at once, so a timeout does not suggest an exit.
+        // Check for an exited process only if the probe did not time out: an address at which nothing listens refuses
+        // at once.
         let is_absent =
             seen.as_ref().is_err_and(|error| error.is_absence()) && !has_timed_out(seen);
         let engine = self.nodes.engine(self.cluster);
@@ -201,14 +202,14 @@ impl Observer<'_> {
             let known =
                 self.health.reading(&master.id).map(|known| known.sequence).or(taken_over_at);
             let from = |_: &Node, replica: &Probe| match (known, replica.is_linked) {
-                // Start before the end of the shorter log: a replica that was briefly linked again has new writes on
-                // top of the lost ones.
+                // Start the log comparison before the end of the shorter log: a replica that was briefly connected
+                // again has new writes on top of the lost ones.
                 (Some(known), _) if known > probe.sequence => {
                     Some(probe.sequence.min(replica.sequence).saturating_sub(OVERLAP))
                 }
-                // Compare a linked replica from the master's earlier reading, because it may be far beyond the point of
-                // the restart. Without such a reading, only a replica that has lost its link suggests a restart and is
-                // compared.
+                // For a connected replica, compare logs from the master's last sequence number before the restart,
+                // because the replica may be far beyond it. If that number is unknown, compare only replicas that have
+                // lost their connection.
                 (known, true) => known,
                 (_, false) => Some(u64::MAX),
             };
@@ -244,7 +245,7 @@ impl Observer<'_> {
         let parted = shard.answering().filter(|(_, it)| !it.is_linked);
         let compared = Vec::from_iter(parted.map(|(node, theirs)| async {
             let (_, replica) = self.nodes.reach(self.cluster, node).ok()?;
-            // Hold the replica, or it could copy its master during the comparison.
+            // Stop the replica's replication, so that it cannot copy its master during the comparison.
             if !theirs.is_held && theirs.role == Role::Slave && node.has_synced {
                 let _ = self.holder.hold(self.cluster, node).await;
             }
@@ -282,8 +283,8 @@ impl Observer<'_> {
     }
 
     async fn is_silent(self, master: &Node, seen: &ProbeResult, silence: Duration) -> bool {
-        // Dial again if the patience ran out during this round: the earlier attempt would miss a network cut that ended
-        // just in time.
+        // If the wait for a silent master expired during this round, try to connect again: a network outage may have
+        // ended since the earlier attempt.
         let patience = Patience::of(self.options, &self.cluster.settings).silent;
         let has_just_ended = self.health.silence(&master.id) < patience && silence >= patience;
         if has_timed_out(seen)
@@ -376,8 +377,8 @@ impl Observer<'_> {
     }
 }
 
-/// Whether a Kvrocks replica will stop counting as hearing its master within a second, unless a ping arrives. The next
-/// round would notice that only after another probe of the master has timed out.
+/// Whether a Kvrocks replica's last contact with its master will be too old to delay a failover within a second, unless
+/// a ping arrives. The regular probes would notice that only after another timeout.
 fn is_about_to_lose(replica: &Probe, is_silent: bool) -> bool {
     let is_last_second = replica.last_contact_s == Some(heard_for_s(replica, is_silent));
     replica.lineage.is_none() && replica.is_linked && is_last_second

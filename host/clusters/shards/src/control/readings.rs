@@ -1,5 +1,5 @@
-//! The last readings of the masters, stored from time to time. If the leader and a master die together, the next
-//! leader still knows how much a failover would lose, and notices that the master was restarted.
+//! Stores each master's last sequence number and process id from time to time. If the leader and a master die together,
+//! the next leader still knows how much a failover would lose, and notices that the master was restarted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,17 +20,18 @@ use crate::names::ClusterRef;
 use crate::nodes::{Nodes, log_mark};
 use crate::store::ClusterStore;
 
-/// How often the readings are stored if the masters have accepted writes. A new process or replication history is
-/// stored at once.
+/// How often the masters' sequence numbers are stored if the masters have accepted writes. A new process id or
+/// replication id is stored at once.
 const EVERY: Duration = Duration::from_secs(10);
-/// How often the readings are stored if the masters seem to have sent only pings. Otherwise each idle Redis or Valkey
-/// cluster would cost a Raft write in every interval.
+/// How often the masters' sequence numbers are stored if the masters seem to have sent only pings. The interval is long
+/// so that idle Redis or Valkey clusters cause few Raft writes.
 const EVERY_IF_IDLE: Duration = Duration::from_secs(300);
 
-/// How many history identifiers (replication ids or log marks) are kept for each shard.
+/// How many identifiers of its data are kept for each shard. An identifier is a replication id, or the digest of a
+/// Kvrocks log entry.
 const HISTORIES: usize = 16;
-/// How often a Kvrocks master's latest log entry is recorded as a mark, if there are new writes. By default the log
-/// keeps an entry for three hours.
+/// How often the digest of a Kvrocks master's latest log entry is recorded, if there are new writes. The digest lets
+/// Portolan recognise the shard's data later. By default the log keeps an entry for three hours.
 const MARK_EVERY: Duration = Duration::from_secs(300);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,8 +42,8 @@ pub(crate) struct Readings {
     processes: BTreeMap<NodeId, String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     lineages: BTreeMap<NodeId, Lineage>,
-    /// The identifiers of each shard's data, by shard id and oldest first: replication ids, or marks in the Kvrocks
-    /// log. Stored from feature level 4.
+    /// The identifiers of each shard's data, by shard id and oldest first: replication ids, or digests of Kvrocks log
+    /// entries. Stored from feature level 4.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     histories: BTreeMap<u64, Vec<String>>,
     /// A sample of a replica set's keys, encrypted with the cluster key. Stored from feature level 4.
@@ -91,7 +92,8 @@ impl Readings {
         })
     }
 
-    /// Whether these readings and the `earlier` ones have the same processes, histories and key sample.
+    /// Whether this record of the masters and the `earlier` one have the same process ids, data identifiers and key
+    /// sample.
     fn continues(&self, earlier: &Self) -> bool {
         let (ours, theirs) = (self.lineages.values(), earlier.lineages.values());
         self.processes == earlier.processes
@@ -100,7 +102,8 @@ impl Readings {
             && ours.map(|it| &it.id).eq(theirs.map(|it| &it.id))
     }
 
-    /// Whether these readings should be stored in place of the `earlier` ones, which are `age` old.
+    /// Whether this record of the masters' sequence numbers should replace the stored `earlier` one, which is `age`
+    /// old.
     fn are_due(&self, earlier: &Self, age: Duration) -> bool {
         let interval = match self.is_idle_since(earlier, age) {
             true => EVERY_IF_IDLE,
@@ -109,7 +112,7 @@ impl Readings {
         self != earlier && (age >= interval || !self.continues(earlier))
     }
 
-    /// Whether all masters were idle since the `earlier` readings: their key and write counts are unchanged, and their
+    /// Whether all masters were idle since the `earlier` record: their key and write counts are unchanged, and their
     /// offsets advanced only by whole pings, at most one a second.
     fn is_idle_since(&self, earlier: &Self, age: Duration) -> bool {
         let has_only_pinged = |(id, sequence): (&NodeId, &u64)| {
@@ -123,7 +126,7 @@ impl Readings {
     }
 }
 
-/// The readings of all masters, as last stored.
+/// The last stored sequence numbers and process ids of all masters.
 pub(crate) async fn stored_readings(
     store: &ClusterStore,
     cluster_ref: &ClusterRef,
@@ -141,15 +144,16 @@ pub(crate) async fn unchecked(
     Readings::load(store, cluster_ref).await.unchecked(master, probe)
 }
 
-/// The readings that were stored last, and when they were stored.
+/// The masters' sequence numbers and process ids as they were last stored, and the time of that write.
 #[derive(Default)]
 pub(super) struct StoredReadings {
     readings: Readings,
     at: Option<Instant>,
-    /// The histories of each shard, whether or not they are stored yet.
+    /// The identifiers of each shard's data (replication ids, or digests of Kvrocks log entries), whether or not they
+    /// are stored yet.
     histories: BTreeMap<u64, Vec<String>>,
-    /// For each shard: when its log may next be asked for a mark, the process that was asked last, and the sequence
-    /// number of the mark if that process answered.
+    /// For each shard: when its master may next be asked for the digest of its latest log entry, the process that was
+    /// asked last, and the entry's sequence number if that process answered.
     marked: BTreeMap<u64, (Instant, Option<String>, Option<u64>)>,
     sampler: Sampler,
 }
@@ -169,7 +173,8 @@ impl StoredReadings {
         Self { histories: readings.histories.clone(), sampler, readings, ..Self::default() }
     }
 
-    /// Adds the present history of each shard whose master has answered.
+    /// Records the current replication id, or the digest of the latest log entry, of each shard whose master has
+    /// answered.
     async fn note_histories(&mut self, nodes: &Nodes, cluster: &Cluster, health: &ProbeHistory) {
         self.histories.retain(|id, _| cluster.index_of(*id).is_some());
         self.marked.retain(|id, _| cluster.index_of(*id).is_some());
@@ -181,7 +186,8 @@ impl StoredReadings {
                 continue;
             };
             let sequence = reading.sequence;
-            // The log of a new master may begin after the last mark, as it does after a full copy.
+            // Ask a new master process at once: its log may lack the entry that was recorded last, as it does after a
+            // full copy.
             let is_due = |(at, process, marked): &(Instant, Option<String>, Option<u64>)| {
                 *process != reading.process || *marked != Some(sequence) && Instant::now() >= *at
             };
@@ -213,7 +219,7 @@ impl StoredReadings {
         }
     }
 
-    /// Stores the masters' readings if they are due and have changed.
+    /// Stores the masters' sequence numbers and process ids, if they have changed and a write is due.
     pub(super) async fn update(
         &mut self,
         nodes: &Nodes,
@@ -236,7 +242,7 @@ impl StoredReadings {
             ..Readings::default()
         };
         let is_upgraded = store.is_upgraded();
-        // Keep the reading of a replaced Redis or Valkey master until it is seen as a replica, so that any leader
+        // Keep the record of a replaced Redis or Valkey master until it is seen as a replica, so that any leader
         // notices its restart.
         let awaits_demotion = |node: &Node| {
             cluster.engine == EngineKind::Redis && !node.has_synced && !health.was_replica(&node.id)
@@ -262,11 +268,12 @@ impl StoredReadings {
         if !readings.are_due(&self.readings, age) {
             return;
         }
-        // The guard stores the readings only while the cluster exists: nothing would delete them afterwards.
+        // The guard lets this write succeed only while the cluster exists, because nothing would delete the key
+        // afterwards.
         let change = Txn::new()
             .guard(Space::Shards, keys::cluster(cluster_ref), stored.modified)
             .put(Space::Shards, keys::sequences(cluster_ref), encode(&readings));
-        // If the cluster has just changed, the commit fails and the next round stores the readings.
+        // If the cluster has just changed, the commit fails and the next probe round tries again.
         if store.commit(change).await.is_ok() {
             (self.readings, self.at) = (readings, Some(Instant::now()));
         }

@@ -1,5 +1,5 @@
-//! Every voter rehearses the failovers of all clusters, because any voter may become the leader that has to carry one
-//! out.
+//! Checks periodically, without failing over, that each cluster's failover commands would work. Every voter runs these
+//! rehearsals, because any voter may become the leader.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -13,8 +13,8 @@ use crate::names::ClusterRef;
 use crate::nodes::Blocker;
 use crate::shards::Shards;
 
-/// The topic on which members ask each other for their rehearsal findings. The request is empty, and the answer lists
-/// all blockers that the member has found.
+/// The topic on which members ask each other for the results of their failover dry runs. The request is empty, and the
+/// answer lists all problems that would block a failover.
 const TOPIC: &str = "shards/blockers";
 /// How often a member checks which clusters are due for a rehearsal, and asks the other members for their findings.
 const LOOK_AGAIN: Duration = Duration::from_secs(2);

@@ -1,4 +1,4 @@
-//! Carries out what a round has decided for single nodes.
+//! Sends the commands that the leader has decided on to individual nodes, and records the results.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -17,21 +17,25 @@ use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
 use crate::nodes::{DesiredTopology, Nodes};
 
-/// This many interrupted pushes in a row are reported as a conflict. Fewer are normal: a node closes its connections
-/// when it is restarted, and when a request changes its role at the same time.
+/// If sending the topology to a node is interrupted this many times in a row, that is reported as a conflict. Fewer
+/// interruptions are normal: a node closes its connections when it is restarted, and when a request changes its role at
+/// the same time.
 const MAX_INTERRUPTIONS: u32 = 3;
 
 /// The result of a repair.
 #[derive(Debug)]
 enum RepairResult {
-    /// The node has the right topology. The text describes its previous state, or is `None` if no push was needed.
+    /// The node has the right topology. The text describes its previous state, or is `None` if it had that topology
+    /// already.
     UpToDate(Option<Message>),
     /// The node has the stored topology version but different content.
     Differs(Message),
-    /// The node's resynchronisation has begun, with this completion mark, or the text says why it could not.
+    /// The node's resynchronisation has begun, with the marker by which its completion is recognised. An error says why
+    /// it could not begin.
     Resync(Result<u64, Message>),
     Conflict(Message),
-    /// The connection broke during a push. The text is reported as a conflict if that keeps happening.
+    /// The connection broke while the topology was being sent. The text is reported as a conflict if that keeps
+    /// happening.
     Interrupted(Message),
     /// There is nothing to record; the next round sees whether more is needed.
     Nothing,
@@ -42,12 +46,12 @@ pub(super) struct RepairTasks {
     repairer: Repairer,
     busy: HashSet<NodeId>,
     tasks: JoinSet<(NodeId, u64, RepairResult)>,
-    /// A topology version and the nodes that it was pushed to. They are reported in one event as soon as no repair is
-    /// running.
+    /// A topology version and the nodes that it was sent to. Those nodes are reported in one event as soon as no repair
+    /// is running.
     pushed: (u64, Vec<Message>),
-    /// The last topology version whose pushes were reported in an event.
+    /// The last topology version whose delivery to the nodes was reported in an event.
     reported: u64,
-    /// How often in a row the push of a version to a node was interrupted.
+    /// How often in a row sending a topology version to a node was interrupted.
     interruptions: HashMap<(NodeId, u64), u32>,
 }
 
@@ -69,7 +73,8 @@ impl RepairTasks {
         let mut differing = vec![];
         self.interruptions.retain(|(_, version), _| *version == current);
         while let Some(done) = self.tasks.try_join_next() {
-            // A task that panicked returns no id, so its node stays busy until the next leader.
+            // A task that panicked returns no node id, so its node counts as busy and gets no repairs until the leader
+            // changes.
             let Ok((id, version, outcome)) = done else {
                 continue;
             };
@@ -209,7 +214,8 @@ impl Repairer {
             Ok(_) => {
                 return RepairResult::UpToDate(Some(message!("{addr} ({was})", addr = node.addr)));
             }
-            // Report nothing: the node is waiting for a migration or a successor, whose own events give the reason.
+            // Report nothing: the node is waiting for a migration or a failover to finish, whose own events give the
+            // reason.
             Err(ShardsError::Unavailable(_)) => return RepairResult::Nothing,
             Err(ShardsError::Node { error, .. }) => (
                 matches!(error, NodeError::Unreachable(_) | NodeError::Loading),
@@ -237,13 +243,13 @@ impl Repairer {
             return RepairResult::Nothing;
         };
         match engine.probe(&access).await {
-            // An exit watcher may have held the node since the round.
+            // Skip a replica whose replication was stopped since it was probed, as happens when its master exits.
             Ok(probe) if probe.is_held => RepairResult::Nothing,
             Ok(_) if differs(&theirs, &desired.of(&node.id)) => {
                 RepairResult::Differs(message!("cluster-is", "{addr} is {was}", addr = node.addr))
             }
-            // The node has stored the version without changing its role. A push of its id and topology makes it
-            // try again.
+            // The node has stored the topology version without changing its role. Sending its id and topology again
+            // makes it retry.
             Ok(probe) if probe.role != node.role => match self.push(desired, node, was).await {
                 RepairResult::UpToDate(_) => RepairResult::UpToDate(Some(message!(
                     "cluster-in-another-role",

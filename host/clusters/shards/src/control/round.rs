@@ -1,4 +1,4 @@
-//! The rounds of one cluster: observe, decide, act.
+//! The leader's control loop for one cluster. Each round probes the nodes, decides, and acts.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
@@ -141,7 +141,7 @@ impl<'a> Rounds<'a> {
     }
 
     /// Waits until the next round is `due` or a master has exited. Also returns early if a request has changed the
-    /// cluster's `options` or one of its masters, because a new master needs an exit watcher.
+    /// cluster's `options` or one of its masters, because the leader must start watching a new master for an exit.
     async fn wait(&mut self, due: Instant, options: &ShardsOptions) {
         loop {
             let until = due.min(Instant::now() + LOOK_AT_STORE);
@@ -170,7 +170,7 @@ impl<'a> Rounds<'a> {
         let interval = options.probe_interval();
         let pause = match self.health.suspects_any() {
             true => interval.mul_f64(RECHECK),
-            // Up to a tenth less, which spreads the probes of different clusters over time.
+            // Shorten the pause by up to a tenth, which spreads the probes of different clusters over time.
             false => {
                 let hash = BuildHasherDefault::<DefaultHasher>::new()
                     .hash_one((self.cluster_ref, self.count));
@@ -207,8 +207,8 @@ impl<'a> Rounds<'a> {
         let began_ms = now_ms();
         if self.was_watched != probed.document.is_watched {
             self.was_watched = probed.document.is_watched;
-            // Restart the exit watchers when the cluster changes between watched and managed: a watcher either lacks
-            // the connection for an early fence, or must stop using it.
+            // Restart the tasks that watch for exits of masters when the cluster changes between watched and managed.
+            // Only in a managed cluster do they keep a connection for fencing the master.
             self.exit_watchers.clear();
             self.holder.forget_all();
             self.masters.clear();
@@ -285,8 +285,8 @@ impl<'a> Rounds<'a> {
             !matches!(repair, Repair::Push(_) | Repair::Compare(_))
                 || !self.nodes.reserved.contains(&node.id)
         });
-        // This comes before the repairs, so that a replaced master's early fence is sent before its successor is
-        // promoted.
+        // This comes before the repairs, so that a silent, replaced master is sent the command that blocks its writes
+        // before its successor is promoted.
         self.exit_watchers.watch(&stored.document, &observation.seen, &self.health).await;
         self.repairs.start(&stored.document, plan.repairs, began).await;
         self.known = Some(stored);

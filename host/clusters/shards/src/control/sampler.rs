@@ -1,5 +1,5 @@
-//! Keeps a sample of the keys of a Redis or Valkey replica set. The sample identifies a node that returns without its
-//! identity tag while no other node can confirm its data.
+//! Keeps a sample of the keys of a Redis or Valkey replica set. The sample identifies a node that returns without the
+//! id that Portolan gave it, when no other node can confirm its data.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ struct Renewal {
 }
 
 impl Renewal {
-    /// The renewal that follows `last`, if one is due.
+    /// The next renewal of the key sample after `last`, if one is due.
     fn due(last: Option<&Self>, keys: u64, process: &Option<String>) -> Option<Self> {
         let (wait, pause) = match last {
             None => (Duration::ZERO, FIRST_PAUSE),

@@ -35,8 +35,8 @@ type DatedSurvey = (SentinelSurvey, u64);
 pub(super) struct SentinelWatch {
     running: Option<AbortOnDropHandle<DatedSurvey>>,
     last: Option<DatedSurvey>,
-    /// How many Sentinels the second-to-last survey heard. One survey that hears too few proves nothing, because a
-    /// Sentinel's failover also closes the connection on which the survey listens.
+    /// From how many Sentinels the second-to-last survey received announcements. One survey with too few proves
+    /// nothing, because a Sentinel's failover also closes the connection on which the survey listens.
     heard_before: Option<u32>,
     too_few_since: Option<Instant>,
     surveyed_at: Option<Instant>,
@@ -71,7 +71,8 @@ impl SentinelWatch {
             self.running = Some(AbortOnDropHandle::new(tokio::spawn(survey)));
         }
 
-        // Count only Sentinels that were heard: the subscription of a Sentinel whose machine is gone stays for minutes.
+        // Count only Sentinels whose announcements were received: the subscription of a Sentinel whose machine is gone
+        // stays for minutes.
         let unknown = SentinelSurvey::default();
         let survey = self.last.as_ref().map_or(&unknown, |(survey, _)| survey);
         let heard =

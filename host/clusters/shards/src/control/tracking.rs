@@ -10,7 +10,7 @@ use super::until_needed;
 use crate::names::ClusterRef;
 use crate::shards::Shards;
 
-/// How often the stored cluster is checked for a node at which the rounds have seen a newer topology version.
+/// How often to check whether the leader's probes have found a node with a newer topology version than the stored one.
 const LOOK: Duration = Duration::from_millis(500);
 /// How often the stored topology is compared with the nodes' even without a newer version. Nodes that gossip have no
 /// version.

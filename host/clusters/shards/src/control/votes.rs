@@ -22,7 +22,7 @@ pub(super) const WAY: Duration = Duration::from_millis(1_000);
 /// Votes that are older than this are requested again, because the node may be back.
 const FRESH: Duration = Duration::from_millis(100);
 
-/// The votes of one round.
+/// The requests of one probe round that ask the other voters whether they reach a node.
 pub(super) struct VoteRequests {
     group: Arc<dyn Group>,
     cluster_ref: ClusterRef,
@@ -32,8 +32,8 @@ pub(super) struct VoteRequests {
 }
 
 impl VoteRequests {
-    /// Starts the vote requests about the masters in doubt, so that the voters wait for a hanging master in parallel
-    /// with the leader's probe.
+    /// Asks the voters early about the masters that are close to counting as down, so that the voters wait for a
+    /// hanging master in parallel with the leader's probe.
     pub(super) fn open(
         group: &Arc<dyn Group>,
         cluster_ref: &ClusterRef,

@@ -327,8 +327,8 @@ impl Cluster {
         });
     }
 
-    /// Records that a former master's history may diverge after the sequence number `shared`, whatever its current
-    /// sequence number is. If the group is not upgraded and cannot store that, the node is marked for a resync instead.
+    /// Records that a former master's data may differ from the shard's after the sequence number `shared`, whatever its
+    /// current sequence number is. If some members are too old to store that, the node is marked for a resync instead.
     pub fn doubt_history(&mut self, id: &NodeId, shared: u64, is_upgraded: bool) {
         self.change_node(id, |node| match is_upgraded {
             true => node.shared_up_to = Some(shared),
@@ -402,8 +402,8 @@ impl Cluster {
     }
 }
 
-/// A shard that is new at `version`, with the first node as its master. All nodes are empty, so the replicas
-/// have what the master has. The shard's history begins at the master's sequence number.
+/// Creates a shard at the topology version `version`, with the first node as its master. All nodes are empty, so the
+/// replicas count as synced. The shard's replication history begins at the master's sequence number.
 fn new_shard(nodes: impl IntoIterator<Item = NewNode>, version: u64) -> Shard {
     let mut shard = Shard::default();
     for node in nodes {

@@ -24,11 +24,11 @@ pub struct Node {
     pub username: Option<String>,
     /// The node's password, encrypted with the cluster key, in base64. `None` if the node needs none.
     pub sealed_password: Option<String>,
-    /// Whether the node needs a full copy, because it has stray writes or lacks keys and replication will not repair
-    /// that.
+    /// Whether the node needs a full copy, because it has writes that its master lacks, or lacks keys, and replication
+    /// will not repair that.
     #[serde(default)]
     pub needs_resync: bool,
-    /// The node's sequence number when it was last found to have stray writes, which its master lacks.
+    /// The node's sequence number when it was last found to have writes that its master lacks.
     #[serde(default)]
     pub strayed_at: u64,
     /// Whether the node was seen with all data of its master since it last became a replica.

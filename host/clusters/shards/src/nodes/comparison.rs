@@ -66,7 +66,8 @@ impl Nodes {
         compared.into_iter().flatten().flatten().collect()
     }
 
-    /// The unaccepted differences that speak against promoting a replica, the worst first.
+    /// The ways in which a replica differs from its master that speak against promoting it, the worst first.
+    /// Differences that the operator has accepted are left out.
     pub(crate) async fn objections(
         &self,
         cluster: &Cluster,
@@ -78,8 +79,8 @@ impl Nodes {
         Ok(Vec::from_iter(unaccepted(&replica.differences_from(&master), cluster).cloned()))
     }
 
-    /// Reads a node's profile without the probe timeout: a profile takes many round trips, so a distant or busy node
-    /// may need longer.
+    /// Reads a node's settings, users, modules and commands. The probe timeout does not apply, because this takes many
+    /// round trips and a distant or busy node may need longer.
     async fn profile(&self, cluster: &Cluster, node: &Node) -> Result<Profile, NodeError> {
         let (engine, access) = self.reach(cluster, node)?;
         engine.profile(&access).await

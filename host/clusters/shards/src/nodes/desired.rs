@@ -52,8 +52,8 @@ impl DesiredTopology {
     }
 
     /// The running Kvrocks migration whose source is this master. The master still owns the slots in its topology,
-    /// although their keys may have left. Only the process that sent them knows that, so no other process may get these
-    /// slots until the target has reported what arrived.
+    /// although their keys may have left. Only the sending process knows that, so a restarted or replaced source must
+    /// not get these slots until the target has reported what arrived.
     pub(crate) fn sent_by(&self, master: &NodeId) -> Option<&Job> {
         let cluster = &self.cluster;
         let is_source = |job: &&Job| {
@@ -116,8 +116,8 @@ fn topology_of(cluster: &Cluster, jobs: &[Job]) -> Topology {
     }
 }
 
-/// The replication histories of the replicas, which are checked for stray writes before the replicas are told whom to
-/// follow. A master needs no entry: its data is the shard's history.
+/// What is stored about each replica's replication history. It is used to detect writes that the shard lacks before the
+/// replica is told whom to follow. Masters need no entry, because their data defines the shard's.
 fn histories(cluster: &Cluster) -> Vec<ReplicaHistory> {
     let replicas = cluster.nodes().filter(|(_, node)| node.role == Role::Slave);
     let histories = replicas.map(|(index, node)| ReplicaHistory {

@@ -28,7 +28,8 @@ enum Warrant {
     Own,
     /// An operator has requested the command.
     Ordered,
-    /// The command lifts a restraint, restores a setting, or finishes something that Portolan has begun.
+    /// The command lifts a restriction on replication or writes, restores a setting, or finishes something that
+    /// Portolan has begun.
     Undo,
 }
 
@@ -61,7 +62,8 @@ impl Nodes {
     }
 }
 
-/// The checks of identity, authority and benefit that precede a command.
+/// The checks that precede a command: the server is the expected node, Portolan may change it, and the command does no
+/// harm.
 impl<'a> Door<'a> {
     fn commands(self) -> Result<&'a dyn EngineCommands, NodeError> {
         match self.cluster.is_watched {
@@ -90,8 +92,8 @@ impl<'a> Door<'a> {
         Ok(self.identify(node).await?.0)
     }
 
-    /// Checks authority and identity like `admit`, but also admits a node that is loading its data, if it can show its
-    /// identity.
+    /// Like `admit`, checks that Portolan may send the command and that the server is the expected node. Also accepts a
+    /// node that is loading its data, if it can show its identity.
     async fn admit_loading(self, node: &Node, warrant: Warrant) -> Result<NodeAccess, NodeError> {
         match self.admit(node, warrant).await {
             Err(NodeError::Loading) => {
@@ -103,7 +105,8 @@ impl<'a> Door<'a> {
         }
     }
 
-    /// Checks authority and the identity of a transfer's source. The engines check the target's id with each batch.
+    /// Checks that Portolan may send the command, and that a transfer's source is the expected node. The engines check
+    /// the target's id with each batch.
     async fn admit_source(
         self,
         transfer: &Transfer,
@@ -150,7 +153,8 @@ impl<'a> Door<'a> {
 
 /// Commands that change topologies and roles.
 impl Door<'_> {
-    /// Pushes a topology to a node. `force` marks an operator's order, which skips the checks of authority and benefit.
+    /// Sends a topology to a node. `force` marks an operator's order, which is carried out even if another controller
+    /// is in charge or the node could not load its master's data.
     pub(crate) async fn push(
         self,
         node: &Node,
@@ -159,8 +163,8 @@ impl Door<'_> {
     ) -> Result<Pushed, NodeError> {
         let (access, probe) = self.identify(node).await?;
         if !force {
-            // While Sentinels decide the roles, allow a push that keeps the node's role: it only renews the identity
-            // tag. A new node may be pushed too, because the Sentinels do not know it.
+            // While Sentinels decide the roles, allow only a topology that keeps the node's role: sending it merely
+            // renews the node's id tag. A new node is exempt, because the Sentinels do not know it.
             let is_settled =
                 self.cluster.shard_of(&node.id).is_some_and(|it| it.is_settled_for(node, &probe));
             if self.cluster.rival() != Some(Rival::Sentinels) || !is_settled {
@@ -217,7 +221,7 @@ impl Door<'_> {
     }
 }
 
-/// Commands that change restraints and settings.
+/// Commands that restrict a node's replication or writes, or change its settings.
 impl Door<'_> {
     pub(crate) async fn hold(self, node: &Node) -> Result<(), NodeError> {
         self.commands()?.hold(&self.admit_loading(node, Warrant::Own).await?).await
@@ -242,9 +246,8 @@ impl Door<'_> {
         self.commands()?.fence(&self.admit(node, Warrant::Own).await?).await
     }
 
-    /// Fences a master that has come back as a process other than `former`. The fence races the master's clients, so
-    /// the engine checks the identity tag on the fence's own connection, and only a server without a tag is probed
-    /// first.
+    /// Fences a master that has come back as a process other than `former`. The fence must arrive before clients write,
+    /// so the node's id tag is checked on the same connection, and only a server without a tag is probed first.
     pub(crate) async fn fence_restarted(
         self,
         node: &Node,
@@ -273,8 +276,8 @@ impl Door<'_> {
             .await
     }
 
-    /// Fences a replaced master that does not answer. The connection, which was opened to its process earlier, proves
-    /// its identity.
+    /// Fences a replaced master that does not answer. No identity check is needed, because the command goes over a
+    /// connection that was opened to the master's process earlier.
     pub(crate) async fn fence_early(
         self,
         node: &Node,

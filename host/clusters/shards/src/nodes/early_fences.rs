@@ -1,5 +1,5 @@
-//! Orders the early fence, which is sent to a master that is replaced while it does not answer. Only the leader's exit
-//! watchers have the connections that carry the fence.
+//! Requests the *early fence*: a command that blocks the writes of a master that was replaced while it did not answer.
+//! The leader's tasks that watch for exits of masters send it, because only they have a connection open.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -12,15 +12,17 @@ use super::{DesiredTopology, Nodes, prune_if_full};
 use crate::model::Cluster;
 use crate::names::ClusterRef;
 
-/// A one-time signal to an exit watcher to fence its master. It carries the topology in which that master is replaced.
+/// A one-time signal that tells the task watching a master to fence it. It carries the topology in which that master is
+/// replaced.
 pub(crate) type FenceOrder = Arc<SetOnce<DesiredTopology>>;
 
-/// The fence orders of the masters that this member watches. Clones share the same map.
+/// For each master that this member watches, the signal that tells the watching task to fence it. Clones share the same
+/// map.
 #[derive(Clone, Default)]
 pub(crate) struct EarlyFences(Arc<Mutex<HashMap<NodeId, Weak<SetOnce<DesiredTopology>>>>>);
 
 impl EarlyFences {
-    /// Registers a master for early fence orders, until the returned value is dropped.
+    /// Registers to receive the signal to fence a master, until the returned value is dropped.
     #[must_use]
     pub(crate) fn register(&self, master: &NodeId) -> FenceOrder {
         let (order, mut all) = (FenceOrder::default(), self.0.lock());
@@ -31,7 +33,8 @@ impl EarlyFences {
 }
 
 impl Nodes {
-    /// Orders the early fence for a silent node that is no longer a master in `cluster`. Does not wait for the node.
+    /// Tells the task that watches a silent node to block that node's writes, because it is no longer a master in
+    /// `cluster`. Does not wait for the node.
     pub(crate) async fn order_early_fence(
         &self,
         cluster_ref: &ClusterRef,
@@ -46,7 +49,7 @@ impl Nodes {
         // Do not fence a Kvrocks migration source: it would delete the keys that it has sent, and they may still be
         // needed.
         if cluster.uses_gossip() || !desired.is_at_source(id) {
-            // A request and a round may both order the fence, so a second order is ignored.
+            // An API request and the leader's control loop may both request the fence, so a second request is ignored.
             let _ = order.set(desired);
         }
     }

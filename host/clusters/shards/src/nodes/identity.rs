@@ -1,5 +1,5 @@
-//! Checks that the expected node answers. The identity of a node is its id, not its address: a server that
-//! was emptied and restarted answers like the one before, and its replicas copy its empty data.
+//! Checks that the server at a node's address is the expected node, by its id. The address alone is not enough: a
+//! server that was emptied and restarted answers at the same address, and its replicas would copy its empty data.
 
 use portolan_engine::{ClusterState, NodeAddr, NodeError, Probe, Role, check_identity};
 use portolan_types::{Message, message};
@@ -100,7 +100,8 @@ impl Nodes {
         })
     }
 
-    /// Whether a replica is not linked to its master, and sees it as failing or without an address.
+    /// Whether some replica is not linked to `master`, and its gossip lists that master as failing or without an
+    /// address.
     async fn is_lost(&self, cluster: &Cluster, shard: ProbedShard<'_>, master: &Node) -> bool {
         for (replica, probe) in shard.answering() {
             if probe.cluster_state == ClusterState::Gossip && !probe.is_linked {
@@ -115,8 +116,9 @@ impl Nodes {
     }
 }
 
-/// Turns the probe of a node in a watched replica set into the probe that it would give with its identity tag. The
-/// server gets no commands, so its data directory is proof enough. It may carry the tag of another Portolan group.
+/// Fills in the node id and topology version in the probe of a node in a watched replica set, as if Portolan had tagged
+/// the server. The server gets no commands, so a matching data directory is proof enough of its identity, even if
+/// another Portolan group has tagged it.
 async fn as_if_tagged(cluster: &Cluster, node: &Node, mut probe: Probe) -> ProbeResult {
     if check_identity(&node.id, &probe).is_err() {
         probe.cluster_state = ClusterState::Outside;

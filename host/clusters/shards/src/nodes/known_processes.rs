@@ -15,7 +15,7 @@ use crate::control::DataReading;
 const UNUSED: Duration = Duration::from_secs(24 * 3_600);
 
 struct KnownProcess {
-    /// The last reading of a server that was identified as the node.
+    /// The last probe result of a server that was identified as the node.
     reading: Option<DataReading>,
     /// The replication id in the first answer of the node's current process.
     first_history: Option<String>,
@@ -39,7 +39,7 @@ impl KnownProcesses {
         });
     }
 
-    /// Whether a node's process has left its first replication history, as happens with a full copy.
+    /// Whether the replication id of a node's process has changed since its first answer, as happens with a full copy.
     pub(super) fn has_changed_history(&self, id: &NodeId, now: &DataReading) -> bool {
         self.with(id, |known| {
             let both = known.first_history.as_ref().zip(now.lineage.as_ref());

@@ -1,5 +1,5 @@
-//! Distinguishes the restraints that protect data from those that were only a precaution, using the evidence that a new
-//! leader would have.
+//! Decides whether a restriction on a node's replication protects data from being overwritten, or is only a precaution.
+//! It uses only fresh probes and the store.
 
 use portolan_engine::{LogComparison, NodeError, Probe};
 use tokio::time::timeout;
@@ -9,7 +9,7 @@ use crate::control::{COMPARE, Readings, Restarted};
 use crate::model::Node;
 use crate::probed::ProbedShard;
 
-/// Whether data would be overwritten without a restraint.
+/// Whether a replica's data would be overwritten if it were allowed to copy its master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Danger {
     None,
@@ -19,7 +19,7 @@ pub(super) enum Danger {
     Evident,
 }
 
-/// A shard's probes and stored readings, for judging which of its copies of the data are at risk.
+/// A shard's probes and its master's last stored state, for judging which replicas' data is at risk.
 #[derive(Clone, Copy)]
 pub(super) struct Copies<'a> {
     pub(super) nodes: &'a Nodes,
@@ -53,7 +53,8 @@ impl Copies<'_> {
         }
     }
 
-    /// The danger to the replicas that are not held, if a master sends the copies that it has withheld.
+    /// The danger that replicas' data is overwritten if their master sends full copies again. Replicas whose
+    /// replication is stopped are not at risk.
     pub(super) async fn danger_from(self, master: &Probe) -> Danger {
         let has_lost = match &self.shard.shard.loss {
             Some(loss) if loss.is_keeper_given_up() => false,
@@ -83,10 +84,12 @@ impl Copies<'_> {
         let (engine, access) = nodes.reach(cluster, master)?;
         let known = self.readings.of(&master.id);
         match now.lineage.as_ref().zip(replica.lineage.as_ref()) {
-            // The leader stores the process of a master only after it has checked its data.
+            // If the master's process is the stored one, nothing is missing: the leader stores a process only after it
+            // has checked its data.
             Some(_) if known.as_ref().is_some_and(|it| it.process == now.process) => Ok(false),
             Some((ours, theirs)) if ours.id == theirs.id => Ok(replica.sequence > now.sequence),
-            // Without a reading, the master's data is proven only if its replication history continues the replica's.
+            // If nothing is stored about the master, its data is proven only if its replication history continues the
+            // replica's.
             Some((ours, theirs)) if known.is_none() => {
                 Ok(ours.continues_up_to(theirs) < replica.written().max(1))
             }

@@ -60,8 +60,8 @@ impl Nodes {
         Ok(())
     }
 
-    /// Lifts the restraints that are recorded only in the store: switched-off topology persistence and the bar from
-    /// elections.
+    /// Switches the node's topology persistence back on and lets it stand in elections again, if the store says that
+    /// Portolan had disabled either.
     pub(super) async fn lift_stored_restraints(
         &self,
         cluster: &Cluster,

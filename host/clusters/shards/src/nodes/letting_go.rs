@@ -13,7 +13,7 @@ use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// The restraints that a node keeps.
+/// The restrictions on replication that stay on a node after Portolan releases it.
 #[derive(Default)]
 struct Remaining {
     is_held: bool,
@@ -46,12 +46,12 @@ impl Nodes {
         Ok(())
     }
 
-    /// Lifts the restraints that were only a precaution. Once no member runs, nothing would lift them when their cause
-    /// ends.
+    /// Lifts the restrictions on replication that are only a precaution and protect no data. Once no member runs,
+    /// nothing would lift them later.
     pub(crate) async fn lift_precautions(&self, desired: &DesiredTopology, readings: &Readings) {
         let seen = self.probe_all(&desired.cluster).await;
-        // A member that is cut off may wrongly think that it is the last one. A newer topology on a node shows that the
-        // others are still running.
+        // Lift nothing if a node has a newer topology. It shows that other members are still running, and that this
+        // member is only cut off from them.
         let is_newer = |it: &Probe| matches!(it.cluster_state, ClusterState::At(at) if at > desired.cluster.version);
         let is_outdated = seen.iter().flatten().any(is_newer);
         let mut lifted = Vec::new();
@@ -212,7 +212,8 @@ impl Nodes {
         }
         let remaining = self.lift_below(Danger::Possible, desired, copies, node, probe).await?;
         if remaining.is_held {
-            // Change nothing else on a held node: any change would write the hold to its configuration file.
+            // Change nothing else on a replica whose replication stays stopped: any change would also save that stopped
+            // state in its configuration file.
             let text = message!(
                 "cluster-left-held",
                 "{addr} may have the last copy of data, and stays held so that its master cannot overwrite it; promote it or \
@@ -220,7 +221,7 @@ impl Nodes {
             );
             return Ok(self.with_originals(node, text));
         }
-        // In cluster mode, a former master may still have its fence.
+        // In cluster mode, a former master may still be blocking writes, so lift that block.
         if cluster.uses_gossip() && probe.role == Role::Slave {
             door.release(node, &desired.topology).await?;
         }
@@ -255,7 +256,7 @@ impl Nodes {
         (!slots.is_empty()).then_some(text)
     }
 
-    /// Lifts a node's hold and its withholding of full copies, unless they guard against a danger of at least `least`.
+    /// Lets a node replicate and send full copies again, unless that puts data in a danger of at least `least`.
     async fn lift_below(
         &self,
         least: Danger,
@@ -268,8 +269,8 @@ impl Nodes {
         let (engine, access) = self.reach(cluster, node)?;
         let (is_held, is_withholding) = engine.dormant_restraints(&access).await?;
         let mut remaining = Remaining::default();
-        // Leave the hold on a replaced master that still has the master role: the hold has no effect yet, and releasing
-        // it would also lift the fence.
+        // Leave replication disabled on a replaced master that still has the master role. The setting has no effect
+        // yet, and lifting it would also unblock the node's writes.
         if (is_held || probe.is_held) && (probe.role == Role::Slave || node.role == Role::Master) {
             remaining.is_held =
                 node.role == Role::Slave && copies.danger_to(node, probe).await >= least;
@@ -306,8 +307,8 @@ impl Nodes {
     }
 }
 
-/// The command with which an operator releases a node. For Kvrocks it names the master, because a held Kvrocks replica
-/// does not know its master.
+/// The command with which an operator lets a stopped replica replicate again. For Kvrocks it names the master, because
+/// a stopped Kvrocks replica does not know its master.
 fn release_command(shard: ProbedShard<'_>, node: &Node) -> String {
     let master = shard
         .shard

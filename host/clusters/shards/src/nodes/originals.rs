@@ -1,4 +1,4 @@
-//! Stores the original values of a node's settings before a push overwrites them, and restores them later.
+//! Stores the original values of a node's settings before Portolan overwrites them, and restores them later.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::sealed::{original_context, original_name};
 type Originals = BTreeMap<String, Option<String>>;
 
 impl Node {
-    /// The settings that a push is about to replace, and whose values are not stored yet.
+    /// The settings that Portolan is about to overwrite on the node, and whose original values are not stored yet.
     fn unrecorded_settings(&self, cluster: &Cluster) -> Vec<&'static str> {
         let mut names = cluster.replaced_settings();
         names.retain(|name| !self.originals.contains_key(*name));

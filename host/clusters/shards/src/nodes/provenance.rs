@@ -28,13 +28,14 @@ use crate::names::ClusterRef;
 
 /// The most log entries that a Kvrocks server without keys may have. It logs an entry of its own at each start.
 const OWN_ENTRIES: u64 = 8;
-/// By how much the size of a node's data may differ from its last reading.
+/// By how many percent a server's data size may differ from the node's last known size, for the server to be accepted
+/// as that node.
 const TOLERANCE_PERCENT: u64 = 10;
-/// A known set of keys identifies a server with at most twice as many keys, plus this allowance.
+/// A server is identified by matching keys only if it has at most twice as many keys as were known, plus this many.
 const FEW_KEYS: u64 = 100;
 /// Two databases of one application may have this many equal keys, such as settings.
 const EQUAL_BY_CHANCE: u64 = 16;
-/// The largest number of keys at which a candidate is compared key by key.
+/// The largest number of keys at which an unidentified server is compared key by key.
 const COMPARED_WHOLE: u64 = 10_000;
 /// A server counts as just started while its uptime is at most this many seconds.
 const JUST_STARTED_S: u64 = 2;
@@ -42,7 +43,7 @@ const JUST_STARTED_S: u64 = 2;
 /// started there may not be empty.
 const CLIENTS_LINGER: Duration = Duration::from_secs(4);
 
-/// Formats the mark by which a Kvrocks log entry is recorded among its shard's history identifiers.
+/// Formats the identifier of a Kvrocks log entry, by which the shard's data can be recognised later.
 pub(crate) fn log_mark(sequence: u64, digest: &str) -> String {
     format!("{sequence}:{digest}")
 }
@@ -133,8 +134,8 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Whether the shard's data was copied from this very process. A real master of the shard starts a new history when
-    /// it restarts, so this is a foreign server whose replica was promoted, and equal data proves nothing.
+    /// Whether the shard's data was copied from this very server process. If so, the server is a foreign one whose
+    /// replica was promoted, and equal data proves nothing: a node that had restarted would have a new replication id.
     fn is_origin_of_shard(self, histories: &[String]) -> bool {
         self.has_history(histories, |id| self.is_copied_by(id))
     }
@@ -158,8 +159,8 @@ impl<'a> Candidate<'a> {
             || remembered.any(|it| it.is_related_to(own) && !self.is_copied_by(&it.id))
     }
 
-    /// Whether a replica has copied its data from an unidentified process. The candidate may be that same server after
-    /// a restart, so the replica is no witness for it.
+    /// Whether a replica has copied its data from an unidentified process. The server being checked may be that same
+    /// one after a restart, so the replica's data cannot confirm its identity.
     fn has_copied_unknown(self, witness: &Node, now: &DataReading, histories: &[String]) -> bool {
         witness.role == Role::Slave
             && self.nodes.known_processes.has_changed_history(&witness.id, now)
@@ -168,7 +169,8 @@ impl<'a> Candidate<'a> {
             })
     }
 
-    /// Whether a node with this replication id has copied the candidate, and so is no witness for it.
+    /// Whether a node with this replication id has copied the server being checked, so that its data cannot confirm
+    /// that server's identity.
     fn is_copied_by(self, history: &str) -> bool {
         self.probe.role == Role::Master
             && self.probe.lineage.as_ref().is_some_and(|it| it.id == history)
@@ -242,8 +244,8 @@ impl<'a> Candidate<'a> {
         {
             return Ok(Some(true));
         }
-        // Log marks alone do not refute a replaced master for good, because its writes differ from its successor's
-        // anyway.
+        // Do not reject a replaced master permanently only because its log lacks the recorded entries: its writes
+        // differ from its successor's anyway.
         if verdict == Some(false)
             && (self.node.role == Role::Master || witnesses.contains(&verdict))
         {
@@ -274,13 +276,13 @@ impl<'a> Candidate<'a> {
         let (engine, access) = self.nodes.reach(self.cluster, self.node)?;
         let found = self.nodes.in_time(self.cluster, engine.find_sample(&access, &sample)).await;
         let SampleMatch { equal, different, absent } = match found {
-            // A server that refuses to show the keys has not proved anything, whatever its size.
+            // A server that refuses to show the sampled keys is rejected, even if its data size matches.
             Err(NodeError::Refused(_)) => return Ok(Some(false)),
             found => found?,
         };
         let (sampled, keys) = (equal + different + absent, lineage.keys);
-        // A master restored from an older snapshot lacks the newer keys. It needs only half the share of the sample
-        // that its size suggests.
+        // A master restored from an older snapshot lacks the newer keys. Accept it if it has over half as many of the
+        // sampled keys as its smaller size predicts.
         let is_older = self.node.role == Role::Master
             && different == 0
             && equal > 1
@@ -328,8 +330,8 @@ impl<'a> Candidate<'a> {
                 if self.node.role == Role::Master
                     && let Some(lineage) = &theirs.lineage =>
             {
-                // A master may have gained keys since its start, so accept it if it has the witness's keys. A replica
-                // that was far behind cannot refute it.
+                // A master may have gained keys since its start, so accept it if it has all keys of the node it is
+                // compared with. A mismatch with a replica that was far behind proves nothing.
                 let has_all = nodes.in_time(cluster, engine.shares_data(&witness, &candidate));
                 let has_grown =
                     self.may_have_grown_from(lineage.keys) && has_all.await == Ok(Some(true));
@@ -340,7 +342,7 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Whether the candidate is a small, replaced master to which lingering clients have added keys. It must have
+    /// Whether the server being checked is a small, replaced master to which late clients have added keys. It must have
     /// nearly all keys that the node last had, those must be the majority of its keys, and its writes since its start
     /// must explain the rest.
     async fn has_kept_its_keys(

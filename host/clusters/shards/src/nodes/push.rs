@@ -1,4 +1,4 @@
-//! Pushes the stored topology to nodes. Every push goes through [`Nodes::push`].
+//! Sends the stored topology to nodes, which this crate calls a *push*. All of them go through [`Nodes::push`].
 
 use std::time::Duration;
 
@@ -18,16 +18,16 @@ use crate::events::{EventKind, recounted_strays, writes_lost};
 use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
 
-/// How often, and for how long, a request retries a push to a new replica that is loading its first copy.
+/// How often, and for how long, a request retries sending the topology to a new replica that is loading its first copy.
 const FIRST_COPY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3));
 
-/// The result of pushing a topology to nodes.
+/// The result of sending a topology to nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Push")]
 pub struct PushReport {
-    /// The topology version that was pushed.
+    /// The topology version that was sent.
     pub version: u64,
-    /// The nodes that have the pushed topology.
+    /// The nodes that have the topology that was sent.
     pub reached: Vec<NodeAddr>,
     /// The nodes that did not get the topology, and why.
     pub failed: Vec<Unreached>,
@@ -41,12 +41,12 @@ pub struct PushReport {
 pub struct Unreached {
     /// The address of the node.
     pub addr: NodeAddr,
-    /// Why the push failed.
+    /// Why the topology could not be sent to the node.
     pub reason: Message,
 }
 
 impl PushReport {
-    /// Adds the result of a later push.
+    /// Adds the result of a later attempt to send the topology.
     pub(crate) fn and(mut self, later: Self) -> Self {
         self.reached.extend(later.reached);
         self.failed.extend(later.failed);
@@ -79,7 +79,7 @@ impl Nodes {
         DesiredTopology::new(cluster.clone(), self.store.jobs(cluster_ref).await)
     }
 
-    /// Pushes to all nodes in parallel, so an unreachable node does not delay the others.
+    /// Sends the topology to all nodes in parallel, so an unreachable node does not delay the others.
     pub(crate) async fn push_to_all(
         &self,
         cluster_ref: &ClusterRef,
@@ -89,8 +89,8 @@ impl Nodes {
         self.push_to(cluster_ref, cluster, force, |_| true).await
     }
 
-    /// Pushes to the nodes for which `is_selected` holds, in parallel. The chosen master of a replica set is pushed to
-    /// first.
+    /// Sends the topology in parallel to the nodes that `is_selected` accepts. A newly chosen master of a replica set
+    /// gets it first.
     pub(crate) async fn push_to(
         &self,
         cluster_ref: &ClusterRef,
@@ -114,8 +114,8 @@ impl Nodes {
         push
     }
 
-    /// Pushes to a node, and retries for a while if it is a new replica that is loading its first copy. That happens
-    /// when the leader reaches the replica before the request that adds it, and is no failure.
+    /// Sends the topology to a node, and retries for a while if the node is a new replica that is loading its first
+    /// copy. That is no failure: it happens when the leader reaches the replica before the request that adds it.
     async fn push_after_first_copy(
         &self,
         cluster_ref: &ClusterRef,
@@ -147,8 +147,8 @@ impl Nodes {
         let pushes = nodes.into_iter().map(|node| {
             async move {
                 if node.needs_resync && !force {
-                    // Skip a node that needs a resync: only a probe before the push can show whether it was
-                    // resynchronised.
+                    // Do not send the topology to a node that needs a resync: only a probe made beforehand can show
+                    // whether it was resynchronised.
                     let text = message!(
                         "cluster-node-has-to-be-resynchronised",
                         "node {addr} has to be resynchronised",
@@ -166,7 +166,7 @@ impl Nodes {
         join_all(pushes).await
     }
 
-    /// Pushes a topology to one node.
+    /// Sends a topology to one node.
     pub(crate) async fn push(
         &self,
         cluster_ref: &ClusterRef,
@@ -181,8 +181,8 @@ impl Nodes {
         if cluster.uses_gossip() && node.shared_up_to.is_some() {
             self.depose(cluster_ref, cluster, node).await;
         }
-        // A push that completes a failover skips recording the original settings, so that it does not wait for the
-        // store again.
+        // If this topology completes a failover, skip storing the node's original settings, so that the failover does
+        // not wait for another write to the store.
         let is_urgent = node.is_appointed()
             || cluster.uses_gossip() && desired.topology.appointed.contains(&node.id);
         if !is_urgent {
@@ -204,8 +204,8 @@ impl Nodes {
             return;
         };
         let theirs = self.probe(cluster, successor).await.ok();
-        // Do not fence while the successor is still linked: it needs the link to catch up before it takes over. It has
-        // no link to a master that has restarted.
+        // Do not fence the old master while its successor is still linked to it: the successor needs the link to catch
+        // up before it takes over. If the old master has restarted, there is no such link.
         if theirs.as_ref().is_some_and(|it| it.is_linked)
             || self.door(cluster).fence(node).await.is_err()
         {
@@ -222,7 +222,8 @@ impl Nodes {
                 cluster.change_node(&node.id, |node| node.shared_up_to = None);
                 Ok(vec![])
             });
-            // If the store fails, the rounds merely report that writes may be lost.
+            // A failure of the store is ignored: the only effect is that the leader later reports that writes may be
+            // lost.
             let _ = cleared.await;
         }
     }
@@ -249,8 +250,8 @@ impl Nodes {
         }
     }
 
-    /// Stores that a successor has taken over, or fails if its failover was reverted meanwhile. The store thus settles
-    /// the race between takeover and revert, and no node follows a successor that was given up.
+    /// Stores that a newly chosen master has taken over, or fails if its failover was reverted meanwhile. The store
+    /// thus settles the race between takeover and revert, and no node follows a master whose failover was reverted.
     pub(crate) async fn confirm_successor(
         &self,
         cluster_ref: &ClusterRef,
@@ -269,8 +270,8 @@ impl Nodes {
         confirmed.await.map(drop)
     }
 
-    /// Pushes a topology to a node. If the node has writes that its shard lacks, that is stored first, because nothing
-    /// shows them after the push.
+    /// Sends a topology to a node. If the node has writes that its shard lacks, that fact is stored first, because it
+    /// cannot be detected once the node has the new topology.
     async fn give_topology(
         &self,
         cluster_ref: &ClusterRef,
@@ -291,7 +292,8 @@ impl Nodes {
             )));
         }
         let door = self.door(&desired.cluster);
-        // Keep the bar on the replicas of a migration's source: the migration needs them out of the elections.
+        // Replicas of a migration's source that are barred from the cluster's elections stay barred until the migration
+        // ends.
         let is_barred =
             node.is_barred() || node.is_kept_from_elections && desired.is_at_source(&node.id);
         let barred = self.keep_from_elections(cluster_ref, &desired.cluster, node, is_barred).await;
@@ -309,8 +311,8 @@ impl Nodes {
             self.note_strayed(cluster_ref, node, strayed, drops_them, kind).await?;
             return Ok(Pushed::Changed);
         }
-        // A former master accepts writes until it is fenced. Skip the fence if its topology version is ahead: it may
-        // refuse the pushed topology and keep serving.
+        // Fence the former master, which may still be accepting writes. Skip that if it has a newer topology version:
+        // it may refuse the one that is sent and keep serving.
         if node.version_ahead.is_none() {
             // A failure is ignored: without the fence, the writes that the node accepts meanwhile are counted
             // afterwards.
@@ -338,8 +340,8 @@ impl Nodes {
             )
             .await?;
         }
-        // Recount the stray writes: if the successor did not answer before, this push is the first that could compare
-        // the logs.
+        // Recount the writes that only this node has: if the new master did not answer before, this is the first chance
+        // to compare their logs.
         let index = desired.cluster.find_node(node.id.as_str())?.0;
         if let Some(event) =
             recounted_strays(index, &node.addr, last.writes, strayed.writes + taken)
@@ -376,8 +378,9 @@ impl Nodes {
             }
             note().await?;
         }
-        // A migration may bar the node while a push lifts the previous bar. Each bar is followed by storing the flag,
-        // and each clearing of the flag by a lift, so no interleaving leaves a bar that the store does not know.
+        // A migration may bar the node from elections while another task lifts an earlier bar. So the stored flag is
+        // set after each bar, and the bar is lifted again after the flag is cleared. No interleaving then leaves a bar
+        // that the store does not know.
         let bar = async || {
             self.door(cluster).bar(node, is_barred).await.map_err(ShardsError::node(&node.addr))
         };
@@ -408,8 +411,8 @@ impl Nodes {
         let has_started =
             strayed.sequence == 1 || node.synced_at == 0 || node.shared_up_to.is_some();
         if drops_them && writes == 1 && has_started && kind == EngineKind::Kvrocks {
-            // A single stray entry is no client write: a Kvrocks node that compares histories writes one entry at each
-            // start.
+            // A single extra log entry is no client write: a Kvrocks node that compares replication histories writes
+            // one entry at each start.
             return Ok(());
         }
         let what = match node.synced_at {
@@ -437,14 +440,15 @@ impl Nodes {
             let Some((index, now)) = cluster.nodes().find(|(_, other)| other.id == node.id) else {
                 return Ok(vec![]);
             };
-            // A request and the leader may push at the same time, and only the first reports the stray writes.
+            // A request and the leader may send the topology at the same time, and only the first reports the node's
+            // extra writes.
             if now.strayed_at == strayed.sequence && (drops_them || now.needs_resync) {
                 return Ok(vec![]);
             }
             let mut events = vec![(EventKind::NeedsResync, text.clone())];
-            // Two kinds of stray writes are no loss: those of a node that never had the shard's data, and those of a
-            // Kvrocks master that has handed over. That master has acknowledged no write since, so its extra entries
-            // are the rest of an import.
+            // A node's extra writes are not reported as lost in two cases: it never had the shard's data, or it is a
+            // Kvrocks master that has handed over. Such a master has acknowledged no write since, so its extra entries
+            // are the rest of a slot import.
             let is_import =
                 kind == EngineKind::Kvrocks && cluster.shards[index].has_handed_over(now);
             if node.synced_at > 0 && !is_import {
@@ -467,8 +471,8 @@ impl Nodes {
         noted.await.map(drop)
     }
 
-    /// Whether a node that becomes a replica drops its stray writes. That requires both the node and its master to
-    /// compare replication histories. A node that does not answer counts as not comparing them.
+    /// Whether a node that becomes a replica by itself drops the writes that its master lacks. That requires both the
+    /// node and its master to compare replication histories. A node that does not answer counts as not comparing them.
     async fn drops_writes(&self, cluster: &Cluster, node: &Node) -> bool {
         let compares = async |node: &Node| match self.reach(cluster, node) {
             Ok((engine, access)) => engine.compares_histories(&access).await == Ok(true),

@@ -16,8 +16,8 @@ use super::{Comparison, Link, Nodes};
 use crate::model::{Cluster, Node, Outage};
 use crate::names::ClusterRef;
 
-/// How long a rehearsal's result stays valid: at least the first duration, and at least the second times the number of
-/// clusters, because many clusters are rehearsed less often.
+/// How long the result of a failover dry run stays valid: the longer of the first duration, and the second duration
+/// multiplied by the number of clusters. With many clusters, dry runs are less frequent.
 const VALID: (Duration, Duration) = (Duration::from_secs(120), Duration::from_millis(200));
 
 /// The result of one member's failover rehearsal for a cluster, made on new connections.
@@ -91,7 +91,8 @@ pub(crate) struct Blocker {
 }
 
 impl Blocker {
-    /// The blocker for a node's error. `None` for an error that ends by itself, or that the probes already report.
+    /// Converts a node's error into a reason why a failover would not work. `None` for an error that ends by itself, or
+    /// that the probes already report.
     fn of(node: &Node, error: &NodeError) -> Option<Self> {
         let text = match error {
             error if error.is_stuck() => return None,
@@ -157,7 +158,8 @@ impl Nodes {
         rehearsal
     }
 
-    /// Rehearses one shard. Returns the nodes that accepted all commands, and the blockers that were found.
+    /// Makes a failover dry run for one shard. Returns the nodes that accepted all commands, and the problems that
+    /// would block a failover.
     async fn rehearse_shard(
         &self,
         cluster: &Cluster,
@@ -233,7 +235,7 @@ struct Found {
     others: BTreeMap<MemberId, Vec<Blocker>>,
 }
 
-/// The blockers that the last rehearsals of all voters have found. Clones share the same data.
+/// The problems that would block a failover, as found by the last dry runs of all voters. Clones share the same data.
 #[derive(Clone, Default)]
 pub(crate) struct Blockers(Arc<Mutex<Found>>);
 
@@ -254,7 +256,8 @@ impl Blockers {
         self.0.lock().others = others;
     }
 
-    /// The texts of a node's blockers. A blocker that this member has not found itself names a member that has.
+    /// The problems that would keep a node from taking part in a failover. If only another member has found a problem,
+    /// its text names that member.
     pub(crate) fn of(&self, cluster_ref: &ClusterRef, node: &NodeId) -> Vec<Message> {
         let found = self.0.lock();
         let mut texts = BTreeMap::new();

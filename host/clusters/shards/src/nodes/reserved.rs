@@ -1,12 +1,12 @@
-//! Reserves the nodes to which a handover on this member is pushing. If a round pushed to them too, it would close the
-//! handover's connections while clients are waiting.
+//! Keeps the leader's background work from sending a topology to nodes that are in a manual failover on this member.
+//! Doing so would close that failover's connections while clients are waiting.
 
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use portolan_engine::NodeId;
 
-/// The nodes to which the rounds must not push a topology. Clones share the same list.
+/// The nodes to which the leader's background work must not send a topology. Clones share the same list.
 #[derive(Clone, Default)]
 pub(crate) struct ReservedNodes(Arc<Mutex<Vec<Weak<[NodeId]>>>>);
 

@@ -116,8 +116,8 @@ fn recent(cluster: &Cluster, job: &Job) -> Option<policy::RecentMove> {
     let ended_at_ms = job.ended_at_ms?;
     Some(policy::RecentMove {
         range: range(job.slots),
-        // The original owner of the slots is not stored, so use the current owner. That is right for a migration that
-        // did not finish.
+        // The migration's source shard is not stored, so use the current owner of the slots. That is right for a
+        // migration that did not finish.
         from_shard: match cluster.owner(job.slots) {
             Some(owner) => cluster.shards[owner].id,
             None => job.target,

@@ -82,7 +82,7 @@ impl Provisioner {
     pub(super) async fn newest_topology(&self, cluster: &Cluster) -> Result<Topology, ShardsError> {
         let seen = self.nodes.probe_all(cluster).await;
         let candidates = cluster.nodes().zip(&seen).filter_map(|((_, node), seen)| {
-            // The topology of a held replica does not name its master.
+            // Skip replicas whose replication Portolan has stopped: their topology does not name their master.
             let probe = seen.as_ref().ok().filter(|probe| !probe.is_held)?;
             let version = match probe.cluster_state {
                 ClusterState::At(version) => version,

@@ -102,8 +102,7 @@ pub struct Provisioner {
 }
 
 impl Provisioner {
-    /// Creates a cluster from nodes that are reachable, empty and in no cluster, and pushes its topology to
-    /// them.
+    /// Creates a cluster from nodes that are reachable, empty and in no cluster, and sends them its topology.
     ///
     /// # Errors
     /// [`ShardsError`] with the field or the node that is wrong. Nothing is stored then.
@@ -147,7 +146,7 @@ impl Provisioner {
         }
         let mut cluster = Cluster { mode, sealed_tls, ..Cluster::lay_out(kind, nodes, per_shard)? };
         if !mode.is_sharded() {
-            // Keep readers from the future replicas: until the first push, each is a master of its own.
+            // Keep readers away from the future replicas: until they get the topology, each is a standalone master.
             for replica in &mut cluster.shards[0].nodes[1..] {
                 replica.outage = Some(Outage::Behind);
             }
@@ -223,7 +222,7 @@ impl Provisioner {
         }))
     }
 
-    /// Pushes the topology to all nodes again.
+    /// Sends the topology to all nodes again.
     pub async fn sync(
         &self,
         namespace: &str,
@@ -235,7 +234,7 @@ impl Provisioner {
         Ok(self.nodes.push_to_all(&cluster_ref, cluster, force).await)
     }
 
-    /// Stores a new cluster, claims the addresses of its nodes, and adds it to its namespace.
+    /// Stores a new cluster, reserves the addresses of its nodes for it, and adds it to its namespace.
     pub(super) async fn store_new(
         &self,
         cluster_ref: &ClusterRef,
@@ -246,7 +245,8 @@ impl Provisioner {
         }
         let prepare = || self.creation(cluster_ref, cluster);
         if !cluster.mode.is_sharded() {
-            // A dry run, so that a request that is refused changes no server.
+            // Validate the transaction first without committing it, so that a request that is refused changes no
+            // server.
             prepare().await.map(drop)?;
             let nodes = cluster.nodes().map(|(_, node)| node).collect();
             self.inspector.remove_stale_tags(cluster, nodes).await?;
@@ -255,7 +255,7 @@ impl Provisioner {
         self.namespaces.change_namespace(commit).await.map(drop)
     }
 
-    /// The transaction that stores a new cluster and claims its nodes.
+    /// The transaction that stores a new cluster and reserves its nodes' addresses and ids for it.
     pub(super) async fn creation(
         &self,
         cluster_ref: &ClusterRef,

@@ -280,7 +280,7 @@ impl Failover<'_> {
     }
 
     /// Commits a change of the shard, unless the shard's topology has changed since the failover was validated. Nothing
-    /// is pushed to the nodes.
+    /// is sent to the nodes.
     pub(super) async fn commit(
         self,
         change: impl Fn(&mut Cluster) -> Result<Vec<NewEvent>, ShardsError> + Send + Sync,
@@ -355,8 +355,8 @@ impl Failover<'_> {
             && self.cluster.uses_gossip()
             && let Ok((engine, access)) = nodes.reach(self.cluster, self.master)
         {
-            // Fence the master first, or the count of its writes would be too low. If the failover is not stored, the
-            // next push lifts the fence.
+            // Fence the master before counting its writes, so that the count is final. If the failover is not stored,
+            // the fence is lifted when the master next gets its topology.
             let _ = nodes.door(self.cluster).fence(self.master).await;
             let since_start = nodes.in_time(self.cluster, engine.since_start(&access)).await;
             taken =
@@ -394,7 +394,8 @@ impl Failover<'_> {
         let after = self.commit(|cluster| self.promote(cluster, theirs.sequence, had)).await?;
         if is_behind {
             let desired = nodes.desired(self.cluster_ref, &after).await;
-            // If the forced takeover fails, the push that follows tries a regular one and reports its error.
+            // A failed forced takeover is ignored: sending the topology afterwards tries a regular takeover and reports
+            // its error.
             let _ = nodes.door(&after).take_over(self.replica, &desired.topology).await;
         }
         self.has_taken_over(nodes.push_to_all(self.cluster_ref, &after, false).await).await
@@ -416,7 +417,8 @@ impl Failover<'_> {
         let probe = self.failovers.nodes.probe(self.cluster, replica).await;
         let has_switched = match probe {
             Ok(probe) => probe.is_unfenced_master(),
-            // The replica may have died after it took over. The rounds then replace it.
+            // The replica may have died after it took over, so check whether the old master has become a replica. The
+            // leader then replaces the dead one.
             Err(_) => {
                 uses_gossip
                     && self
@@ -445,7 +447,7 @@ impl Failover<'_> {
             master_addr = self.master.addr
         );
         let reverted = self.failovers.store.update(self.cluster_ref, |cluster| {
-            // Do not revert if a round has confirmed the successor meanwhile: clients may have been sent to it.
+            // Do not revert if the leader has confirmed the new master meanwhile: clients may have been sent to it.
             if !uses_gossip && cluster.has_master(&replica.id) {
                 return Ok(vec![]);
             }
@@ -463,7 +465,7 @@ impl Failover<'_> {
             return Ok(pushed);
         }
         if !uses_gossip {
-            // The push lifts the old master's fence.
+            // Sending the topology to the old master lets it accept writes again.
             self.failovers
                 .nodes
                 .push_to(self.cluster_ref, &after, false, |it| it.id == self.master.id)

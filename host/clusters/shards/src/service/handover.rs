@@ -26,8 +26,8 @@ impl Failover<'_> {
             ClusterMode::Sharded => {
                 door.pause(master, request.pause_timeout()).await.map(|()| true)
             }
-            // In a replica set the fence is itself a pause. It must outlast this request if the master misses its
-            // demotion.
+            // A replica set needs no separate pause, because fencing its master already pauses writes. That pause must
+            // outlast this request, in case the master misses its demotion.
             ClusterMode::ReplicaSet => {
                 can_fence = self.prepare_fence().await?;
                 Ok(false)
@@ -52,7 +52,7 @@ impl Failover<'_> {
                 true => self.fence_and_switch(before).await?,
                 false => self.switch_unfenced().await?,
             };
-            // Push to the successor first, because the old master redirects its clients there.
+            // Send the topology to the new master first, because the old master redirects its clients there.
             let first = nodes.push_to(cluster_ref, &after, false, |it| it.id == replica.id).await;
             let first = self.has_taken_over(first).await?;
             let second = nodes.push_to(cluster_ref, &after, false, |it| it.id == master.id).await;
@@ -70,8 +70,8 @@ impl Failover<'_> {
         Ok(pushed.and(nodes.push_to(cluster_ref, &after, false, is_other).await))
     }
 
-    /// Resets the master of a replica set that was deleted during the handover. A push of this request may have tagged
-    /// the master again after the deletion released it.
+    /// Removes Portolan's id tag from the master of a replica set that was deleted during the handover. This request
+    /// may have tagged the master again after the deletion had removed the tag.
     async fn unmark_if_deleted(self) {
         let (Self { cluster, master, .. }, nodes) = (self, &self.failovers.nodes);
         if !cluster.mode.is_sharded()
@@ -186,8 +186,8 @@ impl Failover<'_> {
         cluster.nodes().any(|(_, it)| it.id == self.replica.id && it.role == Role::Master)
     }
 
-    /// Pushes the fence to the master and waits for the replica to catch up. Returns the last probes of the master and
-    /// the replica.
+    /// Sends the master the topology that blocks its writes, and waits for the replica to catch up. Returns the last
+    /// probes of the master and the replica.
     pub(super) async fn fence_and_wait(
         self,
         fenced: &Cluster,

@@ -138,8 +138,8 @@ async fn check_ready(
             addr = replica.addr
         )));
     }
-    // The leader must have probed the replica's current process. Otherwise the rounds would mistake the new master for
-    // a restarted one.
+    // Wait until the leader has probed the replica's current process, so that it does not mistake the new master for a
+    // restarted one.
     let last = failovers.nodes.last_answers.get(cluster_ref);
     if !last.is_some_and(
         |last| matches!(last.of(&replica.id), Some(Ok(it)) if it.process == theirs.process),
@@ -157,7 +157,7 @@ async fn check_ready(
 }
 
 /// Fails until the master and the replica agree on config epochs. A promoted Redis or Valkey replica takes the epoch
-/// after the highest that it knows. Its old master would outbid that if it had a higher epoch, or raised its own to
+/// after the highest that it knows. The old master wins the slots back if it has a higher epoch, or raises its own to
 /// resolve a collision with another master.
 async fn check_epochs(failover: Failover<'_>) -> Result<(), ShardsError> {
     let Failover { failovers, cluster, master, replica, .. } = failover;
@@ -181,8 +181,8 @@ async fn check_epochs(failover: Failover<'_>) -> Result<(), ShardsError> {
     }
 }
 
-/// Hands over a batch of gossiping nodes, which swap their roles themselves. After the commit, the rounds of any leader
-/// can complete the swaps.
+/// Hands over a batch of Redis or Valkey cluster masters, which swap roles with their replicas themselves. After the
+/// commit, any leader can complete the swaps.
 async fn switch_roles(
     batch: &[Failover<'_>],
     before: &[(Probe, Probe)],
@@ -216,8 +216,8 @@ async fn switch_roles(
     Ok(())
 }
 
-/// Hands over a batch of nodes that get their roles by a push. After the first commit, the rounds of any leader can end
-/// the handovers.
+/// Hands over a batch of masters whose roles Portolan sets by sending topologies. After the first commit, any leader
+/// can complete or abort the handovers.
 async fn fence_and_switch(
     batch: &[Failover<'_>],
     before: &[(Probe, Probe)],
@@ -271,19 +271,20 @@ async fn pause(failover: Failover<'_>) -> bool {
     cluster.mode.is_sharded() && door.pause(master, request.pause_timeout()).await.is_ok()
 }
 
-/// Pushes the result of a handover to both nodes. Returns the time from which clients can write again.
+/// Sends the topology that ends a handover to both nodes. Returns the time from which clients can write again.
 async fn reopen(failover: Failover<'_>, after: &Cluster, is_paused: bool) -> Instant {
     let Failover { failovers, cluster_ref, master, replica, .. } = failover;
     let nodes = &failovers.nodes;
     if after.engine == EngineKind::Redis {
-        // On Redis and Valkey the fence is a pause, so clients wait until the old master has got its push too.
+        // On Redis and Valkey the old master's writes are paused, so its clients wait until it has got the new topology
+        // too.
         let is_either = |it: &Node| it.id == replica.id || it.id == master.id;
         nodes.push_to(cluster_ref, after, false, is_either).await;
         return Instant::now();
     }
     let mut taken_over = None;
     if failover.is_stored_in(after) {
-        // Push to the successor first, because the old master redirects its clients there.
+        // Send the topology to the new master first, because the old master redirects its clients there.
         nodes.push_to(cluster_ref, after, false, |it| it.id == replica.id).await;
         taken_over = Some(Instant::now());
     }

@@ -53,7 +53,7 @@ impl Provisioner {
             ClusterMode::Sharded => (found, None),
             ClusterMode::ReplicaSet if cluster.is_watched => (found, None),
             ClusterMode::ReplicaSet => {
-                // This push gives the nodes their identity tags.
+                // Sending the topology also tags each node with its id.
                 let push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
                 let seen = self.nodes.probe_all(&cluster).await;
                 // Assume that several Sentinels have a quorum, as they usually do. The leader finds out in a moment.
@@ -71,7 +71,7 @@ impl Provisioner {
     }
 
     /// A dry run of an import: stores the cluster as its nodes know it, and sends the nodes nothing that changes them.
-    /// It is meant for a draft of the store.
+    /// Call it only on a trial copy of the store, whose writes are discarded.
     pub async fn rehearse_import(
         &self,
         namespace: &str,

@@ -38,8 +38,8 @@ pub(crate) struct Inspector {
 }
 
 impl Inspector {
-    /// Adds to `txn` the claim of the cluster `owner` on `key`, which is the address key or the id key of the node at
-    /// `addr`.
+    /// Adds a write to `txn` that reserves a node's address or id for the cluster `owner`. `key` is the address key or
+    /// the id key of the node at `addr`.
     pub(super) async fn claim(
         &self,
         txn: Txn,
@@ -216,7 +216,7 @@ impl Inspector {
     }
 }
 
-/// What a server already has before it is added as a node.
+/// The id and the probe result of a server that is about to be added as a node.
 struct ExistingNode {
     /// The server's id. `None` if the server accepts the id that it is given.
     id: Option<NodeId>,

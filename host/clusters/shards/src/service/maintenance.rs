@@ -99,9 +99,9 @@ impl Failovers {
         if !force {
             let deadline = Instant::now() + timeout;
             self.wait_until_ready(&cluster_ref, &node.id, deadline).await?;
-            // Mark the node as behind and wait for the leader to clear the mark, which proves that it has probed the
-            // current process. A restart between two probes leaves no outage, and the leader must know the new process
-            // before it can become a master.
+            // Mark the node as behind and wait for the leader to clear the mark, which proves that the leader has
+            // probed the node's current process. The leader must know that process before the node can become a master,
+            // and may have missed a restart between two probes.
             let doubted = self.store.update(&cluster_ref, |cluster| {
                 cluster.change_node(&node.id, |node| node.outage = Some(Outage::Behind));
                 Ok(vec![])
@@ -130,7 +130,7 @@ impl Failovers {
         Ok(())
     }
 
-    /// Pushes a drain or a resume to the nodes before the request returns: the node leaves or joins the nodes' own
+    /// Tells the nodes of a drain or a resume before the request returns: the node leaves or joins the cluster's own
     /// elections, and its master gets its new `min-replicas-to-write`. The leader retries if this fails.
     async fn announce(&self, cluster_ref: &ClusterRef, cluster: &Cluster, id: &NodeId) {
         let has_fence = cluster.min_replicas.is_some();

@@ -1,4 +1,4 @@
-//! Adds and removes shards and nodes, and pushes the new topology.
+//! Adds and removes shards and nodes, and sends the new topology to the nodes.
 
 use std::collections::HashSet;
 
@@ -181,7 +181,7 @@ impl Provisioner {
         self.change(namespace, name, |cluster| cluster.readdress(&id, addr.clone())).await
     }
 
-    /// Changes a cluster and its claimed addresses. Then pushes the topology to its nodes, and detaches
+    /// Changes a cluster and the addresses that are reserved for it. Then sends the topology to its nodes, and detaches
     /// removed ones.
     async fn change(
         &self,
@@ -191,8 +191,8 @@ impl Provisioner {
     ) -> Result<PushReport, ShardsError> {
         let change = &change;
         let removing = move |cluster: &mut Cluster| {
-            // In a watched replica set, an operator adds and removes nodes. In a watched sharded cluster, the nodes
-            // follow from the reported topology.
+            // Although the cluster is only watched, an operator may add and remove nodes of a replica set. A watched
+            // sharded cluster refuses that, because its nodes follow from the reported topology.
             if cluster.is_watched && !cluster.mode.is_sharded() {
                 return change(cluster);
             }
@@ -224,8 +224,8 @@ impl Provisioner {
         Ok(push)
     }
 
-    /// Changes a cluster and its claimed addresses in the store. Returns the cluster before and after the
-    /// change.
+    /// Changes a cluster and the addresses that are reserved for it in the store. Returns the cluster before and after
+    /// the change.
     pub(super) async fn commit_change(
         &self,
         namespace: &str,

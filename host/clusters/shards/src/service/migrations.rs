@@ -177,7 +177,8 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
             let job = queue.get_mut(id).ok_or_else(|| {
                 ShardsError::NotFound(message!("cluster-migration", "migration {id}"))
             })?;
-            // In a watched cluster, the job belongs to the group that made the backup, so only its record is changed.
+            // A watched cluster has migrations only if it was restored from a backup. They were run by the old group,
+            // so change only the stored record.
             let is_watched = cluster.document.is_watched;
             if job.state.is_under_way()
                 && !is_watched

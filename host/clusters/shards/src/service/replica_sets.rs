@@ -115,8 +115,8 @@ pub(super) async fn unknown_replicas_warning(
 ) -> Option<Message> {
     let shard = cluster.probed(seen).next()?;
     let listed = &shard.master()?.1.as_ref().ok()?.replicas;
-    // Compare the counts first: a node may announce another address than the stored one, and the master lists it even
-    // while it waits for its copy.
+    // Compare the number of replicas before their addresses, to avoid a false warning: a node may announce another
+    // address than the stored one. The master also lists a replica that is waiting for its copy.
     if listed.len()
         <= shard
             .replicas()
@@ -194,7 +194,8 @@ impl Inspector {
                         None => found.push((addr, probe)),
                     }
                 }
-                // Report the rehearsal's error instead, because it names all permissions that the user lacks.
+                // Prefer the error of a failover dry run, because it names all permissions that the database user
+                // lacks.
                 Err(error @ NodeError::Unsupported(_)) => {
                     let error = engine.rehearse(&access).await.err().unwrap_or(error);
                     return Err(ShardsError::node(&addr)(error));

@@ -75,7 +75,7 @@ impl Failovers {
         };
         let (new, forked_at) = (&failover.replica.id, theirs.lineage.and_then(|it| it.parent));
         let after = self.store.update(cluster_ref, |cluster| {
-            // A round may already have stored the Sentinels' choice.
+            // The leader's background work may already have stored the Sentinels' choice.
             if failover.is_stored_in(cluster) {
                 return Ok(vec![]);
             }

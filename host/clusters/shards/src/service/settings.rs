@@ -1,4 +1,4 @@
-//! The operator's settings for a cluster and its shards. They are not pushed to the nodes.
+//! The operator's settings for a cluster and its shards. They are not sent to the nodes.
 
 use portolan_consensus::Feature;
 use portolan_engine::{EngineKind, NodeError};
@@ -81,7 +81,7 @@ impl Configurator {
         Ok(effective)
     }
 
-    /// Changes the traits of a shard, and returns them. An error stores nothing.
+    /// Changes the balancing attributes of a shard, such as its weight, and returns them. An error stores nothing.
     pub async fn change_traits(
         &self,
         namespace: &str,
@@ -128,11 +128,12 @@ impl Configurator {
         let (_, node) = cluster.find_node(node)?;
         let failed = || ShardsError::node(&node.addr);
         if !self.store.is_at_level_4() {
-            // Until all members are upgraded, such a server is accepted as the node without an adoption.
+            // Until all members are upgraded, a server with data of unknown origin is accepted as the node anyway, so
+            // there is nothing to store.
             return self.nodes.probe(&cluster, node).await.map(drop).map_err(failed());
         }
         let process = self.nodes.ask(&cluster, node).await.map_err(failed())?.process;
-        // A server with the id, the tag or the data directory of another node is refused even so.
+        // Adoption is refused for a server that has the id, the tag or the data directory of another node.
         let adopted = Node { adopted: process.clone(), ..node.clone() };
         self.nodes.probe(&cluster, &adopted).await.map_err(failed())?;
         let noted = self.note(namespace, name, |cluster| {
@@ -208,7 +209,7 @@ impl Configurator {
         Ok(())
     }
 
-    /// Changes a cluster without a push to its nodes, and returns it.
+    /// Changes a stored cluster without sending anything to its nodes, and returns it.
     pub(super) async fn note(
         &self,
         namespace: &str,

@@ -1,4 +1,4 @@
-//! A cluster's part in the loss, the evacuation and the return of a site.
+//! Forecasts how a site's loss, evacuation or return affects one cluster, and moves that cluster's masters.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ impl<'a> ClusterAtSites<'a> {
     }
 
     /// Forecasts what the controller would do after the loss of a site. The nodes are probed again if `afresh` is set,
-    /// or if no round has probed the current topology.
+    /// or if the leader has no probes for the current topology.
     pub async fn forecast_loss(
         self,
         cluster: &Cluster,
@@ -271,7 +271,8 @@ impl<'a> ClusterAtSites<'a> {
             Relocation::Return(site) => return survey.returning(site),
             Relocation::Evacuate { site, to } => (site, survey.leaving(site, to)),
         };
-        // A master that does not answer cannot hand over. The rounds replace it, if the voters agree.
+        // Skip a master that does not answer, because it cannot hand over. Automatic failover replaces it, if the
+        // voters agree.
         let silent = survey
             .shards()
             .filter(|shard| matches!(shard.master(), Some((it, Err(_))) if it.is_at(site)));
@@ -289,7 +290,8 @@ impl<'a> ClusterAtSites<'a> {
         outlooks
     }
 
-    /// Probes the nodes, stores the marks and drains that are due, and tells the nodes.
+    /// Takes one step of an evacuation or return: probes the nodes, stores which nodes are drained or resumed and what
+    /// a return must undo, and tells the nodes.
     async fn take_step(
         self,
         relocation: Relocation<'_>,
@@ -299,8 +301,8 @@ impl<'a> ClusterAtSites<'a> {
         let probed = store.cluster(self.cluster_ref).await?;
         let mut answers = self.ask(&probed.document).await;
         self.pass_over_cramped(&probed.document, &mut answers, relocation).await;
-        // Use the latest stored cluster if the probes still fit it, so that a change by the rounds does not cost
-        // another probe.
+        // Use the latest stored cluster if its version and nodes are those that were probed, so that a concurrent
+        // change by the leader does not cost another probe.
         let latest = store.here(self.cluster_ref).await?;
         let stored = latest.filter(|it| answers.are_of(&it.document)).unwrap_or(probed);
         let survey = answers.survey(&stored.document);
@@ -363,7 +365,7 @@ impl<'a> ClusterAtSites<'a> {
     }
 
     /// Sends drains and resumes to the nodes: masters get their new `min-replicas-to-write`, and the affected replicas
-    /// leave or join the nodes' own elections. The rounds retry for a node that misses this.
+    /// leave or join the cluster's own elections. The leader retries for a node that misses this.
     async fn announce(self, before: Survey<'_>, after: &Cluster) -> Result<(), ShardsError> {
         let Failovers { store, nodes } = self.failovers;
         let differs =

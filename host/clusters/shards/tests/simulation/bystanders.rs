@@ -1,6 +1,6 @@
 //! Tests on simulated Kvrocks nodes of what Portolan must leave alone: a foreign server at a node's address, the
-//! topology of another controller, and a master whose fault is shorter than the default patience. Each seed has all
-//! three in random order, and ends with the checks of `end`.
+//! topology of another controller, and a master whose fault is too short for a failover. Each seed has all three in
+//! random order, and ends with the checks of the `end` module.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -34,7 +34,8 @@ const LEAD: u64 = 100;
 enum Defect {
     /// The group is at the feature level of 0.3.0, which trusts every server that is in no cluster.
     TrustsServersWithoutId,
-    /// `failover_after` is set to 3, which removes the default patience and fails over as early as 0.3.0 did.
+    /// `failover_after` is set to 3, which switches off the default wait for a stalled master, so that failovers come
+    /// as early as in 0.3.0.
     Impatient,
     /// Portolan's topology is forced on the nodes, over the rival's.
     OverrulesRival,

@@ -48,14 +48,14 @@ struct Driver {
     stage: Arc<Stage>,
     random: StdRng,
     defect: Option<Defect>,
-    /// The engine that the simulated nodes claim to be. They can stop migrations as Redis can, but neither gossip nor
-    /// elect masters. So with Redis, only migrations and the leader are made to fail.
+    /// The kind of server that the simulated nodes pretend to be. They cannot gossip or elect masters, so runs with
+    /// Redis inject faults only into migrations and the leader.
     kind: EngineKind,
     settings: TwinSettings,
     /// How far a replica lags at most, in milliseconds.
     most_lag_ms: u64,
     faults: Vec<(NodeAddr, Fault)>,
-    /// The nodes that are set to lose a push.
+    /// The nodes that are set to miss a topology that is sent to them.
     unreliable: Vec<NodeAddr>,
     /// When each shard was last disturbed, by shard id. The key `None` stands for the leader.
     disturbed: BTreeMap<Option<u64>, Instant>,

@@ -40,8 +40,8 @@ pub(crate) async fn check(stage: &Stage) -> Coverage {
     coverage
 }
 
-/// Follows the advice in the reasons of failed migrations: moving another slot away from the same source
-/// frees the slots that it still forbids. Returns the slots whose source has no other slot.
+/// Does what the error messages of failed migrations advise: migrates another slot away from the same source, which
+/// lifts that source's ban on writes to the earlier slots. Returns the slots whose source has no other slot.
 async fn follow_advice(stage: &Stage) -> SlotSet {
     let cluster = stage.stored();
     let mut stuck = SlotSet::default();
@@ -149,7 +149,8 @@ async fn end_jobs(stage: &Stage, resumed: &mut Vec<u64>) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that no replica is held or diverged, and that every former migration source persists its topology again.
+/// Checks that every replica replicates and has not diverged, and that every former migration source persists its
+/// topology again.
 fn every_node_is_restored(stage: &Stage, cluster: &Cluster) -> Result<(), String> {
     for (_, node) in cluster.nodes() {
         let addr = &node.addr;

@@ -23,8 +23,8 @@ use crate::trace::Trace;
 
 pub(crate) const CLUSTER_KEY: &str = "cluster/ns/c";
 pub(crate) const QUEUE_KEY: &str = "migrations/ns/c";
-/// How long after its recovery a master may still be replaced: a round whose probe it missed is still waiting for
-/// probes and votes.
+/// How long after its recovery a master may still be replaced, because the leader may still be collecting probes and
+/// votes about the outage.
 const AFTERMATH: Duration = Duration::from_secs(4);
 /// How many migrations of a cluster may run at the same time.
 const CAP: usize = 1;
@@ -229,7 +229,7 @@ impl Surroundings for History {
     }
 }
 
-/// The part of a cluster that is pushed to nodes.
+/// The part of a stored cluster that is sent to its nodes.
 fn pushed_fields(cluster: &Cluster) -> Vec<String> {
     let shards = cluster.shards.iter();
     let lines = shards.flat_map(|shard| {

@@ -7,12 +7,12 @@
 //! * A fault removed it from its master's disk, and nothing could keep the replicas from copying that loss: no member
 //!   led, or the nodes that had the write had a fault of their own or were waiting to be resynchronised.
 //!
-//! Even for a write that a fault has destroyed, an event must report a loss if an emptied master had held the write for
-//! long.
+//! If a fault empties a master that had held a write for some time, an event must report a loss, even if the write
+//! itself is excused.
 //!
-//! The mere death of a master excuses no missing write: every node comes back, and then its writes can be counted. No
-//! event excuses a write that a handover or a migration leaves behind, or that a healthy replica had when its master
-//! came back without it under a settled leader.
+//! The mere death of a master excuses no missing write: every node comes back, and then its writes can be counted. Two
+//! losses fail the test even if an event reports them: a write that a handover or a migration leaves behind, and a
+//! write that a healthy replica had when its master came back without it while the leader was stable.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ use crate::trace::Trace;
 
 /// After this long, even the next leader knows that a master has received a write.
 const KNOWN: Duration = Duration::from_secs(15);
-/// This long after a master's restart, its replicas have either been held or have copied it.
+/// This long after a master's restart, its replicas have either been stopped by the leader or have copied the master.
 const EXPOSED: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,7 +62,7 @@ struct Write {
 
 /// The nodes from which the leader can recover the writes that a master loses.
 pub(crate) struct Witnesses {
-    /// The nodes that the leader can reach, hold and promote.
+    /// The nodes that the leader can reach, keep from replicating, and promote.
     pub(crate) reachable: Vec<NodeAddr>,
     /// The reachable nodes that the leader has known as healthy replicas for a while.
     pub(crate) settled: Vec<NodeAddr>,
@@ -152,7 +152,8 @@ impl Ledger {
                 } else if write.shard != shard.id
                     && [source, master(after, to)].iter().any(|it| write.is_at(&self.twin, it))
                 {
-                    // A write that both masters lack was lost by the source, even if a failed attempt has left it at a dead node.
+                    // Attribute the write to the target shard only if one of the two masters has it. Otherwise the
+                    // source has lost it, even if a failed attempt left a copy at a dead node.
                     (write.shard, write.since) = (shard.id, Instant::now());
                 }
             }
@@ -233,7 +234,8 @@ impl Ledger {
     /// Reads every write as a client does, and accounts for those that are missing.
     pub(crate) fn audit(&mut self, cluster: &Cluster) -> Coverage {
         let (mut coverage, mut unprotected, mut uncounted) = (Coverage::new(), vec![], vec![]);
-        // Account for the latest writes first, because the fewest events can cover them.
+        // Match the latest writes to loss events first: only a later event can cover a write, so those writes have the
+        // fewest options.
         for write in self.writes.iter().rev() {
             let found = self.twin.get(master(cluster, 0), &write.key);
             let mut reports = self.reports.iter_mut().filter(|it| it.shard == write.shard);

@@ -2,7 +2,7 @@
 //!
 //! A seed chooses a `layout` and one of four scenarios:
 //!
-//! * `patience`: stalls and cuts that are shorter than the default patience cause no failover and lose no write.
+//! * `patience`: stalls and network cuts that are shorter than the default wait cause no failover and lose no write.
 //! * `faults`, with strangers: foreign servers get the addresses of nodes, and Portolan leaves them alone.
 //! * `faults`, without strangers: kills, restarts with less data, long stalls, address changes, requests, and changes
 //!   of the leader.
@@ -56,7 +56,8 @@ impl Scenario {
 enum Defect {
     /// The group is at the feature level of 0.3.0, which trusts every server without a tag.
     TrustsUntaggedServers,
-    /// `failover_after` is set to 3, which removes the default patience and fails over as early as 0.3.0 did.
+    /// `failover_after` is set to 3, which switches off the default wait for a stalled master, so that failovers come
+    /// as early as in 0.3.0.
     Impatient,
     /// The nodes show no sign of the Sentinels.
     SentinelsAreHidden,
@@ -72,7 +73,7 @@ struct Outcome {
 
 fn run(release: Release, seed: u64, defect: Option<Defect>) -> Outcome {
     simulate(async {
-        // Each release gets other faults.
+        // Mix the server release into the seed, so that each release gets different faults.
         let mut random = StdRng::seed_from_u64(seed | (release as u64) << 56);
         let scenario = Scenario::of(seed);
         let layout = Layout::choose(release, scenario, &mut random);

@@ -70,7 +70,8 @@ async fn run(seed: u64, defect: fn(&mut Cluster), coverage: &mut Coverage) -> Re
     let written = write_and_fall_behind(stage, random);
     let voters_left = pick(random, &[3, 3, 3, 2, 2, 2, 2, 1]);
     let loses_leader = voters_left == 2 && random.random();
-    // The next leader knows the masters' data only as it was last stored.
+    // If the leader will be lost, wait until it has stored the masters' sequence numbers, because the next leader knows
+    // only those.
     sleep(Duration::from_secs(if loses_leader { 11 } else { 3 })).await;
 
     let before = stage.stored();

@@ -14,7 +14,7 @@ use crate::sites::Sites;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ScheduledWindow {
     pub(crate) window: Window,
-    /// The window next opens at its first scheduled time after this moment, in milliseconds since 1970.
+    /// The window opens next at the first scheduled time after this timestamp, which is in milliseconds since 1970.
     pub(crate) after_ms: u64,
     pub(crate) last_plan: Option<u64>,
 }

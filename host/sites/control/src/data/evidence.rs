@@ -1,4 +1,4 @@
-//! What the move of a master depends on, and the trials that prove it.
+//! Lists the conditions that moving a master depends on, and runs the tests that check them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -61,7 +61,8 @@ pub(crate) fn add(
         let shard = &cluster.shards[outlook.index];
         let others = shard.nodes.iter().filter(|it| it.id != successor.id).filter(is_needed);
         let nodes = Vec::from_iter([*successor].into_iter().chain(others));
-        // A return needs no live link beforehand, because it waits until the former master has caught up.
+        // Require a live replication link except when a site returns: a return waits until the former master has caught
+        // up.
         if change != SiteChange::Return {
             evidence.needs.push(Need {
                 kind: DependencyKind::Replication,
@@ -73,7 +74,7 @@ pub(crate) fn add(
                 trial: Trial::Link { cluster: name.clone(), node: addr.to_string() },
             });
         }
-        // After a loss, whichever replica has the most data takes over.
+        // After a site's loss, check every eligible replica, because whichever has the most data takes over.
         let could_succeed =
             |it: &&&Node| it.id == successor.id || change == SiteChange::Loss && !it.is_barred();
         evidence.needs.extend(nodes.iter().filter(could_succeed).map(|node| Need {
@@ -118,7 +119,7 @@ pub(crate) fn add(
     }
 }
 
-/// Runs the cluster trials on this member, and returns the findings in the order of the trials.
+/// Runs a forecast's tests of database nodes on this member, and returns the results in the order of the tests.
 pub(crate) async fn try_out(
     shards: &Shards,
     clusters: &SitedClusters,
@@ -156,7 +157,8 @@ pub(crate) async fn try_out(
     });
     let tried = Vec::from_iter(disks.enumerate().map(
         |(index, (name, cluster, node, finding))| async move {
-            // Test disks only at full effort, because the console repeats its requests with less.
+            // Test disks only in a full check. The web console repeats lighter checks, which must not test the disks
+            // each time.
             let room = if index < DISKS_AT_ONCE && effort == Effort::Full {
                 shards.inventory.try_disk(cluster, node).await
             } else {
@@ -194,7 +196,8 @@ fn of_disk(cluster: &str, node: &Node, room: DiskRoom) -> Finding {
     }
 }
 
-/// The finding of a trial according to a rehearsal. `None` if the rehearsal has no result for it.
+/// The result of one of a forecast's tests, according to a failover dry run. `None` if the dry run has no result for
+/// it.
 fn judge(
     shards: &Shards,
     cluster: &Cluster,

@@ -19,9 +19,9 @@ use crate::data::clusters::{SitedClusters, main_sites, shard_name};
 use crate::data::evidence;
 use crate::data::moves::relocation;
 
-/// How many clusters a forecast probes at a time, if the rounds have not probed them.
+/// How many clusters a forecast probes at a time, if the leader has no probe results for them.
 const AT_ONCE: usize = 128;
-/// The total time that a forecast waits for probes of clusters that the rounds have not probed.
+/// The total time that a forecast waits for probes of clusters for which the leader has no probe results.
 const PATIENCE: Duration = Duration::from_secs(4);
 
 pub(crate) async fn forecast(
@@ -103,7 +103,8 @@ async fn outlooks(
     }
 }
 
-/// Adds the evidence about the nodes that are assumed to be outside `site`.
+/// Checks the forecast's assumption that the other nodes are outside `site`, and notes those with an address of that
+/// site or with no known site.
 fn add_what_stays(
     forecast: &mut DataForecast,
     clusters: &SitedClusters,

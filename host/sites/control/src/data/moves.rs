@@ -138,8 +138,9 @@ pub(crate) async fn verify(
     stream::iter(tests).buffer_unordered(AT_ONCE).try_collect().await
 }
 
-/// Waits briefly until the leader has seen the former masters follow the new masters at `site`. Until then, the site
-/// can be neither lost nor evacuated again. A replica that needs longer shows in the site's readiness.
+/// Waits briefly until the leader has seen the former masters replicate from the new masters at `site`. Until then,
+/// they could not take over if that site failed or were evacuated. A replica that needs longer is reported as a risk of
+/// the site.
 pub(crate) async fn await_replicas(cache: &ClusterCache, site: &str) -> Result<(), SitesError> {
     let is_waiting = |shard: &Shard| {
         let former = shard.nodes.iter().find(|it| shard.replaced.as_ref() == Some(&it.id));

@@ -21,7 +21,7 @@ use crate::data::forecast::forecast;
 use crate::data::moves::{self, handovers, relocation, unless_deleted};
 use crate::data::{evidence, stalls};
 
-/// All clusters, as sites see them.
+/// The database clusters, behind the interface that site forecasts and evacuations use.
 pub struct SiteData {
     shards: Arc<Shards>,
     clusters: Arc<ClusterCache>,

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::store::{RUNNER, SPACE, SiteStore};
 
-/// The stored claim of the member that carries out plans.
+/// The stored record of which member may carry out plans.
 #[derive(Default, Serialize, Deserialize)]
 struct Runner {
     member: MemberId,
@@ -28,8 +28,8 @@ impl Document for Runner {}
 pub(crate) struct Fence(Revision);
 
 impl Fence {
-    /// Claims the right to carry out plans. The key is read before leadership is confirmed, so a former leader cannot
-    /// overwrite its successor's claim.
+    /// Records this member as the one that carries out plans. The key is read before leadership is confirmed, so a
+    /// former leader cannot overwrite its successor's record.
     pub(crate) async fn claim(store: &SiteStore) -> Result<Self, SitesError> {
         let (read, _) = store.load_or_default::<Runner>(RUNNER, Linearizable).await?;
         store.member.confirm_leadership().await?;

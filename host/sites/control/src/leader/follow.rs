@@ -1,7 +1,7 @@
 //! Keeps services and the masters that they follow at one site.
 //!
-//! DNS steering and cluster control each store what they need to know of the other, and decide alone. So neither waits
-//! for the other when a site dies: a cluster knows beforehand which site will take over the lines.
+//! DNS steering and cluster control each store what they need to know of the other, and decide independently. So
+//! neither waits for the other when a site dies: cluster control already knows which site will take over the lines.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

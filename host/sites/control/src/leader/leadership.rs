@@ -22,7 +22,7 @@ pub(super) async fn leave(
     let quorum = without(&member.view(), &all, members_at(&all, site), 0);
     if quorum.lost.contains(&leader) {
         let preferred = to.map(|to| members_at(&all, to)).unwrap_or_default();
-        // Prefer voters that have a site: one without is a witness, and may be too small to lead.
+        // Prefer voters that have a site. A voter without one is only a tie-breaker, and may be too small to lead.
         let best = quorum
             .left
             .iter()

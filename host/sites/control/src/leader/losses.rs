@@ -38,8 +38,9 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
     }
 }
 
-/// Calls the loss hooks that are due, and returns whether any loss hook exists. `known` holds the hooks of the previous
-/// turn: a hook that is added while a site is down waits for the next loss.
+/// Calls the hooks that are due after the loss of a site, and returns whether any such hook is defined. `known` holds
+/// the hooks that existed at the previous call, because a hook that is added while a site is down is not called for
+/// that loss.
 async fn turn(sites: &Sites, known: &mut Option<BTreeSet<String>>) -> Result<bool, SitesError> {
     let store = &sites.store;
     let hooks = store.list::<Hook>(Hook::KEYS, Stale).await?.into_iter().map(|it| it.document);
@@ -104,8 +105,8 @@ async fn turn(sites: &Sites, known: &mut Option<BTreeSet<String>>) -> Result<boo
     Ok(!hooks.is_empty())
 }
 
-/// Whether a phase has left a site: for traffic, the site serves no lines, and otherwise it has no master and no active
-/// instance.
+/// Whether everything that `phase` moves has left a site. For the traffic phase, that means its DNS lines. For other
+/// phases, it means its masters and its active resource instances.
 async fn has_left(sites: &Sites, site: &str, phase: Phase) -> Result<bool, SitesError> {
     let all = sites.forecaster.sites().await?;
     let SiteView { lines, nodes, .. } = find(&all, site)?;

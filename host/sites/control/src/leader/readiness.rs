@@ -52,8 +52,8 @@ async fn update(sites: &Sites, last: &mut Vec<Readiness>) -> Result<(), SitesErr
     Ok(())
 }
 
-/// Forecasts the loss of each site. Returns nothing while there is only one site or a site is evacuated, because it is
-/// then expected that no site can be lost.
+/// Forecasts the loss of each site. Returns nothing while there is only one site or a site is evacuated, because a lack
+/// of redundancy is expected then.
 async fn evaluate(sites: &Sites) -> Result<Vec<Readiness>, SitesError> {
     sites.forecaster.locate().await?;
     let (all, (_, state)) = (sites.forecaster.sites().await?, sites.store.state(Stale).await?);
@@ -70,8 +70,9 @@ async fn evaluate(sites: &Sites) -> Result<Vec<Readiness>, SitesError> {
     Ok(found)
 }
 
-/// The readiness to store for a site. A site is unknown after the first evaluation that finds a risk, and at risk from
-/// the second. A change of only the figures in the messages causes no write.
+/// The readiness to store for a site, or `None` for unknown. A new risk counts only once two evaluations in a row have
+/// found it, and the readiness is unknown in between. If only the numbers in the messages change, the stored value is
+/// kept.
 fn settle(
     stored: Option<&Readiness>,
     last: Option<&Readiness>,

@@ -50,8 +50,8 @@ async fn open(
         draft.progress.refuse(refusal.to_message());
     }
     let key = ScheduledWindow::key(&window.name);
-    // Skip all missed openings at once, so that they leave one report, but not an opening that is still within its
-    // grace time.
+    // If several openings were missed, report only one and skip the rest. An opening that is recent enough to run late
+    // is not skipped.
     let after_ms = if is_missed { now_ms() - grace_ms } else { now_ms() };
     let opened = ScheduledWindow { window, after_ms, last_plan: Some(draft.progress.plan.id) };
     sites.plans.save(guarded_put(&key, stored.modified, &opened), draft).await.map(drop)

@@ -192,8 +192,8 @@ impl<'a> StepRun<'a> {
         let forecast = sites.forecaster.one(&plan.scenario, effort_of(!is_fresh)).await?;
         self.note_unproven(forecast.unproven());
         let objection = objection(plan, &forecast);
-        // The final report compares the outcome with the forecast that the operator has seen. Replace that forecast
-        // only if there is none, or if its risks have since cleared.
+        // Keep the forecast that the operator has seen, because the final report compares the outcome with it. Store
+        // the new one only if there is none, or if the old one had risks that have since cleared.
         if shown.is_none_or(|it| !it.risks.is_empty() && objection.is_none()) {
             sites.store.commit(sites.store.put_forecast(plan.id, forecast)).await?;
         }

@@ -1,4 +1,5 @@
-//! The leader observes each resource, and carries out its move orders and its loss rule.
+//! The leader observes each resource, carries out requested moves, and applies the resource's `on_loss` rule when its
+//! active instance is lost.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -31,11 +32,11 @@ const ALERT: Duration = Duration::from_millis(200);
 const ALERT_FOR_MS: u64 = 120_000;
 /// An observation in which only figures or wording have changed is stored at most once in this many milliseconds.
 const FIGURES_EVERY_MS: u64 = 30_000;
-/// How long no instance must have been active before the loss rule `automatic` acts, and how long the rule pauses after
-/// an order.
+/// How long a resource with `on_loss` set to `automatic` must have had no active instance before Portolan orders a
+/// move. It is also the pause before the next such order.
 pub(super) const AUTOMATIC_AFTER: Duration = Duration::from_secs(10);
-/// For how many milliseconds a move order is retried until its plugin is asked to move. `MOVED_WITHIN_MS` limits the
-/// whole order.
+/// For how many milliseconds a requested move is retried while it has not got as far as asking the plugin to move.
+/// `MOVED_WITHIN_MS` limits the whole move.
 const ADMITTED_WITHIN_MS: u64 = 10_000;
 const MOVED_WITHIN_MS: u64 = 120_000;
 
@@ -150,8 +151,8 @@ async fn act(sites: &Sites, name: &str, rested: &mut Instant) -> Result<(), Site
     {
         return Ok(());
     }
-    // If the resource's own manager would replace the instance, leave it to that: a manager that is told whom to
-    // promote skips its own checks of the candidate's data.
+    // Order no move if the resource's own failover manager would replace the instance. A manager that is told which
+    // instance to promote skips its own checks of that instance's data.
     let (standbys, gone) = (state.standbys(), [lost.name.clone()]);
     let assessed = choose(&handle, &standbys, (None, &gone), Effort::Routine).await;
     if assessed.is_ok_and(|it| it.is_some_and(|(_, it)| it.recovery_ms.is_some())) {
@@ -179,8 +180,8 @@ fn successors<'a>(state: &'a ResourceState, to: Option<&str>) -> Option<Vec<&'a 
     (!state.sole_active().is_some_and(is_wanted)).then(|| all.filter(|it| is_wanted(it)).collect())
 }
 
-/// Carries out a move order. If data may have been lost, returns the successor as it was before the move. A later order
-/// ends this one.
+/// Carries out a requested move of a resource. If data may have been lost, returns the new active instance as it was
+/// before the move. A newer request ends this move.
 async fn carry_out(
     sites: &Sites,
     name: &str,

@@ -156,8 +156,8 @@ pub(super) fn cannot_fence() -> Message {
     )
 }
 
-/// Splits a finding's topic from its grounds. A plugin marks a finding that it has not tried with the suffix
-/// ` (stated)` or ` (read)`.
+/// Splits the topic of a plugin's check result into the bare topic and the kind of evidence. The suffix ` (stated)` or
+/// ` (read)` means that the plugin has not tested the claim.
 fn grounds_of(topic: &str) -> (&str, Grounds) {
     let mut marks = [(" (stated)", Grounds::Stated), (" (read)", Grounds::Read)].into_iter();
     marks
@@ -283,8 +283,8 @@ impl Outlook {
         Ok(())
     }
 
-    /// For an instance that `must_be_elsewhere`, records a doubt if it has no site or has an address of the scenario's
-    /// site.
+    /// If an instance must be outside the scenario's site, records that as unproven when the instance has no known site
+    /// or has an address of that site.
     fn check_place(
         &mut self,
         name: &str,

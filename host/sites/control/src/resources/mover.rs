@@ -72,8 +72,8 @@ impl Move<'_> {
                 .leaves
                 .zip(now.active.clone())
                 .map(|(site, instance)| Home { site: site.to_owned(), instance });
-            // This write gives the fencing token: it is refused to a former leader, and its revision is higher than
-            // that of any earlier order.
+            // The revision of this write is the fencing token. A former leader cannot make the write, and the revision
+            // is higher than that of any earlier move.
             let fence = states::change(store, name, &[], |it| {
                 it.moved_ms = Some(now_ms());
                 it.home = home.clone().or(it.home.take());

@@ -10,7 +10,8 @@ use portolan_types::{Message, message};
 
 use crate::traffic::nodes;
 
-/// One sentence for each expected move and each other place at which some of its services have ended up.
+/// Describes the lines that did not move as expected: one sentence for each expected move and each unexpected set of
+/// sites where its services ended up.
 pub(crate) async fn find(
     steering: &Steering,
     expected: &[LineMove],

@@ -14,8 +14,8 @@ use tokio::time::{Instant, timeout_at};
 /// How long one call waits for DNS steering to move the lines. The caller retries after that.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(3);
 
-/// The evacuation document that a scenario needs. `None` if the snapshot already has it, or steering does not know the
-/// site.
+/// The record of the evacuated site that DNS steering needs for a scenario. `None` if the snapshot already has it, or
+/// steering does not know the site.
 pub(crate) fn document(snapshot: &SteeringSnapshot, scenario: &Scenario) -> Option<EvacuatedSite> {
     let code = |name: &str| snapshot.site(name).map(|it| it.code.clone());
     let current = snapshot.evacuated();
@@ -89,7 +89,7 @@ pub(crate) fn is_at(owner: &Owner, site: &str) -> bool {
     owner.sites.iter().any(|it| is_same_site(it.as_str(), site))
 }
 
-/// Waits for a snapshot in which the evaluator has no more line to move from a site, or to it.
+/// Waits for a snapshot in which DNS steering has no more lines to move from a site, or to it.
 pub(crate) async fn settled(
     steering: &Steering,
     site: &str,

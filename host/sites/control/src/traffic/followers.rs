@@ -21,15 +21,16 @@ const BATCH: usize = 500;
 
 type AllFollowers = BTreeMap<ClusterName, Followers>;
 
-/// A cache of the followers in the last snapshot. It can be reused because they do not depend on the time.
+/// Caches which sites suit the services that follow each cluster. The result is reused until the snapshot changes,
+/// because it does not depend on the time.
 #[derive(Default)]
 pub(crate) struct FollowerCache(Mutex<(Arc<SteeringSnapshot>, AllFollowers)>);
 
 impl FollowerCache {
     pub(crate) async fn get(&self, store: &SteeringStore) -> Result<AllFollowers, SteeringError> {
         let mut snapshot = store.snapshot();
-        // No snapshot is loaded yet, so load one. An empty snapshot has no followers, and all stored master sites would
-        // be deleted.
+        // Load a snapshot if there is none yet. With an empty one, no service would seem to follow a cluster, and all
+        // stored sites of masters would be deleted.
         if snapshot.revision == Revision::ZERO {
             snapshot = Arc::new(store.current_snapshot().await?);
         }

@@ -1,6 +1,7 @@
-//! The forecast for DNS: which `lines` are moved, by the group or by `survivors`, and whether the `providers` would
-//! make the changes. `outcome` collects the results. `records` finds fixed records, which do not move, and `objectives`
-//! checks the recovery objectives of services.
+//! The DNS part of a forecast. `lines` finds the lines that the group would move, and `survivors` those that members
+//! would move without a quorum. `providers` checks that the providers would make the changes, and `outcome` collects
+//! the results. `records` finds fixed records, which do not move, and `objectives` checks the recovery objectives of
+//! services.
 
 mod aliases;
 pub(crate) mod lines;
@@ -156,8 +157,8 @@ impl TrafficForecaster {
     }
 }
 
-/// Waits a few seconds for the first verdicts of health checks that were just configured. Without a verdict, a healthy
-/// spare would not count.
+/// Waits a few seconds for the first results of health checks that were just configured. Without a result, a healthy
+/// standby site would not count as available.
 async fn await_first_verdicts(steering: &Steering) -> Result<(), SteeringError> {
     let (pause, looks) = FIRST_VERDICTS;
     for _ in 0..looks {

@@ -47,9 +47,9 @@ impl PlaceValues {
         self.here.iter().any(|it| text.contains(it))
     }
 
-    /// For how many milliseconds resolvers may still cache an earlier answer of a zone that points to the site. An
-    /// earlier answer of a service counts unless it points to another site, because it may be a node's address or a
-    /// former address of the site.
+    /// For how many milliseconds resolvers may still cache an earlier answer of a zone that points to the site. A
+    /// service's earlier answer counts unless it is known to point to another site, because an unknown value may be a
+    /// node's address or a former address of this site.
     pub(crate) async fn lingering_ms(
         &self,
         store: &SteeringStore,

@@ -17,8 +17,8 @@ use portolan_types::{Message, message, now_ms};
 /// The most checks that one request may make this member run. For further checks, their last results are used.
 const CHECKS_AT_ONCE: usize = 64;
 
-/// The trials for the spares of these moves: one for each check at each address that clients would be sent to, one for
-/// each such address without a check, and the visits that compare spares with active servers.
+/// The tests for the sites that take over in these moves: one for each health check at each address that clients would
+/// be sent to, one for each such address without a check, and HTTP comparisons with the currently active servers.
 pub(crate) fn needs(
     steering: &Steering,
     snapshot: &SteeringSnapshot,
@@ -102,7 +102,7 @@ fn unchecked(snapshot: &SteeringSnapshot, moved: &LineMove, site: &Site, address
     }
 }
 
-/// Runs the spare trials on this member, and returns the findings in the order of the trials.
+/// Runs the tests of standby sites on this member, and returns the results in the order of the tests.
 pub(crate) async fn try_out(
     steering: &Steering,
     snapshot: &SteeringSnapshot,

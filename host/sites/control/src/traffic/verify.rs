@@ -136,7 +136,8 @@ impl Selection<'_> {
         };
         let is_following = self.services == Services::Following;
         if self.scenario.change == SiteChange::Return {
-            // If the masters are split evenly between sites, the end of the evacuation also moves the line.
+            // If the masters are split evenly between sites, the line moves because the evacuation ends and not only
+            // because masters move, so check it in that step too.
             let by_masters_alone = has_masters && masters.is_some_and(|it| it.sites.len() == 1);
             return Ok(if is_following {
                 has_masters

@@ -1,4 +1,5 @@
-//! Compares each spare with the server that it would replace, as a web visitor of their DNS names would see them.
+//! Compares each standby web server with the active server that it would replace, by requesting the same DNS names from
+//! both.
 
 mod ports;
 
@@ -35,8 +36,8 @@ const FORGOTTEN: Duration = Duration::from_secs(86_400);
 /// How many differences one finding shows.
 const SHOWN: usize = 8;
 
-/// One visit trial for each spare address that these moves send clients to. Only addresses that a health check connects
-/// to are visited.
+/// One HTTP comparison with the active server for each standby address that these moves send clients to. Only addresses
+/// that a health check connects to are included.
 pub(super) fn needs(health: &SnapshotHealth<'_>, moves: &[LineMove]) -> Vec<Need> {
     let (snapshot, mut pairs) = (health.snapshot, BTreeMap::<ServerPair, BTreeSet<String>>::new());
     for moved in moves {
@@ -80,7 +81,7 @@ fn pairs_of(
     sites: [&Site; 2],
     family: Family,
 ) -> Option<Vec<ServerPair>> {
-    // Skip a last resort, because it serves different content on purpose.
+    // Skip a service's last-resort site, because it serves different content on purpose.
     let [theirs, ours] = sites.map(|site| {
         let check = service.check.as_ref().or(site.check.as_ref()).map(|it| &it.kind);
         check.filter(|it| {
@@ -120,7 +121,8 @@ fn key(pair: &ServerPair, host: &str) -> Key {
 pub(super) struct Visits(Mutex<HashMap<Key, (Instant, Comparison)>>);
 
 impl Visits {
-    /// Runs the visit trials on this member, and returns the findings in the order of the trials.
+    /// Runs the HTTP comparisons of standby and active servers on this member, and returns the results in the order of
+    /// the tests.
     pub(super) async fn try_out(
         self: &Arc<Self>,
         steering: &Steering,
@@ -227,7 +229,8 @@ impl Visits {
                 ),
             )
         } else if missing > 0 {
-            // Routine requests reach the remaining names in time, so their missing results raise no alert.
+            // In a periodic check, names that are not compared yet raise no alert, because later checks will get to
+            // them.
             Finding {
                 abstains: effort == Effort::Routine,
                 ..Finding::untried(message!(

@@ -34,8 +34,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         Ok(_) => message!("cluster-is-still-replica", "is still a replica"),
         Err(error) => error.to_message(),
     };
-    // Revert only if there is another replica to try. Once released from its hold, the successor would copy any foreign
-    // server at the old master's address.
+    // Revert the failover only if there is another replica to try. A reverted successor resumes replicating, and could
+    // copy an unrelated server at the old master's address.
     let has_choice = is_pending
         || shard.replicas().any(|(_, seen)| matches!(seen, Ok(_) | Err(NodeError::Stranger(_))));
     if has_choice && let Some(old) = plan.cluster.revert_failover(shard.index, id) {

@@ -3,9 +3,9 @@
 //! A replica can become the master only after it was seen with all data of its master. One that was added
 //! while the master was down has nothing, and looks like the replica of an empty master.
 //!
-//! Writes that only one node has are detected when the node is told which master to follow (`Nodes::push`). They count
-//! as gone when the node's sequence number drops below its value at that time, which only a flush or a full copy
-//! causes, or when a resynchronisation that the leader started is complete.
+//! Writes that only one node has are detected when the node is told which master to follow (`Nodes::push`). Those
+//! writes count as discarded when a resynchronisation that the leader started is complete, or when the node's sequence
+//! number drops below its value at the detection. Only a flush or a full copy causes such a drop.
 
 use portolan_engine::{ClusterState, NodeError, NodeId, Probe, Role};
 use portolan_types::message;
@@ -30,7 +30,8 @@ enum DataFinding {
     CaughtUp,
     /// The node has lost all its data and starts empty.
     Fresh,
-    /// The node had stray writes and has less data than before. The stray writes may still be in the remaining data.
+    /// The node had writes that its master lacks, and has since lost part of its data. Those writes may be in the part
+    /// that remains.
     Shortened,
     /// The node had writes of its own, and has copied its master's data since.
     Copied,
@@ -38,7 +39,7 @@ enum DataFinding {
     Overwritten,
     /// The node is not replicating while its master imports slots.
     MissesImport,
-    /// The node is linked, and has far fewer keys than its master, or another history.
+    /// The replica is connected to its master, but has far fewer keys or an unrelated replication history.
     UnlikeMaster,
     /// The replica has come back with less data, or was pointed at another master outside Portolan.
     WentBack,
@@ -79,7 +80,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         };
         plan.cluster.change_node(&node.id, |node| match finding {
             DataFinding::CaughtUp => (node.has_synced, node.synced_at) = (true, cluster.version),
-            // A master keeps `synced_at`: its further writes belong to the shard, and are counted if it is replaced.
+            // An emptied master keeps `synced_at`, so that its further writes are counted as lost if it is replaced.
             DataFinding::Fresh if node.role == Role::Master => node.has_synced = false,
             DataFinding::Fresh => {
                 (node.has_synced, node.synced_at, node.needs_resync) = (false, 0, false);
@@ -142,8 +143,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Whether a new Kvrocks replica overtook all synced replicas before its master died. A replica that was ahead of them
-/// all along does not count: its history has diverged.
+/// Whether a newly added Kvrocks replica got ahead of all synced replicas before its master died. A replica that was
+/// ahead from the start does not count, because its extra writes did not come from this master.
 pub(super) fn has_overtaken_copies(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -174,8 +175,8 @@ fn has_copied_stranger(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, replica
     replica.is_linked && replica.lineage.is_some() && is_foreign
 }
 
-/// Records which nodes have a higher version than the cluster: the next change must have a version above
-/// theirs. `seen` is in the order of [`Cluster::nodes`].
+/// Records which nodes report a higher topology version than the stored one, so that the next change gets a version
+/// above theirs. `seen` is in the order of [`Cluster::nodes`].
 pub(crate) fn note_versions(cluster: &mut Cluster, seen: &[ProbeResult]) {
     let current = cluster.version;
     let nodes = cluster.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
@@ -189,7 +190,7 @@ pub(crate) fn note_versions(cluster: &mut Cluster, seen: &[ProbeResult]) {
     }
 }
 
-/// Whether the data of a node with stray writes has been replaced since.
+/// Whether a node that had writes which its master lacks has since had its data replaced.
 pub(super) fn was_replaced(node: &Node, probe: &Probe) -> bool {
     node.needs_resync && probe.sequence < node.strayed_at
 }
@@ -231,8 +232,8 @@ fn finding(
         let is_copy = was_replaced(node, probe) && shard.is_followed_by(probe);
         return is_copy.then_some(DataFinding::Copied);
     }
-    // A Redis or Valkey replica that has loaded an append-only file restarts its offset at 0, so a lower offset proves
-    // no loss there.
+    // A lower offset counts as a loss only on Kvrocks. A Redis or Valkey replica restarts its offset at 0 after loading
+    // an append-only file.
     let is_apart = node.role == Role::Slave && !probe.is_linked && probe.lineage.is_none();
     if node.has_synced && goes_back && is_apart {
         return Some(DataFinding::WentBack);
@@ -274,7 +275,8 @@ mod tests {
         shard.nodes().filter_map(about).collect()
     }
 
-    /// The finding about the first of two nodes. The second node is its master, at version 2.
+    /// What the probe `old` shows about the data of the first node, in a shard whose second node is the master at
+    /// topology version 2.
     fn found(cluster: &Cluster, old: ProbeResult, before: Option<u64>) -> Option<DataFinding> {
         let master = says(ClusterState::At(2), Role::Master, 150);
         let first = &cluster.shards[0].nodes[0].id;

@@ -63,8 +63,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Whether every change since the reading `was` has removed a key. A master deletes the keys of slots that it has lost,
-/// and those deletions are not client writes.
+/// Whether the node has only deleted keys since the earlier probe `was`. A master deletes the keys of slots that it has
+/// lost, and those deletions are not client writes.
 fn has_only_dropped_keys(was: &DataReading, now: &Probe) -> bool {
     let both = was.lineage.as_ref().zip(now.lineage.as_ref());
     both.is_some_and(|(was, is)| {
@@ -72,8 +72,8 @@ fn has_only_dropped_keys(was: &DataReading, now: &Probe) -> bool {
     })
 }
 
-/// How much data a former master has that its successor lacks. Both share the history up to the sequence number
-/// `shared`.
+/// How much data a former master has that its successor lacks. The two nodes have the same writes up to the sequence
+/// number `shared`.
 fn own_writes(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,

@@ -14,7 +14,8 @@ use crate::nodes::has_timed_out;
 use crate::patience::Patience;
 use crate::probed::ProbedShard;
 
-/// Clusters up to this size have no safe mode: a percentage of so few nodes says nothing.
+/// Safe mode, which suspends failovers while too many nodes are down, applies only to clusters with more nodes than
+/// this. A percentage of so few nodes says nothing.
 const SAFE_MODE_ABOVE: usize = 10;
 /// How long a replica may take to catch up with a master that refuses writes, in milliseconds.
 const CATCH_UP_MS: u64 = 2_000;
@@ -32,7 +33,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         return;
     }
     let (state, replaced) = match seen {
-        // Replicas that are being held answer again in a moment, and one of them may have the most data.
+        // Wait for replicas that are busy stopping their replication. They answer again in a moment, and one of them
+        // may have the most data.
         _ if inputs.is_holding(shard) => return,
         Err(_) if health.is_down(&master.id) && has_replica_in_doubt(inputs, shard) => {
             plan.is_urgent = true;
@@ -72,9 +74,8 @@ fn has_replica_in_doubt(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> boo
     })
 }
 
-/// Whether failover should wait for a silent replica that was seen with writes that the other replicas of its dead
-/// master lack. Skipping that replica certainly loses the writes, so it gets the default patience even if probes are
-/// fast.
+/// Whether failover should wait for a silent replica that was last seen ahead of the other replicas. Promoting another
+/// replica certainly loses writes, so the wait has the default length even if probes are configured to be fast.
 fn is_worth_waiting_for(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, replica: &Node) -> bool {
     let best = shard.copies().map(|(_, probe)| probe.sequence).max();
     let is_ahead = inputs
@@ -136,8 +137,8 @@ fn replace_absent(
     }
     let is_stranger = matches!(shard.master(), Some((_, Err(NodeError::Stranger(_)))));
     if is_stranger && !cluster.mode.is_sharded() && !probe.is_linked && !probe.is_held {
-        // Hold the replica before promoting it. Otherwise it might first copy the foreign server at its master's
-        // address.
+        // Promote the replica only after its replication is stopped, so that it cannot first copy the unrelated server
+        // at its master's address.
         plan.is_urgent = true;
         return Ok(());
     }
@@ -198,7 +199,8 @@ fn replace_absent(
     Ok(())
 }
 
-/// Why a replica was preferred to one with the same data and a later release, as the end of the event's sentence.
+/// The end of the failover event's text, if the chosen replica was preferred to an equally current one because it runs
+/// an older server release.
 fn why_this_release(shard: ProbedShard<'_>, chosen: &Probe) -> Option<Message> {
     let release = chosen.release?;
     let equals = shard.copies().filter(|(_, probe)| probe.sequence == chosen.sequence);
@@ -209,8 +211,9 @@ fn why_this_release(shard: ProbedShard<'_>, chosen: &Probe) -> Option<Message> {
     ))
 }
 
-/// Counts the nodes that safe mode considers, and how many of them are down. Drained nodes are left out. So are the
-/// nodes at the master's site if none of them answers, because the voters decide whether that site is lost.
+/// Returns the number of nodes and how many of them are down, for safe mode, which suspends failovers when too many are
+/// down. Drained nodes are not counted. Nor are the nodes at the master's site if none of them answers, because the
+/// voters decide whether that site is lost.
 fn unexplained_outages(inputs: &RoundInputs<'_>, master: &Node) -> (usize, usize) {
     let nodes = || inputs.cluster.nodes().map(|(_, node)| node);
     let is_beside = |node: &Node| master.site().is_some_and(|site| node.is_at(site));
@@ -280,8 +283,8 @@ fn replace_refusing(
     Ok(())
 }
 
-/// The sequence number that `successor` needs in order to have all of its master's data. The other replicas count too:
-/// one that cannot be promoted may be ahead of the master's last probe.
+/// The sequence number that `successor` needs in order to have all of its master's data. It is the highest seen on the
+/// master or any replica, because a replica may have received writes after the master's last probe.
 pub(super) fn master_had<'a>(
     known: Option<&DataReading>,
     successor: &Probe,

@@ -28,8 +28,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         old = old.map_or("nobody", |old| old.addr.as_str())
     );
     plan.events.push((EventKind::Failover, text));
-    // Count lost writes only if the old master is gone. If it answers, it has either handed over or continued with its
-    // own history.
+    // Count lost writes here only if the old master does not answer. One that answers has either handed over without
+    // loss, or has accepted further writes so that its offset says nothing about the failover.
     let is_gone = shard.master().is_some_and(|(_, seen)| seen.is_err());
     let had = old.filter(|_| is_gone).and_then(|old| inputs.health.reading(&old.id));
     let lineage = shard.node(&new.id).and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref());
@@ -69,8 +69,8 @@ fn follow<'a>(after: &mut Cluster, probed: ProbedShard<'a>, views: &Views) -> Op
     Some(master)
 }
 
-/// The master that the nodes of a shard have chosen: of the nodes that report the master role, the one with the newest
-/// claim on the shard's slots. A shard without slots has no claims, so there the old master must have become a replica.
+/// The master that the nodes of a shard have elected: of the nodes that report the master role and own the shard's
+/// slots, the one with the highest config epoch. In a shard without slots, the old master must have become a replica.
 fn master_by_nodes<'a>(shard: ProbedShard<'a>, views: &Views) -> Option<&'a Node> {
     let slots = &shard.shard.slots;
     let masters = shard.nodes().filter_map(|(node, seen)| {
@@ -116,8 +116,8 @@ mod tests {
         Err(NodeError::unreachable("gone".into()))
     }
 
-    /// Builds views in which nodes of the first shard claim all its slots. Each entry of `epochs` is a node's index and
-    /// the epoch of its claim.
+    /// Builds `CLUSTER NODES` answers in which nodes of the first shard each own all its slots. Each entry of `epochs`
+    /// is a node's index and its config epoch.
     fn claims<const N: usize>(cluster: &Cluster, epochs: [(usize, u64); N]) -> Views {
         let shard = &cluster.shards[0];
         let claim = |(position, epoch): (usize, u64)| {

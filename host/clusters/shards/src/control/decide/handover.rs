@@ -1,5 +1,5 @@
-//! Completes or aborts handovers: those that the leader started, and those whose API request has lost its member or its
-//! client.
+//! Completes or aborts handovers (failovers from a master that still answers). This covers those that the leader
+//! started, and those started by an API request whose member or client has gone away.
 
 use std::time::Duration;
 

@@ -11,7 +11,8 @@ use crate::events::recounted_strays;
 use crate::model::{Loss, Node};
 use crate::probed::ProbedShard;
 
-/// How many probes a held replica waits for its log comparison before it gets a full copy instead.
+/// For how many probes a stopped replica waits for its log to be compared with its master's. After that it gets a full
+/// copy instead.
 const PATIENCE: u32 = 20;
 
 /// Marks for a later log comparison the replicas that were not compared before their restarted master became trusted.
@@ -39,7 +40,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         return;
     }
     for (node, seen) in shard.nodes().filter(|(it, _)| it.compare_from.is_some()) {
-        // The stray writes of a former master may have been counted by sequence numbers alone, and then need a recount.
+        // A former master's extra writes may already have been counted from sequence numbers alone. The log comparison
+        // then corrects that count.
         let was_counted = !node.has_synced && node.strayed_at > 0;
         let is_moot = node.role == Role::Master || node.needs_resync && !was_counted;
         let compared = inputs.evidence(shard).comparisons.get(&node.id);

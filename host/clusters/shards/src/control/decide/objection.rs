@@ -16,15 +16,15 @@ use crate::probed::{ProbeResult, ProbedShard};
 /// How long after its last write a silent master is kept because a replica still hears from it. Replication runs in its
 /// own thread, so a master that hangs for good may keep pinging its replicas for ever.
 const HEARD: Duration = Duration::from_secs(30);
-/// For how many seconds after the last contact a Kvrocks replica counts as hearing a master that accepts connections.
-/// An idle Kvrocks master pings every 2.1 s. It measures that time by counting sleeps, so pings come later on a busy
-/// machine, for example during a long script.
+/// For how many seconds after its last contact a Kvrocks replica is taken as evidence that its master is alive, if the
+/// master accepts connections. An idle Kvrocks master pings every 2.1 s. It measures that time by counting sleeps, so
+/// pings come later on a busy machine, for example during a long script.
 const SILENT_S: u64 = 6;
-/// For how many seconds after the last contact a Kvrocks replica counts as hearing a master that accepts no connection.
-/// Such a master is not merely busy.
+/// For how many seconds after its last contact a Kvrocks replica is taken as evidence that its master is alive, if the
+/// master accepts no connection. Such a master is not merely busy.
 const UNREACHABLE_S: u64 = 3;
-/// For how many seconds after the last contact a Redis or Valkey replica counts as hearing its master. These masters
-/// ping too rarely, so only a stream of writes shows that they are alive.
+/// For how many seconds after its last contact a Redis or Valkey replica is taken as evidence that its master is alive.
+/// These masters ping too rarely, so only a stream of writes shows that they are alive.
 const STREAMING_S: u64 = 1;
 
 /// Why a master that is down must not be replaced yet.
@@ -89,8 +89,8 @@ fn may_be_stalled(
 ) -> Option<Message> {
     let evidence = inputs.evidence(shard);
     let is_other_process = matches!(seen, Err(NodeError::Stranger(_) | NodeError::Loading));
-    // Do not wait if the nodes would already elect one of these replicas, had a migration not excluded it from their
-    // elections.
+    // Fail over at once if a replica has marked the master as failed and is kept from the cluster's own election only
+    // by a slot migration.
     let is_election_due = shard.answering().any(|(replica, _)| {
         let mut peers = evidence.views.get(&replica.id).into_iter().flatten();
         replica.is_kept_from_elections
@@ -120,8 +120,8 @@ fn is_certain(seen: &ProbeResult) -> bool {
     seen.as_ref().is_err_and(|error| matches!(error, NodeError::Stranger(_)) || error.is_stuck())
 }
 
-/// For how many whole seconds after their last contact a replica counts as hearing its master. `is_silent` says that the
-/// master accepts no connection.
+/// For how many whole seconds after its last contact with its master a replica is taken as evidence that the master is
+/// alive. `is_silent` says that the master accepts no connection.
 pub(in crate::control) fn heard_for_s(replica: &Probe, is_silent: bool) -> u64 {
     match (&replica.lineage, is_silent) {
         (Some(_), _) => STREAMING_S,

@@ -21,8 +21,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     if inputs.cluster.uses_gossip() {
         return fit_fences(inputs, shard, plan);
     }
-    // Adjust the write fence only on a reachable, trusted master. A master that is cut off or has lost data keeps its
-    // fence.
+    // Adjust `min-replicas-to-write` only on a master that answers and whose data is trusted. A master that is cut off
+    // or has lost data keeps its setting.
     if let Some((master, Ok(probe))) = shard.master()
         && inputs.health.is_trusted(&master.id, probe)
         && probe.cluster_state == ClusterState::At(plan.cluster.version)
@@ -35,8 +35,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Adjusts the number of replicas that the masters of a sharded cluster require for writes. A change bumps the topology
-/// version, because masters receive that fence with each new version.
+/// Adjusts `min-replicas-to-write` for the masters of a sharded cluster. A change bumps the topology version, because
+/// masters receive that setting with each new version.
 fn fit_fences(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     let (before, cluster) = (inputs.cluster, &mut plan.cluster);
     let is_lifted = before.min_replicas == Some(0)

@@ -1,5 +1,5 @@
-//! Picks the next command for each node, from the treatment for the node's state and from the restraints and topology
-//! that the node already has.
+//! Picks the next command for each node, by comparing what the node's state requires with the topology and the
+//! restrictions on replication and writes that it already has.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ const RECOPY_AGAIN: Duration = Duration::from_secs(3_600);
 /// A command that a round sends to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::control) enum Repair {
-    /// Push the topology to the node. The argument is the node's current cluster state.
+    /// Send the topology to the node. The argument is the node's current cluster state.
     Push(ClusterState),
     /// Compare the content of the node's topology.
     Compare(ClusterState),
@@ -48,11 +48,11 @@ pub(in crate::control) enum Repair {
 /// The action that a node's topology calls for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Need {
-    /// The node is behind: push the topology.
+    /// The node's topology is outdated: send it the current one.
     Push,
-    /// The version is right: compare the content.
+    /// The node has the right topology version: compare the content.
     Compare,
-    /// The node is ahead, because it got a topology from outside Portolan: report that.
+    /// The node has a newer topology version, which came from outside Portolan: report that.
     Explain,
     Nothing,
 }
@@ -63,7 +63,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
         renew_version(inputs, plan);
     }
     let (cluster, observation) = (&plan.cluster, inputs.observation);
-    // If the cluster was changed from outside the round while it probed, the probes may show an outdated topology.
+    // If another writer changed the stored cluster while the nodes were probed, the probes may show an outdated
+    // topology.
     let is_current = observation.is_settled || cluster.version != inputs.cluster.version;
     let (mut repairs, mut notices, mut suspects) = (vec![], vec![], vec![]);
     for shard in cluster.probed(&observation.seen) {
@@ -91,8 +92,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
 /// Publishes the same topology under the next version, if a node has differing content or a fence that must be lifted.
 fn renew_version(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
     if !inputs.differing.is_empty() && plan.cluster.version == inputs.cluster.version {
-        // Nodes ignore a version that they already have. A forced push could undo a failover: by the time it arrives,
-        // the node may have a newer version and writes of its own.
+        // Bump the version, because nodes ignore a version that they already have. Forcing the same version on a node
+        // is unsafe: the command could arrive after a failover and undo it.
         plan.cluster.bump_version();
         let text = message!(
             "cluster-other-content",
@@ -121,12 +122,14 @@ struct Patient<'a> {
 }
 
 impl Patient<'_> {
-    /// The repair that imposes a restraint. `None` if the node already has the restraint or does not need it.
+    /// The command that restricts a node's replication or writes as `restraint` demands. `None` if the node is already
+    /// restricted in that way or need not be.
     fn impose(self, restraint: Restraint) -> Option<Repair> {
         let (holds, id) = (&self.inputs.observation.holds, &self.node.id);
         match (restraint, self.seen) {
             (Restraint::Hold, Ok(probe)) => {
-                // Outside cluster mode, a node that has forgotten its role would copy its master with the next push.
+                // Also stop replication on a replica set's node that has forgotten its role, so that it does not copy
+                // its master as soon as it is made a replica again.
                 let has_forgotten = !self.shard.cluster.mode.is_sharded()
                     && probe.cluster_state == ClusterState::Outside;
                 ((probe.role == Role::Slave || has_forgotten) && !probe.is_held)
@@ -134,7 +137,8 @@ impl Patient<'_> {
             }
             (Restraint::Hold, Err(_)) => (!holds.held.contains(id)).then_some(Repair::Hold),
             (Restraint::Withhold, Ok(probe)) => {
-                // A replica that is down cannot be held, and would ask for a copy as soon as it has started.
+                // The master must withhold full copies while a replica is down: that replica cannot be told to stop
+                // replicating, and asks for a copy as soon as it starts.
                 let is_needed =
                     self.shard.replicas().any(|(it, seen)| it.has_synced && seen.is_err());
                 let lacks_it =
@@ -170,8 +174,8 @@ impl Patient<'_> {
     }
 }
 
-/// Whether a replica with stray writes may be overwritten by a full copy. After a data loss the replica may hold the
-/// last copy of some writes, so it is left alone until an operator accepts the loss.
+/// Whether a replica with writes that its master lacks may be overwritten by a full copy. After a data loss the replica
+/// may have the last copy of some writes, so it is left alone until an operator accepts the loss.
 fn is_due_for_resync(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -232,7 +236,8 @@ fn need(
             }
         }
         ClusterState::At(_) if compare || is_odd => Need::Compare,
-        // Also push if the node reports the cluster as down: it may be looking for a master at an old address.
+        // Also send the topology if the node reports the cluster as down: it may be looking for a master at an old
+        // address.
         ClusterState::Gossip
             if compare || is_odd || !was_pushed || probe.is_cluster_down && !probe.is_held =>
         {

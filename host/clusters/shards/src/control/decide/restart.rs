@@ -1,9 +1,10 @@
-//! Checks a master that was restarted. It keeps its id and its slots, and may have less data: nothing, an old
-//! snapshot, or a log without its end. Its replicas would copy that, so they are held until the master is checked.
+//! Checks a master that was restarted. It keeps its id and its slots, but may have less data: nothing, an old snapshot,
+//! or a truncated log. Its replicas are kept from replicating until the check is done, so that they do not copy the
+//! loss.
 //!
-//! A restarted master counts as failed if its history went back, or if it cannot prove that it has all data of a
-//! replica. The replica with the most data replaces it at once. No vote is needed: the evidence is what the nodes have
-//! said, not their silence.
+//! A restarted master counts as failed if it has less data than before, or if it cannot prove that it has all data of a
+//! replica. The replica with the most data replaces it at once. The members need not vote, because the evidence is the
+//! nodes' answers and not their silence.
 //!
 //! `ahead` and `lineage` measure what is missing, this module gives the [`Verdict`], and `replace` carries out a failover.
 
@@ -52,9 +53,9 @@ struct Restart<'a> {
     shard: ProbedShard<'a>,
     master: &'a Node,
     probe: &'a Probe,
-    /// The last reading of the master before its restart.
+    /// What the master reported about its data in the last probe before its restart.
     known: Option<&'a DataReading>,
-    /// How much the master has lost since its last reading before the restart.
+    /// How much data the master has lost since the last probe before its restart.
     lost: Option<Amount>,
     /// The replicas with more data that could replace the master.
     successors: Vec<ReplicaAhead<'a>>,
@@ -68,7 +69,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         return;
     };
     plan.cluster.shards[shard.index].loss.take_if(|loss| loss.is_accepted);
-    // A full copy of the old master may have reached the successor just before its promotion.
+    // Check a newly promoted master whose data has shrunk: a full copy from the old master may have overwritten it just
+    // before its promotion.
     let was_overwritten = inputs.health.sequence_before(&master.id) > Some(probe.sequence)
         && lost_since_takeover(shard, probe).is_some();
     if inputs.health.is_trusted(&master.id, probe) && !was_overwritten {
@@ -78,7 +80,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     match restart.verdict() {
         Verdict::Accepted => {
             restart.trust(plan);
-            // Count the loss at its acceptance. It was not counted earlier, while a replica could still undo it.
+            // Report the lost writes when the operator accepts the loss. They were not reported earlier, because a
+            // replica could still bring them back.
             let kept = shard.shard.loss.as_ref().filter(|_| restart.earlier_loss().is_some());
             plan.events.extend(kept.map(|it| writes_lost(shard.index, &it.amount(), &it.reason)));
         }
@@ -197,14 +200,15 @@ impl<'a> Restart<'a> {
         }
     }
 
-    /// The loss that was recorded while a replica could still undo it. New writes can mask it.
+    /// The master's data loss as first recorded, while a replica still had the data. It is remembered because the
+    /// master's new writes can mask the loss.
     fn earlier_loss(&self) -> Option<Amount> {
         let loss = self.shard.shard.loss.as_ref().filter(|it| it.kept_by.is_some())?;
         Some((loss.count, loss.unit))
     }
 
     /// A replica that is down, had the data, and will not be overwritten when it returns. That requires a Redis or
-    /// Valkey master, which can withhold full copies, or a Kvrocks replica that was held in time.
+    /// Valkey master, which can withhold full copies, or a Kvrocks replica whose replication was stopped in time.
     fn keeper(&self) -> Option<&'a Node> {
         let kept_by = self.shard.shard.loss.as_ref().and_then(|it| it.kept_by.as_ref());
         let is_held = |node: &Node| {
@@ -299,7 +303,8 @@ pub(in crate::control) fn awaits_replica(
         |it: &Probe| matches!(it.cluster_state, ClusterState::At(at) if at < newest);
     shard.replicas().any(|(node, seen)| match seen {
         _ if node.needs_resync => false,
-        // A held replica that has missed the last failover gets its topology first.
+        // Wait for a stopped replica that is ahead of the master but has missed the last failover: it must get the
+        // current topology first.
         Ok(probe)
             if probe.is_held && probe.sequence > master.sequence && has_missed_failover(probe) =>
         {
@@ -308,7 +313,8 @@ pub(in crate::control) fn awaits_replica(
         _ if !node.has_synced => false,
         Err(NodeError::Loading) => true,
         Err(error) => error.is_absence() && !health.is_down(&node.id),
-        // Wait for a replica that has forgotten its role: it must first be held and made a replica again.
+        // Wait for a replica that has forgotten its role: it must first be made a replica again, with its replication
+        // stopped.
         Ok(probe) => {
             !shard.cluster.mode.is_sharded() && probe.cluster_state == ClusterState::Outside
         }

@@ -6,7 +6,7 @@ use super::{RoundInputs, RoundPlan};
 use crate::model::{Node, Rival};
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// The state of a node in its shard. `treatment` maps each state to restraints and repairs.
+/// The state of a node in its shard. The `treatment` module maps each state to the commands that the node may get.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NodeState {
     /// The node does not answer.
@@ -70,7 +70,8 @@ impl MasterData {
             (Err(NodeError::Loading | NodeError::Stranger(_)), _) => Self::InDoubt,
             (Err(_), Some(votes)) if votes.is_majority() => Self::InDoubt,
             (Err(_), _) if evidence.has_ended => Self::InDoubt,
-            // The voters may have reached a new process, whose data nobody has checked.
+            // A master that was suspected of a restart stays unknown even if other voters reach it: they may have
+            // reached a new process, whose data nobody has checked.
             (Err(_), Some(_)) if !inputs.health.is_suspect(&master.id) => Self::Elsewhere,
             _ => Self::Unknown,
         }
@@ -110,7 +111,8 @@ impl NodeState {
                 Self::of_master(shard, (node, probe), master, plan)
             }
             (Ok(probe), None) if is_keeper && !probe.is_linked => Self::Keeper,
-            // The writes that only this replica has stay until an operator has accepted their loss.
+            // Keep this replica from copying its master until an operator has accepted the loss of the writes that only
+            // the replica has.
             (Ok(probe), None)
                 if probe.is_held && node.needs_resync && shard.shard.loss.is_some() =>
             {

@@ -173,7 +173,7 @@ fn a_replica_that_was_silent_is_released_only_after_a_comparison() {
         assert_eq!(leader.cluster.shards[0].nodes[1].compare_from, Some(100));
         leader.comparison = Some(compared);
         let back = leader.round(&[master("second", 103), held(101)]);
-        // A replica with the last copy of a write stays held.
+        // A replica with the last copy of a write stays disconnected from its master.
         assert_eq!(repairs(&back), Vec::from_iter(lost.is_none().then_some((2, Repair::Release))));
         let shard = &leader.cluster.shards[0];
         assert_eq!(shard.loss.as_ref().map(|it| it.count), lost);

@@ -1,4 +1,5 @@
-//! The restraints and repairs that a node gets in each state, with one table for each kind of server.
+//! Tables that give, for each kind of server and each node state, the restrictions on the node's replication and writes
+//! and the repairs that it may get.
 //!
 //! | Restraint | Kvrocks | Redis and Valkey |
 //! |---|---|---|
@@ -6,9 +7,9 @@
 //! | `Withhold` | not possible | delays full copies for decades |
 //! | `Fence` | gives up its slots, or follows a master that does not exist | pauses its writes; in cluster mode, waits for replicas |
 //!
-//! A deposed master is also fenced, but by the push that demotes it, because API requests push topologies too. Two more
-//! restraints, `is_kept_from_elections` and `is_volatile`, follow from what an operator or a migration has stored and
-//! not from a node's state.
+//! The tables omit three restrictions. A replaced master's writes are blocked when it is sent the topology that demotes
+//! it, because API requests send topologies too. `is_kept_from_elections` and `is_volatile` follow from what an
+//! operator or a migration has stored, not from a node's state.
 
 use portolan_engine::{ClusterMode, EngineKind};
 
@@ -25,20 +26,21 @@ pub(super) enum Restraint {
     Fence,
 }
 
-/// Which repairs a round may make on a node once its restraints are in place. Each level includes the levels before it.
+/// Which repairs the leader may make on a node, after restricting its replication or writes as needed. Each level
+/// includes the levels before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Care {
     /// The node gets no other command.
     Nothing,
-    /// The node gets its topology, and keeps the restraints that it has.
+    /// The node gets its topology, but any restrictions on its replication or writes stay.
     Topology,
-    /// The restraints of the node are lifted.
+    /// The restrictions on the node's replication and writes are lifted.
     Release,
     /// The data of the node is replaced by a full copy.
     Copy,
 }
 
-/// The restraints to impose on a node, in order, and the level of repairs that may follow.
+/// The restrictions on replication and writes to impose on a node, in order, and the level of repairs that may follow.
 pub(super) type Treatment = (&'static [Restraint], Care);
 
 pub(super) fn of(kind: EngineKind, mode: ClusterMode, state: NodeState) -> Treatment {

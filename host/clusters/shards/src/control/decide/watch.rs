@@ -1,4 +1,5 @@
-//! Decides for a cluster that is only watched. The store follows the nodes, and no node gets a command.
+//! The leader's decisions for a cluster that Portolan only watches. The stored topology is updated to match the nodes,
+//! and no node gets a command.
 //!
 //! The decision steps that would act run on a copy of the cluster, as if Portolan alone were in charge. Their findings
 //! about the data are kept, but the successors that they choose are only reported.

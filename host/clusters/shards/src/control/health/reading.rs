@@ -24,7 +24,8 @@ impl From<&Probe> for DataReading {
 }
 
 impl DataReading {
-    /// Whether the Redis or Valkey replication ids show that a node shares history with this reading.
+    /// Whether the Redis or Valkey replication ids show that a node shares its replication history with the node that
+    /// gave this probe result.
     pub(crate) fn is_related_to(&self, node: &Probe) -> bool {
         self.lineage
             .as_ref()
@@ -32,8 +33,8 @@ impl DataReading {
             .is_some_and(|(ours, theirs)| ours.is_related_to(theirs))
     }
 
-    /// The sequence number that a replica needs in order to have all data of this reading. `None` if the replica's
-    /// offset belongs to an unrelated history.
+    /// The sequence number that a replica needs in order to have all data that the master had at this probe. `None` if
+    /// the replica's offset belongs to an unrelated replication history.
     pub(crate) fn goal_for(&self, replica: &Probe) -> Option<u64> {
         match self.lineage.as_ref().zip(replica.lineage.as_ref()) {
             Some((ours, theirs)) if theirs.keys > 0 && !ours.is_related_to(theirs) => None,

@@ -122,7 +122,7 @@ impl ProbeHistory {
                     let text =
                         message!("cluster-answers-again", "{addr} answers again", addr = node.addr);
                     self.events.extend((!node.is_resting()).then_some((EventKind::NodeUp, text)));
-                    // Problems of the node may be reported again.
+                    // Forget which problems were reported, so that they are reported again if they recur.
                     self.reported.clear();
                 }
             }
@@ -203,7 +203,8 @@ impl ProbeHistory {
 
     fn record_data(&mut self, node: &Node, probe: &Probe, probed: ProbedShard<'_>) {
         let (shard, is_restarted) = (probed.shard, !self.is_trusted(&node.id, probe));
-        // A master that was restarted before its first probe is checked like any other.
+        // A master that was restarted between being added and its first probe must be checked too, so record the
+        // process that was added as the trusted one.
         if node.role == Role::Master
             && shard.replaced.is_none()
             && self.reading(&node.id).is_none()
@@ -227,8 +228,8 @@ impl ProbeHistory {
         if node.role == Role::Master {
             health.as_master = Some((probe.into(), slots.clone()));
         }
-        // Forget a running resynchronisation after a restart: a restart can remove the completion mark just as the full
-        // copy would.
+        // Forget a running resynchronisation when the node restarts. Its completion is detected by the disappearance of
+        // a marker, and a restart can remove that marker too.
         health.resync.take_if(|_| is_restarted);
         (health.is_suspect, health.read_at) = (false, Some(self.now));
         health.has_restored_position = health.before_restart.is_some();

@@ -80,8 +80,8 @@ impl Migrator<'_> {
         }
         let goal = match seen {
             Ok(probe) => probe.sequence,
-            // The target does not answer. The rounds have cleared `has_synced` on the replicas that missed part of the
-            // import.
+            // The target does not answer, so rely on `has_synced`: the leader has cleared it on the replicas that
+            // missed part of the import.
             Err(error) if source_has_keys && !replicas.iter().any(|node| node.has_synced) => {
                 let reason = message!(
                     "cluster-target-no-replica-keys",

@@ -21,8 +21,8 @@ pub(super) enum NextStep {
     /// Ask the source to start.
     Start {
         source: NodeId,
-        /// Whether either end remembers an earlier migration of the same slots. If so, a remembered migration does not
-        /// prove that this attempt succeeded.
+        /// Whether the source or the target remembers an earlier migration of the same slots. If so, their record of a
+        /// finished migration does not prove that this attempt succeeded.
         was_there: bool,
         /// Whether the source persists its topology. Persistence must be switched off during the migration.
         persists: bool,
@@ -42,8 +42,8 @@ pub(super) enum NextStep {
     Conflicts(u64),
     /// This attempt has failed.
     Retry(Message),
-    /// Retry after this detour: the source refuses to send the slots again until another slot has left it and come
-    /// back.
+    /// Retry after moving one other slot away from the source and back. Until then the source refuses to send the slots
+    /// again.
     RetryAfter(Detour, Message),
     /// No further attempt can help.
     GiveUp(Message),
@@ -105,8 +105,8 @@ impl Migrator<'_> {
         if let Err(error) = self.close_leftovers(cluster, job, target).await {
             return NextStep::Postpone(error.to_message());
         }
-        // Reopen half-moved slots before any key moves. Otherwise a key might overwrite its copy that has already
-        // moved.
+        // First restore the MIGRATING and IMPORTING states of half-moved slots, so that no key overwrites its copy that
+        // has already moved.
         let reopened = door.reopen(&ends.transfer).await;
         let next = match job.state {
             _ if let Ok(conflicts @ 1..) = reopened => return NextStep::Conflicts(conflicts),
@@ -164,7 +164,7 @@ impl Migrator<'_> {
         next
     }
 
-    /// Checks what both ends remember before the migration starts.
+    /// Checks what the source and the target remember of earlier migrations, before this one starts.
     async fn prepare(&self, cluster: &Cluster, job: &Job, ends: &Endpoints) -> NextStep {
         let Endpoints { transfer, from, to } = ends;
         let engine = self.nodes.engine(cluster);
@@ -304,7 +304,8 @@ impl Migrator<'_> {
             let transfer =
                 Transfer { target: access, target_id: master.id.clone(), ..ends.transfer.clone() };
             match engine.arrival(&transfer).await {
-                // The holder serves the slots, so the migration can continue only from its shard.
+                // The node that received the slots serves them, so record its shard as their owner and continue the
+                // migration from there.
                 Ok(Arrival::Served) => {
                     return NextStep::moving(ends.transfer.slots.into(), ends.from, at);
                 }
@@ -501,8 +502,8 @@ async fn arrived(engine: &dyn Engine, job: &Job, ends: &Endpoints) -> Result<Arr
             "the migration has failed: its target {target} {error}"
         )
     })?;
-    // The target's memory of an import counts only while the source still blocks writes. Between two attempts, a source
-    // that has forgotten the first accepts writes again, and the target lacks those.
+    // Between attempts, trust the target's record of a finished import only if the source still blocks writes to the
+    // slots. A source that has forgotten the attempt accepts writes again, and the target lacks those.
     let is_current = job.state.is_under_way()
         || arrival == Arrival::Remembered
             && job.started_at_ms.is_some()

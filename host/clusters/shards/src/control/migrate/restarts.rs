@@ -35,8 +35,8 @@ impl Migrator<'_> {
         readings.unchecked(master, &probe)
     }
 
-    /// The reason to wait if a Kvrocks source has an old topology. Starting another migration would make it accept
-    /// writes again to the slots that it sent last.
+    /// The reason to wait if a Kvrocks source has an old topology. Such a source still thinks that it owns the slots
+    /// that it sent last, and starting another migration would lift its ban on writes to them.
     pub(super) async fn outdated(&self, cluster: &Cluster, index: usize) -> Option<Message> {
         let master = cluster.shards[index].master().filter(|_| !cluster.uses_gossip())?;
         let state = self.nodes.probe(cluster, master).await.ok()?.cluster_state;
@@ -62,8 +62,9 @@ impl Migrator<'_> {
         })
     }
 
-    /// Closes leftover importing slots at the target with a push, so that a new migration does not mistake them for
-    /// half moved. Redis marks a slot as *importing* if it finds old keys of that slot at startup.
+    /// Clears leftover *importing* states at the target by sending it the topology, so that a new migration does not
+    /// mistake those slots for half moved. Redis marks a slot as *importing* if it finds old keys of that slot at
+    /// startup.
     pub(super) async fn close_leftovers(
         &self,
         cluster: &Cluster,
@@ -78,9 +79,9 @@ impl Migrator<'_> {
         Ok(())
     }
 
-    /// Bars the source's replicas from the nodes' own elections during a migration. An elected replica would serve a
+    /// Bars the source's replicas from the cluster's own elections during a migration. An elected replica would serve a
     /// half-moved slot as if it had all keys, whereas Portolan restores the slot's MIGRATING state when it promotes a
-    /// replica. Pushes lift the bar after the migration.
+    /// replica. The bar is lifted when the replicas get a topology after the migration.
     pub(super) async fn keep_replicas_from_elections(&self, cluster: &Cluster, index: usize) {
         let nodes = cluster.shards[index].nodes.iter();
         for replica in nodes.filter(|it| it.role == Role::Slave && self.store.is_upgraded()) {

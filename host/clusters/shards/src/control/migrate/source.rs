@@ -1,8 +1,8 @@
 //! Keeps a Kvrocks source from taking writes to slots whose keys have left.
 //!
-//! Only the source's process knows that the keys have left. So the source does not persist its topology during a
-//! migration, and serves nothing if it restarts. Neither it nor a replica that replaces it gets a topology until the
-//! target has reported whether the slots arrived (`DesiredTopology::sent_by`).
+//! Only the source's running process knows that the keys have left. So the source does not persist its topology during
+//! a migration, and serves nothing if it restarts. A restarted source, or a replica that replaces it, gets no topology
+//! until the target has reported whether the slots arrived (`DesiredTopology::sent_by`).
 
 use std::time::Duration;
 
@@ -63,8 +63,8 @@ impl Migrator<'_> {
         (since.elapsed() < PATIENCE).then_some(reason)
     }
 
-    /// Whether the master that owns the slots of a migration is not the process that was sending them, and has no
-    /// topology in which it owns them.
+    /// Whether the source of a migration was restarted or replaced, so that it is kept without a topology until the
+    /// outcome is known.
     async fn is_withheld(&self, cluster: &Cluster, job: &Job) -> bool {
         let Some(source) = source(cluster, job) else {
             return false;
@@ -112,9 +112,9 @@ impl Migrator<'_> {
 
     /// The node that sent the slots which are about to get their new owner, if it has become a replica meanwhile.
     ///
-    /// A demoted sender needs a full copy. It deletes the slots' keys on its next topology, as a master would, and a
-    /// push cannot tell these local writes from replicated ones. Its sequence number would stay ahead of its master's
-    /// for good, so it would seem to have writes that it lacks.
+    /// A Kvrocks master that sent slots and was then demoted needs a full copy. It deletes the slots' keys when it gets
+    /// its next topology, and those local deletions cannot be told from replicated writes. They put its sequence number
+    /// ahead of its master's for good, so it seems to have writes that it lacks.
     pub(super) async fn demoted_sender<'a>(
         &self,
         cluster: &'a Cluster,

@@ -85,7 +85,7 @@ impl Driver {
                 Operation::AcceptLoss(shard)
             }
             _ => {
-                // Only the latest migrations can still change.
+                // Pick one of the two latest migrations, because older ones can no longer change.
                 let jobs = self.stage.history.jobs();
                 let job = jobs.iter().rev().nth(self.below(2))?;
                 let actions = [JobAction::Cancel, JobAction::Pause, JobAction::Resume];

@@ -59,7 +59,7 @@ pub(super) fn no_loss_is_silent(stage: &RedisStage) -> Result<(), String> {
     for (owner, write) in missing(stage) {
         let first_owner =
             stage.servers().iter().position(|it| *it == write.by).unwrap() / stage.layout.per_shard;
-        // A migration may have taken the write through any shard.
+        // If the write's slot was migrated, accept an event of any shard, because the write may have passed through it.
         let shards =
             match stage.journal.jobs().iter().any(|job| job.slots.overlaps(slot_of(&write))) {
                 true => BTreeSet::from_iter(0..stage.layout.shards),

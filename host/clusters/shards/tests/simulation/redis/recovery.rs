@@ -19,7 +19,7 @@ const HANDS_OFF: Duration = Duration::from_secs(8);
 const RESUMED: usize = 3;
 /// How many checks in a row must succeed.
 const IN_A_ROW: usize = 3;
-/// The settings by which Portolan restrains a node, with their defaults.
+/// The settings with which Portolan restricts a node's replication or writes, with their defaults.
 const RESTRAINTS: [(&str, &str); 4] = [
     ("cluster-replica-no-failover", "no"),
     ("min-replicas-max-lag", "10"),

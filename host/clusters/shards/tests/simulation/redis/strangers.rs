@@ -15,8 +15,8 @@ use super::layout::Layout;
 use super::stage::{RedisStage, WARM_UP};
 use crate::simulate;
 
-/// The only command that a foreign server may receive: any server gets it that is loading its data at the address of a
-/// master that has just exited.
+/// The only command that a foreign server may receive. Portolan sends it to any server that is loading its data at the
+/// address of a master that has just exited.
 const WHILE_LOADING: &str = "CLIENT PAUSE 1000 WRITE";
 
 pub(super) struct Stranger {
@@ -72,7 +72,8 @@ impl Stranger {
     }
 }
 
-/// Like a master that has come back empty, this foreign server has accepted as many writes as it has keys.
+/// The foreign server has accepted as many writes as it has keys, which makes it look like a master that has come back
+/// empty.
 #[test]
 fn a_running_stranger_that_gets_the_name_of_a_dead_master_is_left_alone() {
     simulate(async {

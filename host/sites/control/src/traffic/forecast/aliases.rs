@@ -139,7 +139,7 @@ async fn resolve(
     Some(ends)
 }
 
-/// Finds the spares whose host name resolves to the very site that they should replace.
+/// Finds the standby sites whose host name resolves to an address of the very site that they should replace.
 pub(super) fn spares_at(
     snapshot: &SteeringSnapshot,
     site: &Site,

@@ -102,12 +102,12 @@ struct Decision<'a> {
     sites: Vec<Site>,
     /// The health verdicts after the site's loss. `None` for a planned move.
     verdicts: Option<&'a LossVerdicts>,
-    /// The health at the moment when the lost observers have fallen silent but no check has failed yet.
+    /// The sites' health at the moment when the lost site's members have stopped reporting but no check has failed yet.
     earlier: Option<SnapshotHealth<'a>>,
     health: SnapshotHealth<'a>,
-    /// The health once the verdicts of lost observers have lapsed.
+    /// The sites' health once the check results of the lost site's members have expired.
     later: Option<SnapshotHealth<'a>>,
-    /// Set if the group has no quorum, so that survivor mode decides instead.
+    /// Set if the group has no quorum, so that the remaining members move lines on their own (*survivor mode*).
     survivors: Option<Survivors<'a>>,
 }
 
@@ -128,7 +128,7 @@ impl Decision<'_> {
         let nobody = Owner::default();
         let mut moves: BTreeMap<_, Vec<Family>> = BTreeMap::new();
         let mut obstacles: BTreeMap<Obstacle, BTreeSet<&LineCode>> = BTreeMap::new();
-        // A last resort may add an address family that the line did not have.
+        // A service's last-resort site may give a line an address family that it did not have before.
         let added = decided
             .each()
             .filter(|it| owners.lines.contains_key(it.0) && owners.of(it.0, it.1).is_none());
@@ -173,14 +173,15 @@ impl Decision<'_> {
         }
     }
 
-    /// The owners of a service's lines once the checks have failed and, if observers are lost, again once their
-    /// verdicts have lapsed.
+    /// The sites that serve a service's lines once the health checks have failed. If members are lost too, also returns
+    /// the sites once those members' check results have expired.
     fn decide(&self, service: &Service, before: &Owners) -> (Owners, Option<Owners>) {
         if let Some(survivors) = &self.survivors {
             return (survivors.take_over(service, before, &self.health), None);
         }
         let advice = self.assumed.advices.of(service.name.as_str());
-        // The latencies of the remaining observers may move a line before the site counts as down.
+        // A service that uses the fastest site may move a line before the lost site counts as down, because the lost
+        // members' latency reports are missing.
         let earlier = self.earlier.as_ref().filter(|_| service.fastest.is_some());
         let earlier = earlier.map(|it| it.assign(service, &self.sites, before, advice));
         let before = earlier.as_ref().unwrap_or(before);
@@ -214,8 +215,8 @@ impl Decision<'_> {
                 before.before_evacuation.as_ref().filter(|it| it.site == site.code)?;
                 let works = site.intent == Intent::ForcedUp
                     || site.intent == Intent::Auto && health().is_alive();
-                // A working site that does not get its line back has lost it to a configuration change, which is no
-                // obstacle.
+                // Report a returning site only if it is unhealthy. If a healthy site does not get its line back, the
+                // configuration has changed, which is no obstacle.
                 let is_meant = service.runs_at(&site.code) && view.has_address(site, family);
                 return (is_meant && !works).then_some(Obstacle::Unfit);
             }
@@ -234,8 +235,8 @@ impl Decision<'_> {
         })
     }
 
-    /// How the scenario harms a line at other sites: the line ends at its last resort, or away from the masters that it
-    /// follows.
+    /// How the scenario harms a line that is served by other sites: the line ends up at the service's last-resort site,
+    /// or away from the masters that the service follows.
     fn elsewhere(&self, transition: &Transition<'_>) -> Option<Obstacle> {
         let Transition { service, before, after, .. } = *transition;
         let has_moved = before.sites != after.sites;

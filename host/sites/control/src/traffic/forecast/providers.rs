@@ -36,7 +36,7 @@ pub(crate) struct Providers<'a> {
     connected: BTreeMap<BindingName, Result<(ProviderCalls, Caps), SteeringError>>,
 }
 
-/// The moves that change records in one copy of a zone.
+/// The line moves that change a zone's records at one provider.
 struct CopyChanges<'a> {
     active: &'a ActiveCopy,
     moves: Vec<(&'a MoveKind, &'a [ServiceName])>,
@@ -72,7 +72,7 @@ impl<'a> Providers<'a> {
         matches!(connected, Some(Ok((_, caps))) if !caps.features.lines)
     }
 
-    /// The copies of a zone in which a move changes records.
+    /// The providers' copies of a zone in which a line move changes records.
     fn copies_with(&self, kind: &MoveKind) -> Vec<&ActiveCopy> {
         let copies = self.copies.get(&kind.zone).into_iter().flatten();
         copies.filter(|it| kind.line.is_default() || !self.lacks_lines(it)).collect()
@@ -96,7 +96,8 @@ impl<'a> Providers<'a> {
                 lingering_ms.insert(&kind.zone, left.lingering_ms(store, &kind.zone).await?);
             }
             let (mut ttl, mut provider_ms) = (kind.ttl_seconds, None);
-            // A provider raises equal TTLs in the same way, so one service's name stands for all.
+            // Check only the first service: all have the same configured TTL, so a provider raises it in the same way
+            // for all.
             let service = self.snapshot.services.get(services[0].as_str());
             ttl = ttl.max(service.map_or(0, |it| self.snapshot.client_ttl(&it.document)));
             let first = Scope::Names(self.domain(&services[0]).into_iter().collect());
@@ -130,7 +131,8 @@ impl<'a> Providers<'a> {
                 ttl_ms: u64::from(ttl) * 1_000,
             });
         }
-        // It is not known which name had the lingering answers, so they are attributed to the zone's slowest move.
+        // Resolvers may still cache older answers with a longer TTL. It is not known for which name, so that time is
+        // attributed to the zone's slowest move.
         for (zone, held_ms) in lingering_ms {
             let of_zone = all.iter_mut().filter(|it| it.zone == zone.as_str());
             if let Some(slowest) = of_zone.max_by_key(|it| it.ttl_ms) {
@@ -194,7 +196,7 @@ impl<'a> Providers<'a> {
     }
 
     /// The risks that providers would not make the changes, judged by their last calls. Also adds to `evidence` the
-    /// trials that would prove that they can.
+    /// tests that would prove that the providers can make them.
     pub(super) async fn risks(
         &self,
         outcome: &Outcome,

@@ -14,8 +14,8 @@ use portolan_types::{Message, message};
 
 use crate::traffic::sites::PlaceValues;
 
-/// Adds a failed dependency for each fixed name that points to the site and has to outlive it, or one proven dependency
-/// if there is none.
+/// Adds a failed dependency for each fixed record that points to the site and must keep working without it. If there is
+/// no such record, adds one proven dependency.
 pub(super) async fn add(
     steering: &Steering,
     site: &Site,

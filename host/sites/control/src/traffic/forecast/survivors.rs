@@ -1,5 +1,5 @@
-//! Forecasts which lines survivor mode moves while the group has no quorum, from the members' survivor plans. This
-//! module does no I/O.
+//! Forecasts which lines the remaining members would move on their own while the group has no quorum (*survivor mode*).
+//! This module does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,8 +9,8 @@ use portolan_steering::SurvivorPlan;
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
 use portolan_types::MemberId;
 
-/// How many intervals a takeover in survivor mode takes: a site waits one interval for the quorum, watches for three,
-/// and needs up to one more to read its claim back.
+/// How many intervals a site needs to take over lines without a quorum: it waits one interval for the quorum, watches
+/// for three, and needs up to one more to read back the DNS record that announces its takeover.
 const INTERVALS: u64 = 5;
 
 pub(super) struct Survivors<'a> {
@@ -32,7 +32,7 @@ impl<'a> Survivors<'a> {
         self.plans.get(zone).map(|plan| plan.interval_ms * INTERVALS)
     }
 
-    /// The owners after the first healthy site of each line has taken the line over from a lost site.
+    /// The sites that serve a service's lines after each line of a lost site has gone to its first healthy fallback.
     pub(super) fn take_over(
         &self,
         service: &Service,

@@ -35,7 +35,7 @@ const DETECTION_MS: u64 = 9_000;
 /// The followed masters are replaced at some time within this many milliseconds.
 const FAILOVER_MS: u64 = 5_000;
 
-/// The sites in the records, by service, line and type.
+/// The sites that the DNS records point to, by service, line and record type.
 #[derive(Debug, PartialEq)]
 struct Records(BTreeMap<[String; 3], BTreeSet<String>>);
 

@@ -30,13 +30,13 @@ pub(super) fn has_its_writes(
     let forks = &shard.shard.forks;
     let began_at = forks.shared_since(forks.newest().saturating_sub(1));
     let compared = inputs.evidence(shard).comparison(node);
-    // If the master was empty at its last reading, only a replica can show what it has lost.
+    // If the master was empty when last probed, only a replica can show what the master has lost.
     let known = shard.shard.master().and_then(|it| inputs.health.reading(&it.id));
     let was_empty = known.is_some_and(|it| it.sequence <= 1) && !node.needs_resync;
     matches!(compared, Some(LogComparison::Diverged { shared, .. }) if shared > began_at || was_empty)
 }
 
-/// How much a master has lost since its last reading.
+/// How much data a restarted master has lost since the last probe before its restart.
 pub(super) fn lost_since(
     known: &DataReading,
     now: &Probe,
@@ -49,8 +49,8 @@ pub(super) fn lost_since(
     }
 }
 
-/// How many writes a Kvrocks master has lost of those it had when it was promoted. A new leader may have no other
-/// reading of the master.
+/// How many writes a Kvrocks master has lost of those it had when it was promoted. A new leader may have no later
+/// sequence number of the master to compare with.
 pub(super) fn lost_since_takeover(shard: ProbedShard<'_>, now: &Probe) -> Option<Amount> {
     let lost = shard.shard.forks.taken_over_at().saturating_sub(now.sequence);
     (lost > 0 && now.lineage.is_none() && shard.shard.replaced.is_some())
@@ -81,7 +81,8 @@ pub(super) fn replica_ahead<'a>(
 ) -> Option<ReplicaAhead<'a>> {
     let (missing, shared) = match restarted(inputs, shard).zip(probe.lineage.as_ref()) {
         Some((restarted, theirs)) => {
-            // A master that was started as a replica has kept the history of its snapshot.
+            // A master that was restarted in the replica role keeps the replication id of its snapshot, so its offset
+            // can be compared directly.
             let is_same = !inputs.cluster.mode.is_sharded()
                 && master.role == Role::Slave
                 && restarted.now.id == theirs.id;

@@ -4,8 +4,9 @@
 //! writes as the replicas. Its size therefore proves which writes it has, as long as the new process has appended
 //! nothing.
 //!
-//! Until a restarted master has accepted a write, a failover costs nothing, so the master must prove that it has its
-//! data. Afterwards a failover would lose the new writes, so the replica must prove the master's loss.
+//! The burden of proof depends on whether the restarted master has accepted a write. If it has not, a failover costs
+//! nothing, so the master is replaced unless it provably has its data. If it has, a failover loses the new writes, so
+//! the master is replaced only if a replica proves a loss.
 
 use portolan_engine::{
     DataUnit, KeyComparison, Lineage, PING_BYTES, Probe, SHORTEST_WRITE, SinceStart,
@@ -31,15 +32,15 @@ pub(crate) struct ComparedReplica {
 #[derive(Clone, Copy)]
 pub(crate) struct Restarted<'a> {
     pub(crate) now: &'a Lineage,
-    /// The last reading of the master before its restart.
+    /// What the master reported about its data in the last probe before its restart.
     pub(crate) known: Option<&'a DataReading>,
     pub(crate) since_start: Option<SinceStart>,
-    /// Whether a migration may have moved keys away from the master since its last reading.
+    /// Whether a migration may have moved keys away from the master since the last probe before its restart.
     pub(crate) has_migrated: bool,
 }
 
 impl Restarted<'_> {
-    /// How much the master has lost since its last reading.
+    /// How much data the master has lost since the last probe before its restart.
     pub(super) fn lost(self) -> Option<Amount> {
         let (known, is) = (self.known?, self.now);
         let was = known.lineage.as_ref()?;
@@ -102,7 +103,7 @@ impl Restarted<'_> {
             None if has_all => keys
                 .or(self.cut_off(was).map(|bytes| (bytes, DataUnit::Bytes)))
                 .or((!self.has_logged(known, replica)).then_some(IN_DOUBT)),
-            // A replica that has been disconnected for long has other keys, but they are not newer. Count them only if
+            // The replica is outdated, so keys that only it has may have been deleted since. Count them as lost only if
             // the master has lost over half of its keys.
             None => keys.filter(|_| self.now.keys * 2 < was.keys),
             Some(0) if theirs.keys == 0 && self.now.keys == 0 => None,
@@ -139,8 +140,8 @@ impl Restarted<'_> {
         let vanished = absent.saturating_sub(dropped_keys);
         let streamed = replica.written().saturating_sub(known.sequence);
         let is_short = self.grown(known).is_none_or(|grown| grown < streamed);
-        // Published messages are replicated but not logged, so they make a complete append-only file look short. A
-        // deletion that has reached no replica looks like a lost key.
+        // Two things can look like a loss. Pub/Sub messages are replicated but not logged, so they make a complete
+        // append-only file look short. And a deletion that has reached no replica looks like a lost key.
         let publishes = compared.replayed.is_none_or(|it| it.messages > 0);
         let deletes = self.has_migrated || compared.replayed.is_none_or(|it| it.removals > 0);
         let changed = match is_short && (!publishes || wide_writes == 0) {
@@ -152,18 +153,20 @@ impl Restarted<'_> {
         (lost > 0).then_some((lost, DataUnit::Keys))
     }
 
-    /// By how many bytes the master's append-only file has grown since the last reading.
+    /// By how many bytes the master's append-only file has grown since the last probe before its restart.
     fn grown(self, known: &DataReading) -> Option<u64> {
         self.now.log_growth(known.lineage.as_ref()?)?.try_into().ok()
     }
 
-    /// Whether the master's append-only file has grown by all bytes that a replica has received since the last reading.
+    /// Whether the master's append-only file has grown by all bytes that a replica has received since the last probe
+    /// before the master's restart.
     fn has_logged(self, known: &DataReading, replica: &Probe) -> bool {
         let (Some(grown), Some(since_start)) = (self.grown(known), self.since_start) else {
             return false;
         };
         let streamed = replica.written().saturating_sub(known.sequence);
-        // A new leader's reading may be old, so an idle master may have sent many pings since.
+        // A new leader may compare with an old stored offset, so allow for many pings that an idle master has sent
+        // since.
         let was_idle = streamed <= PING_BYTES || grown == 0 && streamed.is_multiple_of(PING_BYTES);
         // The file size includes a truncated last command, so the only gap that is tolerated is exactly one ping.
         let is_covered = since_start.dropped_keys == 0

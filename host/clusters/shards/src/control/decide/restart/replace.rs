@@ -94,12 +94,13 @@ pub(super) fn replace(
         // successor.
         None => {
             plan.cluster.doubt_history(&master.id, best.shared, inputs.is_upgraded);
-            // A replica that was not held may have copied the writes that the master accepted after its restart.
+            // A replica whose replication was not stopped may have copied the writes that the master accepted after its
+            // restart.
             for (node, seen) in shard.replicas() {
                 let is_witness = ahead.iter().any(|it| it.node.id == node.id);
                 let is_safe = |it: &Probe| it.is_held && it.sequence <= best.shared;
-                // If the successor never synced, it and a held replica may have their writes from different processes
-                // of the master.
+                // If the successor never finished syncing, another replica's log may differ from the successor's: one
+                // may have its writes from before the master's restart and the other from after it.
                 let is_in_step = |it: &Probe| it.is_held && best.node.has_synced;
                 if !is_witness && !seen.as_ref().is_ok_and(is_safe) {
                     plan.cluster.change_node(&node.id, Node::require_resync);
@@ -117,8 +118,8 @@ pub(super) fn replace(
         }
         Some(_) if !cluster.mode.is_sharded() => plan.cluster.doubt_history(&master.id, 0, true),
         Some(_) => {
-            // With its history in doubt, the old master is fenced by the next push. Its further writes could not be
-            // counted.
+            // Mark the old master's data as diverged, so that its writes are blocked when it next gets a topology. Any
+            // further writes would be lost without being counted.
             if inputs.is_upgraded {
                 plan.cluster.doubt_history(&master.id, 0, true);
             }

@@ -1,4 +1,4 @@
-//! Sites, priorities, drains, and what clients are told about nodes.
+//! Tests of failover decisions that involve sites, priorities and drains, and of which nodes are announced to clients.
 
 use portolan_engine::ClusterMode;
 
