@@ -59,7 +59,8 @@ pub struct AdoptionReport {
     pub left: Vec<RefusalView>,
     /// How many further record sets the providers have whose names, types or lines Portolan cannot express.
     pub foreign: usize,
-    /// The names that could become services, with the first ten proposals.
+    /// The number of names whose records could be turned into a service with failover, and the proposals for the first
+    /// ten.
     pub proposals: Proposals,
 }
 
@@ -204,7 +205,8 @@ impl Adoption {
         }
     }
 
-    /// Stores the chosen record sets as desired and as owned, in one transaction for each name.
+    /// Stores the chosen record sets in the desired state and marks them as owned by Portolan, in one transaction for
+    /// each name.
     async fn store_adopted(
         &self,
         zone: &ZoneName,

@@ -51,7 +51,7 @@ pub(crate) struct Holders {
 }
 
 impl Adoption {
-    /// Returns a copy that works through another `Steering` handle and shares the cached provider readings.
+    /// Returns a copy that works through another `Steering` handle and shares the cache of data read from providers.
     #[must_use]
     pub fn over(&self, steering: &Arc<Steering>) -> Self {
         Self { steering: Arc::clone(steering), ..self.clone() }
@@ -142,7 +142,7 @@ impl Adoption {
         }
     }
 
-    /// Reads a whole zone from a provider. Uses the cached reading unless `must_be_new` is set.
+    /// Reads a whole zone from a provider. Returns a cached result if there is one, unless `must_be_new` is set.
     pub(crate) async fn reading(
         &self,
         zone: &ZoneName,
@@ -162,8 +162,8 @@ impl Adoption {
         self.zones.get(key, must_be_new, read).await
     }
 
-    /// Loads the current state of the names in `scope` from the store and from each provider, as one draft per
-    /// provider.
+    /// Loads the names in `scope` from the store and from each provider. Returns one editable copy of that state per
+    /// provider, on which changes can be planned.
     pub(crate) async fn drafts(
         &self,
         holders: Vec<(ZoneCopy, CopyBinding)>,

@@ -1,4 +1,5 @@
-//! Which existing record sets may be adopted, before the planner is asked. Pure.
+//! Pure checks of whether an existing record set may be adopted. They run before the adoption is planned at the
+//! provider.
 
 use portolan_dns::{
     Desired, DomainName, Observation, RecordKey, RecordSet, Ttl, ZoneName, at_name, cannot_coexist,
@@ -34,8 +35,8 @@ pub(crate) fn desired(
         key,
         ttl: Ttl::new(set.data.ttl.into())?,
         values: set.data.values.clone(),
-        // `adopt` is not needed, because the ownership is stored with the set. It would also overwrite the records of a
-        // provider that gets the zone later.
+        // Leave the flag `adopt` off: the set is marked as owned when it is stored. The flag would let Portolan
+        // overwrite the existing records of a provider that is added to the zone later.
         adopt: false,
         attributes: Default::default(),
         carried: Default::default(),

@@ -91,7 +91,8 @@ impl Adoption {
         .await
     }
 
-    /// Creates the proposed sites and service in one transaction, with these edits of the fixed records.
+    /// Creates the proposed sites and service, and applies `edits` to the zone's operator-defined records, all in one
+    /// transaction.
     pub(crate) async fn store_service(
         &self,
         drafts: &[ZoneDraft],
@@ -107,8 +108,8 @@ impl Adoption {
         records.edit_with(zone, edits, EditOptions::default(), &beside, recorder).await.map(drop)
     }
 
-    /// Builds the transaction that stores the new sites, the service, its line owners and the record ownership. It does
-    /// not delete the fixed records.
+    /// Builds the transaction that stores the new sites, the service, which sites serve its lines, and Portolan's
+    /// ownership of its records. It does not delete the operator-defined records that the service replaces.
     async fn writes(
         &self,
         drafts: &[ZoneDraft],
@@ -128,8 +129,8 @@ impl Adoption {
             };
         }
         txn = self.steering.catalogue.services.create_in(txn, &proposal.service).await?;
-        // Store the line owners too. Without them the lines would have no desired records until the first health
-        // verdicts, and the reconciler would delete the existing records.
+        // Also store which sites serve each line. Until the first health checks finish, the service would otherwise
+        // have no desired records, and the reconciler would delete the existing ones.
         txn = txn.put(
             Space::Steering,
             keys::owners(&proposal.service.name),
@@ -143,13 +144,14 @@ impl Adoption {
     }
 }
 
-/// Returns the edits that delete the fixed records which a proposal replaces.
+/// Returns the edits that delete the operator-defined records which the proposed service replaces.
 pub(crate) fn fixed_records(drafts: &[ZoneDraft], proposal: &ServiceProposal) -> Vec<SetEdit> {
     let fixed = proposal.replaces.iter().filter(|key| drafts[0].records.contains_key(*key));
     fixed.map(|key| SetEdit { key: key.clone(), expected: None, after: None }).collect()
 }
 
-/// Collects the fixed and the unmanaged record sets of the drafts.
+/// Collects the record sets that operators have defined, and those that exist at the providers but that Portolan does
+/// not manage.
 pub(crate) fn present_sets(drafts: &[ZoneDraft]) -> BTreeMap<RecordKey, RecordData> {
     let fixed = drafts[0].records.iter();
     let mut sets: BTreeMap<RecordKey, RecordData> =
@@ -162,7 +164,7 @@ pub(crate) fn present_sets(drafts: &[ZoneDraft]) -> BTreeMap<RecordKey, RecordDa
     sets
 }
 
-/// Proposes a service for the fixed and unmanaged records of a name.
+/// Proposes a service to replace a name's records, both operator-defined and unmanaged.
 fn proposal_for(
     zone: &ZoneName,
     drafts: &[ZoneDraft],
@@ -279,8 +281,9 @@ fn check_changes(
     Err(SteeringError::Conflict(reason))
 }
 
-/// Refuses new sites that would change an existing service which runs at all sites. New sites offer no lines to such a
-/// service, but it gets records in every address family in which one of its sites has an address.
+/// Refuses new sites that would change the records of an existing service which runs at all sites. This can happen
+/// although the new sites serve no lines: the first site with an IPv6 address, for example, gives such a service AAAA
+/// records.
 pub(crate) fn check_other_services(
     before: &SteeringSnapshot,
     after: &SteeringSnapshot,

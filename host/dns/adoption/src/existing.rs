@@ -190,8 +190,8 @@ impl Adoption {
         })
     }
 
-    /// Proposes services for the names that have different addresses per line, based on the fixed records and the
-    /// cached copy of the provider's zone.
+    /// Proposes services for the names that have different addresses per line, based on the operator-defined records
+    /// and the cached copy of the provider's zone.
     pub async fn proposals(
         &self,
         zone: &str,
@@ -213,7 +213,8 @@ impl Adoption {
         Ok(propose(proposer, &zone, &fixed, &reading.content.observed, &line_map, &search, wanted))
     }
 
-    /// The sites, services and verdicts, at least as new as the last read of the store.
+    /// Returns a snapshot of the sites, services and health check results. Its sites and services are at least as new
+    /// as this member's last read of the store.
     pub(crate) async fn snapshot(&self) -> Result<SteeringSnapshot, SteeringError> {
         let store = self.store();
         let mut snapshot = SteeringSnapshot::clone(&store.snapshot());
@@ -235,8 +236,8 @@ pub(crate) fn proposer(snapshot: &SteeringSnapshot) -> Proposer {
     Proposer::new(snapshot.all_sites(), snapshot.addresses(), services)
 }
 
-/// Proposes services for the names that match `search`. A fixed record set overrides the provider's copy, which may be
-/// older.
+/// Proposes services for the names that match `search`. A record set that an operator has defined overrides the
+/// provider's copy, which may be older.
 pub(crate) fn propose(
     mut proposer: Proposer,
     zone: &ZoneName,

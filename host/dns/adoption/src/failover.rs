@@ -67,8 +67,8 @@ impl Candidate {
         Ok(())
     }
 
-    /// Plans the service as a replacement for the records in the drafts. Also returns the edits that delete fixed
-    /// records.
+    /// Plans how the service replaces the name's current records at each provider. Also returns the edits that delete
+    /// the operator-defined records it replaces.
     async fn propose(
         &self,
         spec: &NameFailoverSpec,
@@ -95,8 +95,8 @@ impl Candidate {
         Ok((planned.proposal, fixed, takeover))
     }
 
-    /// Assigns the default line to the first healthy server of each family. Without this, the name would have no
-    /// records until the first health verdicts.
+    /// Assigns the default line to the first healthy server of each address family, so that the name has records before
+    /// the regular health checks have results.
     fn owners(&self) -> Owners {
         let mut owners = Owners::default();
         for family in Family::ALL {
@@ -211,8 +211,8 @@ impl Adoption {
         Ok(())
     }
 
-    /// Sets the zone's mode if the request asks for `mode`. Callers store `watch` before the service and `manage` after
-    /// it.
+    /// Puts the zone into `mode` (watch or manage) if the request asks for that mode. Callers switch to `watch` before
+    /// they store the service, and to `manage` after.
     async fn set_mode_if(
         &self,
         spec: &NameFailoverSpec,
@@ -412,8 +412,8 @@ impl Adoption {
         is_watched: bool,
     ) -> Result<Vec<Verification>, SteeringError> {
         let is_settled = |zone: &Verification| {
-            // The provider is read before the name servers are queried, so their answers can be newer than the
-            // provider's data.
+            // Require the desired records both at the provider and in the name servers' answers. The provider is read
+            // first, so its data can be older than the answers.
             let mut lines = zone.names.iter().flat_map(|name| &name.lines);
             zone.error.is_some()
                 || lines.all(|it| {

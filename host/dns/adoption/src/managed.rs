@@ -16,7 +16,7 @@ use portolan_types::Revision;
 #[derive(Default)]
 pub(crate) struct ManagedSets {
     pub(crate) keys: HashSet<RecordKey>,
-    /// The zone copy and provider whose ownership documents `keys` was built from.
+    /// The zone and provider for which the set of owned record keys (`keys`) was built.
     source: Option<(ZoneCopy, BindingIdentity)>,
     /// The store revision that `keys` reflects, and the number of ownership documents at that revision.
     seen: (Revision, usize),
@@ -36,7 +36,8 @@ impl ManagedSets {
         let documents = || state.range(Space::Steering, &prefix, "");
         let source = Some((copy.clone(), origin.clone()));
         let (revision, count) = self.seen;
-        // A deleted document shows only as a lower count of old documents. In that case, rebuild from scratch.
+        // Detect deleted ownership documents by counting the documents that already existed at the last update. If the
+        // count has changed, rebuild the set of owned keys from scratch.
         let is_old = |record: &Record| record.created <= revision;
         if self.source != source || documents().filter(|it| is_old(&it.1)).count() != count {
             *self = Self { source, ..Self::default() };

@@ -1,4 +1,4 @@
-//! Proposes sites and a service that give the same DNS answers for a name as its fixed records. Pure.
+//! Proposes sites and a service that give the same DNS answers for a name as its current static records. Pure.
 //!
 //! * `answers`: which addresses each line of a name gets, and which of its record sets a service can replace.
 //! * `sites`: the sites that have those addresses, existing or new.

@@ -14,8 +14,8 @@ use tracing::Instrument as _;
 
 /// How long the result of a provider read stays in the cache.
 const KEPT: Duration = Duration::from_secs(600);
-/// How long a result still counts as fresh if the request that started the read gave up before it arrived.
-/// Milliseconds.
+/// If the request that started a provider read gives up waiting, the result counts as fresh for this long, so that a
+/// retry can use it. Milliseconds.
 const UNCLAIMED_MS: u64 = 60_000;
 /// The most items in all cached results together. Beyond this the oldest results are dropped, but never the newest.
 const MAX_ITEMS: usize = 250_000;
@@ -134,7 +134,8 @@ impl<T: Send + Sync + 'static> Readings<T> {
                 let kept = if outcome.is_ok() { KEPT } else { Duration::ZERO };
                 sender.send_replace(Some(outcome));
                 drop_oldest(&mut entries.lock());
-                // The sender also holds the result, so drop it as soon as the cache entry is gone.
+                // The channel's sender keeps the result in memory, so end this task, which owns the sender, as soon as
+                // the cache entry is removed.
                 if tokio::time::timeout(kept, sender.closed()).await.is_err() {
                     let own = sender.subscribe();
                     entries

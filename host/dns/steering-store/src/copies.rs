@@ -20,19 +20,19 @@ pub const MAX_COPIES: u8 = 3;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ZoneCopy {
     pub zone: ZoneName,
-    /// The copy's number, below [`MAX_COPIES`]. A provider keeps its slot as long as it serves the zone, so no document
-    /// moves when another provider leaves.
+    /// The number that tells this provider's copy of the zone from the other providers' copies; below [`MAX_COPIES`]. A
+    /// provider keeps its number as long as it serves the zone, so no store key changes when another provider leaves.
     pub slot: u8,
 }
 
 impl ZoneCopy {
-    /// The copy in slot 0. A zone that has never had two providers has no other copy.
+    /// The zone's copy number 0, which is the only copy unless the zone has ever had two providers at once.
     pub fn first(zone: &ZoneName) -> Self {
         let zone = zone.clone();
         Self { zone, slot: 0 }
     }
 
-    /// The zone's copies in all slots, including slots that no provider holds.
+    /// Every possible per-provider copy of the zone, including the copy numbers that no provider uses.
     pub fn all(zone: &ZoneName) -> impl Iterator<Item = Self> + use<> {
         let zone = zone.clone();
         (0..MAX_COPIES).map(move |slot| Self { zone: zone.clone(), slot })
@@ -56,11 +56,12 @@ impl fmt::Display for ZoneCopy {
     }
 }
 
-/// A provider that serves a zone, and the slot of its [`ZoneCopy`].
+/// A provider that serves a zone, and the number of its [`ZoneCopy`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopyHolder {
     pub binding: BindingName,
-    /// The slot of the provider's zone copy. Slots other than 0 need feature level 2.
+    /// The number that identifies this provider's copy of the zone in store keys. Numbers other than 0 are used only
+    /// once all members support feature level 2.
     #[serde(default, skip_serializing_if = "is_first")]
     pub slot: u8,
 }
@@ -83,7 +84,7 @@ pub struct Serves {
     /// The provider that has served the zone longest. API responses that name only one provider name this one.
     #[serde(flatten)]
     pub first: CopyHolder,
-    /// The other providers that serve the zone. From feature level 2.
+    /// The other providers that serve the zone. Empty until all members support feature level 2.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mirrors: Vec<CopyHolder>,
 }
@@ -91,7 +92,7 @@ pub struct Serves {
 impl Document for Serves {}
 
 impl Serves {
-    /// Builds the document from a list of providers. `None` if the list is empty.
+    /// Builds the list of a zone's providers as it is stored. `None` if `holders` is empty.
     pub fn new(holders: impl IntoIterator<Item = CopyHolder>) -> Option<Self> {
         let mut holders = holders.into_iter();
         let first = holders.next()?;
@@ -115,8 +116,8 @@ impl Serves {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ActiveCopy {
     pub copy: ZoneCopy,
-    /// The provider that has this copy. `None` if no provider serves the zone; the reconciler then reports that for the
-    /// copy in slot 0.
+    /// The provider that has this copy of the zone. `None` if no provider serves the zone, which the reconciler reports
+    /// as an error of copy number 0.
     pub binding: Option<BindingName>,
     /// Whether other providers serve the zone too.
     pub is_mirrored: bool,
@@ -140,7 +141,7 @@ impl ActiveCopy {
 pub struct CopyIndex(BTreeMap<ZoneName, Serves>);
 
 impl CopyIndex {
-    /// The copies of a zone; at least one.
+    /// The copies of a zone, one for each provider that serves it. A zone without a provider still has one.
     pub fn of(&self, zone: &ZoneName) -> Vec<ActiveCopy> {
         let Some(serves) = self.0.get(zone) else {
             return vec![ActiveCopy {
@@ -157,7 +158,7 @@ impl CopyIndex {
         serves.holders().map(active).collect()
     }
 
-    /// The copies of these zones, at one provider or at all.
+    /// The per-provider copies of these zones: those at the given provider, or all if none is given.
     pub fn select<'a>(
         &self,
         zones: impl IntoIterator<Item = &'a ZoneName>,
@@ -212,7 +213,7 @@ impl SteeringStore {
         Ok(CopyIndex(readable.collect()))
     }
 
-    /// The copies of one zone; at least one.
+    /// The copies of a zone, one for each provider that serves it. A zone without a provider still has one.
     pub async fn copies_of(
         &self,
         zone: &ZoneName,
@@ -225,8 +226,8 @@ impl SteeringStore {
         Ok(index.of(zone))
     }
 
-    /// Returns the provider that has a zone copy, and whether other providers serve the zone too. `None` if the copy's
-    /// slot is free.
+    /// Returns the provider that has this copy of a zone, and whether other providers serve the zone too. `None` if no
+    /// provider has the copy.
     pub async fn holder_of(
         &self,
         copy: &ZoneCopy,
@@ -237,8 +238,9 @@ impl SteeringStore {
         Ok(active.and_then(|it| Some((it.binding?, it.is_mirrored))))
     }
 
-    /// Refuses survivor mode in a zone with several providers. Otherwise adds a rewrite of the zone's [`Serves`] to
-    /// `txn`, so that a concurrent request to add a provider conflicts, retries, and then sees the survivor service.
+    /// Refuses survivor mode (failover without a quorum) in a zone with several providers. On success, `txn` also
+    /// rewrites the zone's provider list ([`Serves`]), so that a concurrent request to add a provider conflicts and
+    /// must check again.
     pub async fn check_survivor_zone(
         &self,
         txn: Txn,

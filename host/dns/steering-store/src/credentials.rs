@@ -53,7 +53,7 @@ impl SteeringStore {
         })
     }
 
-    /// A binding with its credentials decrypted.
+    /// Returns a provider's configuration with its credentials decrypted.
     pub fn unseal(
         &self,
         name: &BindingName,

@@ -17,7 +17,8 @@ use crate::SteeringSnapshot;
 pub struct DetectedAddresses {
     /// The detected addresses of each family.
     pub known: BTreeMap<Family, KnownAddresses>,
-    /// The host name from which the leader resolved the addresses. From feature level 2.
+    /// The host name from which the leader resolved the addresses. Stored only once all members support feature level
+    /// 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<DomainName>,
 }
@@ -57,7 +58,7 @@ impl SteeringSnapshot {
             .filter_map(|(family, _)| Some((family, self.known_at(site, family)?.uplink_down_ms?)))
     }
 
-    /// When the router of a site last pushed an address.
+    /// When the site's router last reported its public address to Portolan.
     pub fn pushed_ms(&self, site: &Site) -> Option<u64> {
         let families = pushed_families(site).into_keys();
         families.filter_map(|family| self.known_at(site, family)?.pushed_ms).max()

@@ -1,4 +1,4 @@
-//! The documents that steering stores for providers and zones. `keys` lists all documents of steering.
+//! The stored documents that describe DNS providers and zones. The module `keys` lists all documents of DNS steering.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
@@ -21,7 +21,7 @@ use super::per_name::NameDocument;
 /// The kinds of steering documents that contain encrypted secrets.
 pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<Binding>()];
 
-/// A binding, as it is stored: a provider with settings, grants, sealed credentials and zones.
+/// The stored configuration of a DNS provider: its plugin, settings, allowed hosts, encrypted credentials and zones.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Binding {
     /// The plugin's name.
@@ -36,12 +36,14 @@ pub struct Binding {
     /// How many calls may be sent per second, if it differs from the members' configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub calls_per_second: Option<NonZeroU32>,
-    /// How the provider's zones are verified at their name servers. From feature level 2.
+    /// How the provider's zones are verified at their name servers. Stored only once all members support feature level
+    /// 2.
     #[serde(default, skip_serializing_if = "VerifySettings::is_default")]
     pub verify: VerifySettings,
     /// The credentials by name, each sealed with the cluster key and encoded in base64.
     pub credentials: BTreeMap<String, String>,
-    /// How to connect to the provider's API. This, `proxy_login` and `client_key` are from feature level 2.
+    /// How to connect to the provider's API. This field, `proxy_login` and `client_key` are stored only once all
+    /// members support feature level 2.
     #[serde(flatten)]
     pub access: Access,
     /// `USER:PASSWORD` for the provider's proxy, sealed like a credential.
@@ -53,8 +55,8 @@ pub struct Binding {
 }
 
 impl Binding {
-    /// The lines that the provider's setting `views` names. Each view is a separate zone, which does not fall back to
-    /// the line `default`.
+    /// The lines listed in the provider's setting `views`. The provider keeps a separate zone for each of these lines,
+    /// so their clients never get the records of the line `default`.
     pub fn views(&self) -> Vec<LineCode> {
         let views = self.settings.get("views").and_then(|it| it.as_object());
         let codes = views.into_iter().flat_map(Map::keys);
@@ -62,13 +64,14 @@ impl Binding {
     }
 }
 
-/// Marks a zone that has desired records from operators. It is rewritten whenever they change the records.
+/// A document that exists for each zone in which operators have defined records. It is rewritten whenever those records
+/// change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZoneRecords {
     /// The approximate number of record sets, kept for members of older releases. `SteeringStore::count_sets` is exact.
     #[serde(default)]
     pub count: usize,
-    /// In format 1, the desired record sets were here instead of in [`DesiredSets`].
+    /// The zone's desired record sets in the old storage format 1. The current format stores them in [`DesiredSets`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub records: Vec<Desired>,
 }
@@ -83,7 +86,7 @@ pub struct DesiredSets {
 /// Marks a zone in which a service has, or had, records.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZoneServices {
-    /// In format 1, the services were here instead of in [`ServicesAt`].
+    /// The zone's services in the old storage format 1. The current format stores them in [`ServicesAt`].
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub services: BTreeSet<ServiceName>,
 }
@@ -107,13 +110,13 @@ pub struct ProviderDelay {
 pub struct ApplyRequest {
     /// When the request was made. Milliseconds since 1970.
     pub at_ms: u64,
-    /// The provider to reconcile, or `None` for all providers. From feature level 2.
+    /// The provider to reconcile, or `None` for all providers. Set only once all members support feature level 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider: Option<BindingName>,
 }
 
-/// The provider binding through which the record sets of [`OwnedSets`] were written. If another binding serves the
-/// zone, their ownership is in doubt.
+/// Identifies the provider through which the record sets in [`OwnedSets`] were written. If the zone moves to another
+/// provider, Portolan cannot be sure that the record sets there are its own.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BindingIdentity {
     pub binding: BindingName,
@@ -122,7 +125,7 @@ pub struct BindingIdentity {
     pub plugin: String,
 }
 
-/// The record sets that Portolan owns at one name. In format 1 there was one document for the whole zone.
+/// The record sets that Portolan owns at one name. The old storage format 1 had one such document for the whole zone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnedSets {
     /// The provider binding through which the record sets were written.
@@ -171,8 +174,8 @@ impl OwnedSets {
         names
     }
 
-    /// Returns the ownership as seen by the binding `origin`: certain if the record sets were written through that
-    /// binding, in doubt otherwise.
+    /// Returns which record sets Portolan owns at the provider `origin`. If the sets were written through a different
+    /// provider, their ownership is marked as uncertain.
     pub fn at(self, origin: &BindingIdentity) -> Ownership {
         let certain = self.origin == *origin;
         let sets = self.sets.into_iter().map(|set| {
@@ -182,8 +185,8 @@ impl OwnedSets {
         sets.collect()
     }
 
-    /// Records a change that a site made in survivor mode, if the change started from the data that the group last
-    /// wrote. The record set then stays owned.
+    /// Records a change that a site made to a record set while the group had no quorum, so that Portolan still
+    /// recognises the set as its own. Ignores a change that did not start from the data that Portolan last wrote.
     pub fn follow(&mut self, change: &HistoryEntry) {
         let set = self.sets.iter_mut().find(|set| set.key == change.key);
         if let Some(set) = set

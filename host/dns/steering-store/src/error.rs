@@ -87,8 +87,8 @@ impl SteeringError {
         ))
     }
 
-    /// The error for survivor mode in a zone that the embedded DNS server serves, which cannot be written without a
-    /// quorum.
+    /// The error for enabling failover without a quorum (survivor mode) in a zone of the embedded DNS server, whose
+    /// records cannot be written without a quorum.
     pub fn needs_the_group(zone: &ZoneName) -> Self {
         Self::invalid(
             "survivor",

@@ -27,7 +27,7 @@ pub enum EventKind {
     Address,
     /// A line moved to another site.
     Line,
-    /// A part of a push over `/v1` could not be applied.
+    /// Part of a configuration that was sent to the CocoaSyncer-compatible API `/v1` could not be applied.
     Push,
     /// What Portolan would have done in a zone that it only watches.
     WhatIf,

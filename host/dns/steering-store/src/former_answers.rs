@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use portolan_dns::{RecordData, RecordKey};
 use serde::{Deserialize, Serialize};
 
-/// How many values are tracked individually, for services and for other records each.
+/// How many former record values get their own cache expiry time. The limit applies separately to the records of
+/// services and to other records.
 const MAX_VALUES: usize = 256;
 
 /// Until when resolvers may still cache each former record value. Milliseconds since 1970.

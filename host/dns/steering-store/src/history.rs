@@ -1,5 +1,5 @@
-//! The last changes that were sent to the providers of a zone. The leader adds its own changes, and any member adds
-//! those that its site made in survivor mode.
+//! The most recent changes that were sent to the providers of a zone. The leader records its own changes, and any
+//! member records those that its site made while the group had no quorum.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -46,8 +46,8 @@ pub struct HistoryEntry {
 pub struct History {
     /// The changes, oldest first; at most [`History::MAX_ENTRIES`].
     pub entries: VecDeque<HistoryEntry>,
-    /// The old values that resolvers may still have cached, including those of changes that have dropped out of
-    /// `entries`. From feature level 3.
+    /// The old record values that resolvers may still have cached, including those of changes that have dropped out of
+    /// `entries`. Stored only once all members support feature level 3.
     #[serde(default, skip_serializing_if = "FormerAnswers::is_empty")]
     pub former_answers: FormerAnswers,
 }
@@ -68,8 +68,8 @@ impl History {
         self.insert_before(entry, &[]);
     }
 
-    /// Inserts a change that is reported late before the changes in `later`, which happened after it but were reported
-    /// first.
+    /// Inserts a change that was reported late at its proper place in the history: before the changes in `later`, which
+    /// happened after it.
     pub fn insert_before(&mut self, mut entry: HistoryEntry, later: &[HistoryEntry]) {
         let mut at = self.entries.len();
         for later in later.iter().rev() {
@@ -194,8 +194,8 @@ impl<'a> ZoneHistories<'a> {
         Ok(entries.into_iter().rev().collect())
     }
 
-    /// Returns the old values of a zone that resolvers may still have cached. It also scans the listed changes, because
-    /// an earlier release or a site in survivor mode may have made them.
+    /// Returns the old record values of a zone that resolvers may still have cached. Besides the stored list of such
+    /// values it scans the history entries, because older releases and sites without a quorum do not update that list.
     pub async fn former_answers(self, zone: &ZoneName) -> Result<FormerAnswers, SteeringError> {
         let stored = self.store.load::<History>(&keys::history(zone), Stale).await?;
         let History { entries, mut former_answers } =

@@ -36,7 +36,8 @@
 //! | `contract` | what a `/v1` node has and a site lacks; kept by `portolan-cocoa` | pushes over `/v1` |
 //! | `events` | the journal of sites and lines | the leader, operators |
 //!
-//! In a key, `<copy>` is a [`ZoneCopy`]: the zone's name, followed by the slot unless that is 0.
+//! In a key, `<copy>` identifies a zone at one of its providers ([`ZoneCopy`]): the zone's name, followed by the copy's
+//! number unless that is 0.
 
 use std::fmt::Display;
 
@@ -91,7 +92,7 @@ pub const DETECTED_ADDRESSES: &str = "presence/";
 pub const LINE_HISTORIES: &str = "line-history/";
 /// The key prefix of the entries in the history of operators' changes.
 pub const CHANGES: &str = "change/";
-/// The key prefix of the parts that hold the content of an entry in the history of operators' changes.
+/// The key prefix of the chunks in which the change history stores the details of each entry.
 pub const CHANGE_PARTS: &str = "change-part/";
 /// The key of `EvacuatedSite`.
 pub const EVACUATION: &str = "evacuation";

@@ -93,7 +93,7 @@ impl SteeringStore {
         Self { member: member.clone(), documents: self.documents.through(member), ..self.clone() }
     }
 
-    /// This member's in-memory snapshot of the sites, the services and the decisions about them.
+    /// This member's in-memory snapshot of the sites, the services, their health, and which sites serve each line.
     pub fn snapshot(&self) -> Arc<SteeringSnapshot> {
         self.snapshots.latest()
     }

@@ -7,13 +7,14 @@ use portolan_survivor::SurvivorAction;
 use portolan_types::Document;
 use serde::{Deserialize, Serialize};
 
-/// The most survivor actions that are kept for a zone. Older ones are dropped; by then no site reports them again.
+/// The most actions kept per zone of those that sites took while the group had no quorum. The oldest are dropped,
+/// because no site will report them again.
 const MAX_ENTRIES: usize = 1_000;
 
 /// What sites did in a zone while the group had no quorum, sorted so that causes come before effects.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MergedActions {
-    /// The highest sequence number of any action that was ever merged.
+    /// The highest sequence number of all actions that sites have ever reported for the zone, including dropped ones.
     pub floor: u64,
     #[serde(rename = "deeds")]
     actions: BTreeSet<SurvivorAction>,

@@ -16,8 +16,8 @@ pub struct SteeringOptions {
     /// How many provider calls may be sent per second, for each provider without a rate of its own. One call may make
     /// several requests. The provider `local` has no limit.
     pub calls_per_second: u32,
-    /// How many zones of one provider are processed at the same time. Regular reads, plans and changes each get this
-    /// many; failovers get four times as many.
+    /// How many zones of one provider are processed at the same time. The limit applies separately to periodic reads,
+    /// to plans and to changes, and is four times as high for failovers.
     pub zones_at_once: usize,
     /// The most pages of a zone that are read from a provider. Beyond this, the listing is taken to be endless and
     /// fails.
@@ -35,11 +35,11 @@ pub struct SteeringOptions {
     /// line.
     #[serde(deserialize_with = "crate::own_line::own_line")]
     pub line: Option<LineCode>,
-    /// How many members that observe a line must agree for their verdict to override the voters' on that line. The
-    /// leader's setting applies.
+    /// How many members on an ISP line must agree on a health check result for it to override the voters' result for
+    /// that line's clients. The leader's setting applies.
     pub min_observers: NonZeroUsize,
-    /// How often a member detects the addresses of its own sites that use detection; six times as often for an uplink.
-    /// Milliseconds.
+    /// How often a member detects the public addresses of its sites that use address detection. A site that stands for
+    /// one of the member's uplinks is checked six times as often. Milliseconds.
     pub address_interval_ms: u64,
     /// How long something must be wrong before webhooks are notified. Milliseconds.
     pub alarm_hold_ms: u64,

@@ -1,4 +1,4 @@
-//! The option `steering.line`: the line that a member observes.
+//! The option `steering.line`: the ISP line of the network from which a member runs its health checks.
 
 use portolan_dns::LineCode;
 use portolan_types::message;

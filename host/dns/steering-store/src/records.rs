@@ -2,7 +2,8 @@
 //! reads and writes the store.
 //!
 //! * `spec`, `value`: record sets in requests, and their validation.
-//! * `address`: which set a request is about. `operation`: what the request does to that set.
+//! * `address`: identifies a record set from a request's path and query. `operation`: what the request does to that
+//!   set.
 //! * `edits`: applies a list of edits to a zone's per-name documents. `batch`: such a list in a request.
 //! * `view`: a set in API responses. `notes`: what clients get in place of a paused set.
 //! * `page`: the paginated list of a zone's sets. `matcher`: whether a stored set matches a list's filter.

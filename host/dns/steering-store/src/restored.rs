@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{EventKind, SteeringError, SteeringStore, WatchedZone, keys};
 
-/// Marks a zone that was restored from a backup, until an operator sets the zone's mode. A zone that has this mark and
-/// is watched was yielded to another writer.
+/// Marks a zone that was restored from a backup, until an operator sets the zone's mode. If a marked zone is in watch
+/// mode, Portolan has stopped writing to it because another program keeps changing it.
 #[derive(Serialize, Deserialize)]
 struct RestoredZone {}
 
@@ -54,7 +54,8 @@ impl SteeringStore {
             .filter(|it| *it != Revision::ZERO)
     }
 
-    /// Switches a zone to watch mode if it was restored from a backup, which leaves it to the other writer.
+    /// If the zone was restored from a backup, switches it to watch mode, so that Portolan does not fight the group
+    /// that the backup came from, or any other writer.
     pub async fn yield_if_restored(&self, zone: &ZoneName) -> Result<(), SteeringError> {
         if let Some(revision) = self.restored_at(zone).filter(|_| !self.is_watched(zone)) {
             let txn = Txn::new().guard(Space::Steering, keys::restored(zone), revision);

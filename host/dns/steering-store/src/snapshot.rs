@@ -1,4 +1,5 @@
-//! The in-memory snapshot that every member keeps of the stored sites and services, and of the decisions about them.
+//! The in-memory snapshot that every member keeps of the stored sites and services, their health, and which sites serve
+//! each line.
 
 mod feed;
 mod health;
@@ -30,7 +31,7 @@ use crate::{ClientTtls, NameDocument as _, WatchedZone};
 /// Documents of one kind, by the part of their keys after the prefix.
 type DocumentMap<D> = OrdMap<String, Stored<D>>;
 
-/// The sites, the services and the leader's decisions about them, as of one store revision. Cheap to clone.
+/// The sites, the services, their health, and which sites serve each line, as of one store revision. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct SteeringSnapshot {
     /// The store revision that the snapshot reflects.
@@ -41,13 +42,13 @@ pub struct SteeringSnapshot {
     pub services: DocumentMap<Service>,
     /// Which sites serve each line, by service name.
     pub owners: DocumentMap<Owners>,
-    /// The reported demand of lines and load of sites, by service name.
+    /// The externally reported traffic demand of each line and load of each site, by service name.
     pub figures: DocumentMap<Figures>,
     /// The failure or warnings of each service's steering policy, by service name.
     pub policy_statuses: DocumentMap<PolicyStatus>,
     /// The voters' verdict (up or down) on each health check target, by target id.
     pub verdicts: DocumentMap<Verdict>,
-    /// What the observers of each line have found for a health check target, by target id.
+    /// The health of each check target as seen by the members on each ISP line, by target id.
     pub line_verdicts: DocumentMap<LineVerdicts>,
     /// The detected addresses of each site, by its code in lower case.
     pub detected: DocumentMap<DetectedAddresses>,
@@ -65,7 +66,7 @@ pub struct SteeringSnapshot {
     /// missing.
     pub unreadable: OrdMap<String, Message>,
     /// When this member received the current version of each site, detected address or service document, by key. The
-    /// wait for the first health verdicts starts then. Milliseconds since 1970.
+    /// wait for the first health check results is measured from this time. Milliseconds since 1970.
     pub arrived_ms: OrdMap<String, u64>,
     /// When this member last received a change of a site, its detected addresses or a service. Milliseconds since 1970.
     pub last_arrival_ms: u64,
@@ -188,8 +189,8 @@ impl SteeringSnapshot {
         self.sites.get(&code.to_ascii_lowercase()).map(|it| &it.document)
     }
 
-    /// Whether another snapshot has the same health check targets and the same client TTLs, which determine how long a
-    /// silent server is tolerated.
+    /// Whether another snapshot has the same health check targets and the same effective TTLs. The TTLs matter because
+    /// they determine how long a check waits for an unresponsive server.
     pub fn has_same_targets(&self, other: &Self) -> bool {
         self.sites.ptr_eq(&other.sites)
             && self.services.ptr_eq(&other.services)
@@ -232,8 +233,8 @@ impl SteeringSnapshot {
         } else if let Some(rest) = key.strip_prefix(keys::OWNERS) {
             self.update_owners(rest, key, record)
         } else if let Some(rest) = key.strip_prefix(keys::FIGURES) {
-            // No failover depends on figures, policy statuses or client TTLs, so an unreadable one must not stop lines
-            // from moving.
+            // Ignore an unreadable document of reported load, policy status or effective TTLs. No failover depends on
+            // these, so they must not block one.
             return drop(update(&mut self.figures, rest, key, record));
         } else if let Some(rest) = key.strip_prefix(keys::POLICY_STATUSES) {
             return drop(update(&mut self.policy_statuses, rest, key, record));
@@ -341,19 +342,19 @@ impl SteeringSnapshot {
         self.verdicts.get(&target.0).map(|it| &it.document)
     }
 
-    /// What the observers of lines have found on a target.
+    /// The health of a check target as seen by the members on each ISP line.
     pub fn observed(&self, target: &TargetId) -> Option<&LineVerdicts> {
         self.line_verdicts.get(&target.0).map(|it| &it.document)
     }
 
-    /// The verdict on a target that applies to a line: the verdict of the line's observers if it is in force, and
-    /// otherwise that of the voters.
+    /// Whether a check target is up or down for the clients of a line. The verdict of the members on that line applies
+    /// if it is in force, and otherwise that of the Raft voters.
     pub fn verdict_on(&self, line: Option<&LineCode>, target: &TargetId) -> Option<&Verdict> {
         let observed = line.and_then(|line| self.observed(target)?.verdict(line));
         observed.or_else(|| self.verdict(target))
     }
 
-    /// Whether the observers of any line see a target down.
+    /// Whether the members on any ISP line see a health check target as down.
     pub fn is_down_on_a_line(&self) -> bool {
         let all = self.line_verdicts.values();
         let mut found = all.flat_map(|it| it.document.lines.values());

@@ -18,7 +18,7 @@ pub enum ZoneState {
     /// compiled.
     #[default]
     Unknown,
-    /// The provider has all desired record sets, except the refused ones.
+    /// The provider has all desired record sets, except those whose change was refused.
     InSync,
     /// Some changes still have to be made.
     Pending,
@@ -55,7 +55,8 @@ pub struct RecordTrouble {
     /// When the provider last rejected the record set's change with a permanent error. Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejected_ms: Option<u64>,
-    /// Whether only comments or tags are missing, so that clients get the desired answers. From feature level 4.
+    /// Whether only comments or tags are missing, so that clients get the desired answers. Set only once all members
+    /// support feature level 4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_texts: bool,
 }
@@ -198,8 +199,8 @@ impl ZoneStatus {
         })
     }
 
-    /// Whether this status belongs to the copy's current provider, and is not left over from an earlier provider in the
-    /// same slot.
+    /// Whether this status was written for the provider that now has this copy of the zone, and is not left over from
+    /// an earlier provider.
     pub fn is_of(&self, active: &ActiveCopy) -> bool {
         active.binding.is_none() || active.binding == self.provider
     }

@@ -12,10 +12,11 @@ use super::per_name::{NameDocument, NameWrite};
 use super::{SteeringStore, ZoneCopy, delete_if, keys, per_name, put_if};
 use crate::error::SteeringError;
 
-/// The prefix of owned record sets in format 1.
+/// The key prefix under which the old storage format 1 kept the record sets that Portolan owns.
 const OWNED: &str = "owned/";
 
-/// Converts the remaining documents of format 1. Each fits into one transaction.
+/// Splits the remaining per-zone documents of the old storage format 1 into per-name documents, with one transaction
+/// for each old document.
 pub async fn split_old_documents(store: &SteeringStore) -> Result<(), SteeringError> {
     let consistency = Consistency::Linearizable;
     let owned = store.list::<OwnedSets>(OWNED, consistency).await?;

@@ -71,8 +71,8 @@ impl SteeringStore {
         Ok(())
     }
 
-    /// Releases the owned record sets that no fixed record or service declares or replaces. Otherwise switching the
-    /// zone to `manage` would delete them.
+    /// Gives up Portolan's ownership of the record sets that are neither in the desired state nor replaced by something
+    /// in it, so that switching the zone to `manage` does not delete them.
     async fn release_undeclared(&self, zone: &ZoneName) -> Result<(), SteeringError> {
         let (scope, current) = (&Scope::Zone, Consistency::Linearizable);
         let fixed = self.at_names::<DesiredSets>(zone, scope, current).await?;

@@ -1,6 +1,6 @@
-//! Access to providers. [`Connections`] connects each binding to its plugin (`plugins`), and keeps a `queue` for it
-//! that limits the rate. `calls` makes and measures each call, with the priority of a `ticket`.
-//! `provider_tests` runs the conformance suite through a binding.
+//! Access to DNS providers. [`Connections`] connects each provider to its plugin (`plugins`) and keeps a rate-limiting
+//! `queue` for it. `calls` makes and measures each call, `ticket` carries a call's priority, and `provider_tests` runs
+//! the conformance suite against a provider.
 
 mod binding_watch;
 mod calls;
@@ -189,8 +189,8 @@ impl Connections {
         let holder = self.store.holder_of(copy, consistency).await?;
         let (name, is_mirrored) = holder.ok_or_else(|| SteeringError::not_served(&copy.zone))?;
         let stored = self.load(&name, &copy.zone).await?;
-        // The binding may have given up the zone between the two reads. Check again, because a reconcile round guards
-        // only the binding's revision.
+        // Check again that the provider serves the zone, which it may have given up between the two reads. The
+        // reconciler would not notice later, because it only checks that the provider's revision is unchanged.
         if !stored.document.zones.contains(&copy.zone) {
             return Err(SteeringError::not_served(&copy.zone));
         }

@@ -1,6 +1,6 @@
-//! Copies imported line data into the zones of providers whose servers look up their clients themselves, such as
-//! PowerDNS. A binding asks for that with the setting `imported_lines`; `plugins/powerdns/src/imported.rs` describes the
-//! record set that its plugin gets.
+//! Copies the imported mapping of IP networks to lines into the zones of providers whose name servers determine a
+//! client's line themselves, such as PowerDNS. The provider setting `imported_lines` enables this;
+//! `plugins/powerdns/src/imported.rs` describes the record set that the plugin gets.
 //!
 //! The copied line data is not a desired record set: no plan shows it, and a failover does not wait for it.
 
@@ -134,8 +134,8 @@ impl LineCopies<'_> {
     }
 }
 
-/// Encodes the address ranges of a line table as record values. Each range lists those of `lines` that its clients are
-/// on or fall back to. Adjacent ranges with the same list are merged.
+/// Encodes the mapping of IP ranges to lines as record values. Each range is listed with its own line and that line's
+/// parent lines, as far as they are in `lines`. Adjacent ranges with the same list are merged.
 fn parts(table: &LineTable, lines: &BTreeSet<LineCode>) -> Result<Vec<String>, Message> {
     let chain = |line: &LineCode| {
         let chain = line.lineage().filter(|it| lines.contains(it));

@@ -85,7 +85,8 @@ impl Meter {
         self.last_good.reset();
     }
 
-    /// Sets how many lines of a zone this member's site holds, and how many it wants, in survivor mode.
+    /// Sets the gauges for how many lines of a zone this member's site serves, and how many it is trying to take, while
+    /// the group has no quorum.
     pub(crate) fn survives(&self, zone: &ZoneName, held: usize, wanted: usize) {
         set(&self.survivor_lines, &[zone.as_str(), "held"], held);
         set(&self.survivor_lines, &[zone.as_str(), "wanted"], wanted);

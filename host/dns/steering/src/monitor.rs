@@ -2,11 +2,11 @@
 //! `evaluator` collects the observations of all voters, and stores the resulting `verdicts` and which sites serve each
 //! line (`assignment`). The member at a site also detects that site's `addresses`.
 //!
-//! A member whose network is on an ISP line, whether voter or learner, is an observer of that line (`vantage`). The
-//! leader stores `line_verdicts` from the observers' votes. They form the `matrix` of lines and sites, whose history
-//! the `recorder` keeps.
+//! A member whose network is on an ISP line, whether voter or learner, observes that line: it checks the sites on
+//! behalf of the line's clients (`vantage`). The leader stores the results in `line_verdicts`. `matrix` shows them for
+//! each line and site, and `recorder` keeps their history.
 //!
-//! `patience` delays a failover while a server has been silent for only a short time.
+//! The module `patience` delays a failover while a server has been unresponsive for only a short time.
 //!
 //! `loss` predicts the leader's decisions from the `reports` that the members would give if a site died.
 

@@ -62,14 +62,16 @@ pub(crate) struct Survey {
     pub(crate) desired: Vec<Desired>,
     /// The record sets that stay as they are, because their desired state is not known.
     pub(crate) kept: Vec<RecordKey>,
-    /// Maps the provider's own line codes in this survey's record keys to the nested lines that they stand for.
+    /// Maps the provider's own line codes in the plan's record keys to Portolan's codes for nested lines, such as
+    /// `CT-gd`.
     pub(crate) nested_lines: BTreeMap<LineCode, LineCode>,
     /// Whether any record set is desired.
     pub(crate) has_records: bool,
     /// Whether verification at the name servers is enabled for the provider.
     pub(crate) is_verified: bool,
     pub(crate) basis: Basis,
-    /// Which lines in survivor mode the group may move, and until when.
+    /// Which lines the leader may move, and until when. It restricts only lines that a site may have taken over while
+    /// it was cut off from the group.
     pub(crate) permit: MovePermit,
 }
 
@@ -113,7 +115,7 @@ pub struct Planner {
     pub(crate) connections: Arc<Connections>,
     /// Where the nodes of clusters are.
     pub clusters: Arc<dyn Clusters>,
-    /// Knows which lines must not move, because a site holds them without the group.
+    /// Tells which lines the leader must not move, because a site that is cut off from the group has taken them over.
     pub(crate) survivor: Arc<SurvivorSupervisor>,
 }
 
@@ -171,8 +173,9 @@ impl Planner {
         let permit = self.survivor.permit_to_move(zone).await;
         let read = || provider.observe(zone, scope);
         let mut observed = read().await.map_err(failed)?;
-        // If none of the owned sets was found, read again: a vendor or plugin may report a failed read as an empty
-        // list. Believing that would create every set again, and forget the sets that are to be deleted.
+        // If the provider lists none of the record sets that Portolan owns, read the zone again: a vendor or plugin may
+        // report a failed read as an empty list. Trusting that list would recreate every set, and lose track of the
+        // sets that are to be deleted.
         if has_lost_all(&index.owned, &observed) {
             drop(observed);
             observed = read().await.map_err(failed)?;
@@ -191,8 +194,9 @@ impl Planner {
         let declared = index.still_declared(&composed.desired, &names);
         let Compared { mut plan, attributes, mut desired, kept, nested_lines } =
             comparer.compare(composed, &mut observed, &index.owned).await?;
-        // Do not spare inherited sets at one of several providers: a provider that rejoins the zone must lose the sets
-        // that the others have deleted meanwhile.
+        // Record sets that were written before this provider was added are normally left in place instead of deleted.
+        // That does not apply to a managed zone with several providers: a provider that rejoins must lose the sets that
+        // the others have deleted meanwhile.
         if is_watched || !held.is_mirrored {
             index.spare_inherited(&mut plan, &declared);
         }
@@ -235,7 +239,8 @@ impl Planner {
         })
     }
 
-    /// Loads the desired state of a part of a zone. Everything that is loaded is at least as new as the binding `held`.
+    /// Loads the desired state of a part of a zone. Everything that is loaded is at least as new as the provider
+    /// configuration in `held`.
     pub(crate) async fn compose(
         &self,
         zone: &ZoneName,
@@ -260,8 +265,8 @@ impl Planner {
         let caps = caps.map_err(|error| provider.failed("describe", error))?;
         let own = records.into_documents().flat_map(|it| it.records).chain(cnames).collect();
         let mut snapshot = self.store.snapshot();
-        // Reload the sites if a service is newer than the snapshot. It may have been stored together with new sites,
-        // without which its records would lose their addresses.
+        // Reload the sites if a service is newer than the snapshot. The service may have been stored together with new
+        // sites, whose addresses its records need.
         let mut read = basis.others.values().flatten();
         if read.any(|(_, revision)| *revision > snapshot.revision) {
             let prefixes = [keys::SITES, keys::DETECTED_ADDRESSES];

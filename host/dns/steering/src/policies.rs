@@ -1,9 +1,10 @@
 //! The steering policies of services: plugins that propose which sites serve the lines.
 //!
 //! * `lookup`: [`Policies`] finds the plugin of a service, and checks it before the service is stored.
-//! * `adviser`: the leader's loop, which calls a policy when its `input` has changed. It runs separately from line
-//!   assignment and only publishes `advices` for it, so no failover waits for a policy.
-//! * `figures`: the demand and the load that operators report. `status`: failures and warnings, and their troubles.
+//! * `adviser`: the leader's loop, which calls a policy when its `input` has changed and publishes the results
+//!   (`advices`). It runs separately from line assignment, so no failover waits for a policy.
+//! * `figures`: the traffic demand and site load that operators report. `status`: the failures and warnings of
+//!   policies.
 //!
 //! The crate `portolan-lines` decides how a policy's advice is used.
 

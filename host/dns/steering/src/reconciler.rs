@@ -1,7 +1,7 @@
 //! The reconciler: keeps each zone in its desired state.
 //!
-//! On the leader, the `scheduler` repeatedly runs a `round` for each copy of a zone. A zone has one copy at each of its
-//! providers, and no copy waits for another.
+//! On the leader, the `scheduler` repeatedly runs a `round` (one pass of reading, comparing and changing) for each zone
+//! at each of its providers. No provider waits for another.
 //!
 //! `zone_memory` remembers which changes were tried, and `unmanaged` notices changes of unmanaged records. Any member
 //! can show the `plans` and the `statuses` of zones.
@@ -71,7 +71,8 @@ pub struct Reconciler {
     pub(crate) store: SteeringStore,
     pub(crate) connections: Arc<Connections>,
     pub(crate) planner: Arc<Planner>,
-    /// Passes the records that reconcile rounds have read on to verification.
+    /// Passes the records that the reconciler has read from providers to the task that verifies the name servers'
+    /// answers.
     pub(crate) inboxes: Arc<Inboxes>,
     pub(crate) statuses: ZoneStatuses,
     pub(crate) options: SteeringOptions,

@@ -35,7 +35,7 @@ pub struct Steering {
     pub catalogue: Catalogue,
     /// Health checks.
     pub health: Arc<HealthMonitor>,
-    /// The addresses of sites that are detected or pushed.
+    /// Tracks the addresses of sites, as members detect them or routers report them.
     pub addresses: AddressTracker,
     /// Plans and the status of zones.
     pub reconciler: Arc<Reconciler>,
@@ -140,8 +140,8 @@ impl Steering {
         Arc::clone(&self.connections.providers)
     }
 
-    /// Returns a copy that reads and writes the store through another member handle. The parts that only the daemon's
-    /// background work writes through are shared.
+    /// Returns a copy that reads and writes the store through another member handle. Components that write only during
+    /// the daemon's background work are shared with the original.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         self.rebuilt(member, self.connections.through(member))
@@ -213,7 +213,7 @@ impl Steering {
         let sweeping = crate::changes::sweep_histories(&self.store, worker.part("history"));
         let sweeping = term.clone().run_until_cancelled_owned(sweeping);
         let advising = self.policies.lead(term.clone(), worker.part("policies"));
-        // Drop the parent worker, because only its parts report a status.
+        // Drop the parent's status handle, because only the subtasks created from it report a status.
         drop(worker);
         let evaluator = Evaluator {
             monitor: &self.health,

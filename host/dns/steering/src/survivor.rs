@@ -1,15 +1,15 @@
 //! Survivor mode: keeps the lines of a member's site served while the group has no quorum. It carries out the orders
 //! of [`portolan_survivor`], zone by zone.
 //!
-//! * `plans`: the plan of each zone's survivor mode, from the snapshot (pure).
-//! * `quorum`: whether the group has a quorum, judged by who answers.
+//! * `plans`: which sites may take over which lines in each zone, from the snapshot (pure).
+//! * `quorum`: whether the group has a quorum, judged by which members answer.
 //! * `zone_runner`: runs the state machine of one zone, with its clock and its calls.
 //! * `own_checks`: the health of sites, as this member alone sees it.
 //! * `zone_client`: reads and writes the zone at its provider.
 //! * `local_state`: the state of each zone, as this member reports it.
-//! * `memory_file`: what must outlive a restart, in a file of this member.
+//! * `memory_file`: the local file with the state that must outlive a restart.
 //! * `merge`: adds what was done without a quorum to the group's history.
-//! * `permit`: what the leader asks before it moves such a line.
+//! * `permit`: lets the leader check, before it moves a line, that no cut-off site has taken the line over.
 
 mod local_state;
 mod memory_file;
@@ -48,33 +48,35 @@ use crate::connections::Connections;
 use crate::meter::Meter;
 use crate::monitor::OwnObservations;
 
-/// The state of survivor mode in one zone, as `GET /api/v1/dns/survivor` shows it.
+/// The state of survivor mode (failover without a quorum) in one zone, as `GET /api/v1/dns/survivor` shows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SurvivorView {
     /// The zone.
     pub zone: ZoneName,
     /// The site of the member that answers this request.
     pub site: String,
-    /// How often a site without a quorum renews its heartbeat value in the zone. Milliseconds.
+    /// How often a site without a quorum renews the TXT record in the zone that shows the other sites it is alive.
+    /// Milliseconds.
     pub interval_ms: u64,
-    /// The group's quorum as this member sees it: `whole`, `partial` or `lost`.
+    /// The group's quorum as this member sees it: `whole`, `partial` (a quorum, but a voter is missing) or `lost`.
     pub quorum: Quorum,
-    /// Whether the site has a heartbeat value in the zone.
+    /// Whether the site currently publishes a TXT record in the zone to show the other sites that it is alive.
     pub shows_itself: bool,
-    /// The other sites whose heartbeat values in the zone show that they are alive.
+    /// The other sites that are alive, judging by the heartbeat TXT records that they keep renewing in the zone.
     pub live: Vec<String>,
-    /// The lines that the site holds without the group.
+    /// The lines that the site has taken control of by itself, because it has no quorum.
     pub held: Vec<String>,
-    /// The lines that the site claims but does not hold yet.
+    /// The lines that the site has announced it wants to serve, but has not taken control of yet.
     pub wanted: Vec<String>,
-    /// Why survivor mode does not work for this zone on this member.
+    /// Why failover without a quorum does not work for this zone on this member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Message>,
     /// Lines that no site could take over without the group, and why.
     pub left_out: Vec<String>,
 }
 
-/// Runs survivor mode on this member: one runner for each zone in which its site takes part.
+/// Runs survivor mode (failover without a quorum) on this member, with one task for each zone in which its site takes
+/// part.
 pub struct SurvivorSupervisor {
     store: SteeringStore,
     connections: Arc<Connections>,
@@ -89,7 +91,8 @@ pub struct SurvivorSupervisor {
 }
 
 impl SurvivorSupervisor {
-    /// Creates the supervisor, and registers its handlers for the other members' requests.
+    /// Creates the component that runs failover without a quorum, and registers its handlers for the other members'
+    /// requests.
     pub(crate) fn new(
         store: &SteeringStore,
         connections: &Arc<Connections>,
@@ -110,7 +113,7 @@ impl SurvivorSupervisor {
         supervisor
     }
 
-    /// Runs survivor mode, until `shutdown`, for every zone in which this member's site takes part.
+    /// Until `shutdown`, runs failover without a quorum for every zone in which this member's site takes part.
     pub(crate) async fn run(self: &Arc<Self>, shutdown: CancellationToken) {
         let mut snapshots = self.store.snapshots.subscribe();
         let mut runners: BTreeMap<ZoneName, RunnerHandle> = BTreeMap::new();
@@ -138,7 +141,8 @@ impl SurvivorSupervisor {
         shutdown.run_until_cancelled(surviving).await;
     }
 
-    /// Selects the survivor plans of the zones in which this member's site takes part.
+    /// Selects the zones in which this member's site takes part in failover without a quorum, with their
+    /// configurations.
     fn plans_of_this_member(
         &self,
         plans: BTreeMap<ZoneName, SurvivorPlan>,
@@ -153,7 +157,7 @@ impl SurvivorSupervisor {
         local.collect()
     }
 
-    /// Starts and ends the runners of zones, and passes new plans to them.
+    /// Starts and stops the per-zone tasks for failover without a quorum, and passes changed configurations to them.
     fn start_and_end_runners(
         self: &Arc<Self>,
         mut local: BTreeMap<ZoneName, LocalZone>,
@@ -214,13 +218,13 @@ impl SurvivorSupervisor {
     }
 }
 
-/// A zone in which this member's site takes part.
+/// A zone in which this member's site takes part in failover without a quorum.
 struct LocalZone {
     site: SiteName,
     plan: Arc<SurvivorPlan>,
 }
 
-/// The handle of a zone's running survivor task.
+/// The handle of the task that runs failover without a quorum for one zone.
 struct RunnerHandle {
     site: SiteName,
     plans: watch::Sender<Arc<SurvivorPlan>>,

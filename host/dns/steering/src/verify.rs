@@ -1,9 +1,9 @@
 //! Verification: whether the name servers give clients the desired addresses. `portolan-verify` asks and compares.
 //!
-//! * `inbox`: what reconcile rounds pass to the leader's `zone_watch`, which queries the name servers periodically and
-//!   stores its findings.
+//! * `zone_watch`: the leader's task that queries the name servers periodically and stores its findings. `inbox`: the
+//!   expected answers, which the reconciler passes to that task.
 //! * `shared_servers`: what to expect of name servers that may belong to another provider of the zone.
-//! * `troubles`: the findings as troubles.
+//! * `troubles`: reports the findings as troubles.
 //! * `now`: verification on an operator's request, on any member.
 //! * `confirm`: waits until the name servers serve a planned move. `delays`: how long providers take for a change.
 //! * `answered`: when the name servers give the new answers of a failover.
@@ -123,7 +123,8 @@ impl ZoneVerifier {
         }
         let names = match setting.and_then(Value::as_array) {
             Some(names) => names.iter().filter_map(Value::as_str).collect(),
-            // No parent zone delegates to a reserved name, so such a zone needs no name servers.
+            // A zone under a reserved domain such as `.test` needs no name servers, because no parent zone delegates to
+            // it.
             None if is_reserved(zone.as_str()) => Vec::new(),
             None => vec!["ns"],
         };

@@ -1,4 +1,5 @@
-//! Which lines a member claims, holds and releases. The crate's documentation explains the rules.
+//! Decides which lines a site without a quorum asks to serve (claims), gets the exclusive right to serve (holds), and
+//! gives up. The crate's documentation explains the rules.
 
 use std::cmp::Reverse;
 
@@ -9,36 +10,41 @@ use crate::plan::{LineKey, SiteName};
 use crate::sightings::Presence;
 use crate::value::ClaimSummary;
 
-/// The state of this member's claim on a line.
+/// How far this member has got in acquiring, or giving up, the exclusive right to serve a line while there is no
+/// quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OwnClaim {
-    /// This member's heartbeat value shows that it wants the line.
+    /// This member's heartbeat TXT record shows that it wants the line.
     Wanting {
-        /// The time from which every read of the zone shows the claim. `None` as long as the claim may not be in the
-        /// zone.
+        /// The time from which every read of the zone shows that this member wants the line. `None` while the TXT
+        /// record that says so may not have reached the zone.
         shown_ms: Option<u64>,
     },
-    /// This member has read its claim back from the zone, and no other site claimed the line.
+    /// This member has the exclusive right to serve the line: it has read its request back from the zone, and no other
+    /// site asked for the line.
     Holding,
     /// This member is giving up the line, and waits until its own writes have taken effect.
     Leaving,
 }
 
-/// The claim on a line that another site's heartbeat value shows.
+/// What another site's heartbeat TXT record says about a line: that the site wants it, or that it has taken it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Claim {
     Want,
     Hold,
-    /// The site claims some line, but under a different plan, so it is not known which.
+    /// The site wants or has some line, but it is not known which, because the site numbers the lines by a different
+    /// configuration.
     Unreadable,
 }
 
-/// The rank of a site's claim on a line; the smaller one wins. It compares the newest configuration, then the line's
-/// order of sites, then the site's name, all of which every site sees alike.
+/// Decides between sites that want the same line; the smaller value wins. The site with the newer configuration wins,
+/// then the one that comes first in the line's order of sites, then the one whose name sorts first. All sites compute
+/// the same result.
 type Precedence<'a> = (Reverse<u64>, usize, &'a SiteName);
 
 impl Survivor {
-    /// The claims and the quorum flag that this member's heartbeat value must show.
+    /// What this member must publish in its heartbeat TXT record: the lines that it wants, the lines that it has taken,
+    /// and whether it has a quorum.
     pub(super) fn summary(&self) -> ClaimSummary {
         let chosen = |wanted: fn(&OwnClaim) -> bool| {
             let claims = self.claims.iter().filter(|(_, claim)| wanted(claim));
@@ -51,7 +57,7 @@ impl Survivor {
         }
     }
 
-    /// After each read: decides which lines to claim, hold and release.
+    /// After each read of the zone, decides which lines this member asks for, takes and gives up.
     pub(super) fn reconsider(&mut self, asked_ms: u64, now_ms: u64) {
         if self.quorum.stands() {
             return;
@@ -93,7 +99,8 @@ impl Survivor {
         able && cool && in_turn && given && self.has_reason(at, rank)
     }
 
-    /// Whether this member has grounds to take the line, regardless of other sites' claims.
+    /// Whether the health of the sites justifies that this member serves the line, regardless of whether other sites
+    /// want it too.
     fn has_reason(&self, at: usize, rank: usize) -> bool {
         let others_decide = self.group_is_seen() && !self.flaws.has(Flaw::IgnoresTheGroup);
         if others_decide || self.health(&self.me, at) != OwnVerdict::Up {
@@ -120,8 +127,8 @@ impl Survivor {
         stale && down
     }
 
-    /// Judges a site's value as old by comparing the writer's clock with the reader's. Only the deliberate mistake
-    /// [`Flaw::TrustsClocks`] uses this.
+    /// Judges a site's heartbeat as old by comparing the timestamp in it with this member's clock. Only the deliberate
+    /// mistake [`Flaw::TrustsClocks`] uses this.
     fn looks_old(&self, site: &SiteName) -> bool {
         let written = self.sightings.value(site).and_then(|value| value.at);
         let limit = self.plan.timing.patience() / 1000;
@@ -129,8 +136,8 @@ impl Survivor {
         written.is_none_or(|at| now > at + limit)
     }
 
-    /// Whether the site that the line's record points to allows a takeover. If that is a third site, it must be gone
-    /// too, or have released the line.
+    /// Whether the site that the line's record points to is no obstacle to a takeover. If it is neither the line's
+    /// regular site nor this one, it must be dead or have given the line up.
     fn owner_is_gone(&self, at: usize) -> bool {
         let home = &self.plan.lines[at].home;
         match self.owner(at) {
@@ -144,8 +151,9 @@ impl Survivor {
         }
     }
 
-    /// Whether this member has waited long enough to claim the line. Each live taker ahead of it in the order gets two
-    /// intervals. The wait is limited, because such a taker may see things differently or be unable to serve.
+    /// Whether this member has waited long enough to ask for a dead site's line. It waits two more heartbeat intervals
+    /// for each live site that precedes it in the line's takeover order. It does not wait forever, because such a site
+    /// may see no failure or be unable to serve.
     fn is_its_turn(&self, at: usize, rank: usize) -> bool {
         let rule = &self.plan.lines[at];
         let before = rule.takers.iter().take(rank - 1);
@@ -155,7 +163,7 @@ impl Survivor {
         living == 0 || self.sightings.unchanged_for(&rule.home, self.acts_from_ms()) >= needed
     }
 
-    /// Continues a claim: holds the line, waits, or withdraws.
+    /// Decides the next step for a line that this member has asked for: take it, keep waiting, or withdraw the request.
     fn pursue(&mut self, at: usize, rank: usize, read_back: bool, now_ms: u64) {
         let outranked = rank != 0 && self.is_outranked(at);
         if !self.has_reason(at, rank) || outranked {
@@ -183,7 +191,8 @@ impl Survivor {
         let home = &self.plan.lines[at].home;
         let home_asks = self.presence(home).is_live() && self.claim_of(home, at).is_some();
         let ill = self.health(&self.me, at) == OwnVerdict::Down;
-        // Give way to a higher-ranked holder. Two holders are impossible as long as the protocol's assumptions hold.
+        // Give the line up if a higher-ranked site has taken it too. That can happen only if the protocol's assumptions
+        // were violated.
         let mine = self.precedence(at, &self.me);
         let beaten = self
             .rivals(at)
@@ -191,15 +200,16 @@ impl Survivor {
         home_asks || ill || beaten
     }
 
-    /// Whether this member must leave the line to another site that holds it, or that claims it with a higher rank.
+    /// Whether this member must leave the line to another site, which has already taken it, or wants it and ranks
+    /// higher.
     fn is_outranked(&self, at: usize) -> bool {
         let mine = self.precedence(at, &self.me);
         self.contenders(at)
             .any(|(site, claim)| claim == Claim::Hold || self.precedence(at, site) < mine)
     }
 
-    /// Whether another site claims the line, or may claim it. A heartbeat value that has not changed since this member
-    /// began to watch could be an old one that has replaced a newer claim.
+    /// Whether another site wants or has the line, or might. A site whose heartbeat has not changed since this member
+    /// began to watch might, because an old heartbeat could have overwritten a newer one that asks for the line.
     fn is_contested(&self, at: usize) -> bool {
         let rule = &self.plan.lines[at];
         let mut able = self.others().filter(|site| rule.rank(site).is_some());
@@ -213,7 +223,7 @@ impl Survivor {
         self.rivals(at).filter(move |_| !blind)
     }
 
-    /// The other live sites that claim a line, with their claims.
+    /// The other live sites that want or have taken a line, each with which of the two it is.
     pub(super) fn rivals(&self, at: usize) -> impl Iterator<Item = (&SiteName, Claim)> {
         let living = self.others().filter(|site| self.presence(site).is_live());
         living.filter_map(move |site| Some((site, self.claim_of(site, at)?)))
@@ -242,13 +252,14 @@ impl Survivor {
         (Reverse(revision), rank, site)
     }
 
-    /// Whether a live site's heartbeat value shows that it has a quorum. Then the group decides, not survivor mode.
+    /// Whether a live site's heartbeat TXT record says that it has a quorum. If so, the Raft group assigns the lines,
+    /// and this member must not take any.
     fn group_is_seen(&self) -> bool {
         let mut living = self.others().filter(|site| self.presence(site).is_live());
         living.any(|site| self.sightings.value(site).is_some_and(|it| it.summary.group))
     }
 
-    /// The held lines whose records point to another site.
+    /// The lines that this member has won the right to serve, but whose records still point to another site.
     pub(super) fn lines_elsewhere(&self) -> impl Iterator<Item = (LineKey, SiteName)> {
         let held = self.claims.iter();
         let held = held.filter(|(_, claim)| **claim == OwnClaim::Holding);
@@ -260,7 +271,7 @@ impl Survivor {
         })
     }
 
-    /// Records the time from which reads of the zone show this member's pending claims.
+    /// Records the time from which reads of the zone show this member's pending requests to serve lines.
     pub(super) fn claims_stand(&mut self) {
         let settle = self.plan.timing.settle;
         let mut first = None;
@@ -276,7 +287,8 @@ impl Survivor {
         }
     }
 
-    /// Marks the pending claims as not yet in the zone, because other sites may never have seen them.
+    /// Marks this member's pending requests to serve lines as not yet published in the zone, because other sites may
+    /// never have seen them.
     pub(super) fn claims_are_hidden(&mut self) {
         for claim in self.claims.values_mut() {
             if let OwnClaim::Wanting { shown_ms } = claim {
@@ -285,7 +297,8 @@ impl Survivor {
         }
     }
 
-    /// Gives up all lines if this member's lease has expired.
+    /// Gives up all lines if this member's lease has expired, because it has not renewed its heartbeat or read the zone
+    /// in time.
     pub(super) fn lapse(&mut self, now_ms: u64) {
         let counts = |claim: &OwnClaim| !matches!(claim, OwnClaim::Wanting { .. });
         let since = self.own_value.acknowledged_ms().is_some();
@@ -322,7 +335,7 @@ impl Survivor {
         }
     }
 
-    /// Withdraws claims and begins to release held lines.
+    /// Withdraws this member's requests to serve lines, and begins to give up the lines that it has taken.
     pub(super) fn give_all_up(&mut self) {
         let wanted: Vec<usize> = self
             .claims
@@ -347,7 +360,8 @@ impl Survivor {
         }
     }
 
-    /// The time from which other sites may count as gone.
+    /// The time from which a missing heartbeat counts towards declaring another site dead. Without a quorum, that is
+    /// the configured delay after the quorum was lost.
     fn acts_from_ms(&self) -> u64 {
         match self.quorum.stands() {
             true => 0,

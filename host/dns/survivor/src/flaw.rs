@@ -4,25 +4,25 @@
 /// A deliberate mistake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Flaw {
-    /// Acts on a claim without reading it back.
+    /// Takes a line right after asking for it, without first reading the zone to see whether another site asked too.
     SkipsReadBack,
-    /// Takes lines from a site whose service is down, even if the site still renews its heartbeat value.
+    /// Takes lines from a site whose service is down, even if the site still renews its heartbeat TXT record.
     TrustsChecksAlone,
-    /// Takes lines from a site whose heartbeat value is stale, even if this member's checks find its service up.
+    /// Takes lines from a site whose heartbeat TXT record is stale, even if this member's checks find its service up.
     TrustsValuesAlone,
-    /// Judges the age of a heartbeat value by the time that is written in it.
+    /// Judges the age of a heartbeat TXT record by the time that is written in it.
     TrustsClocks,
-    /// Accepts heartbeat values that are not signed.
+    /// Accepts heartbeat TXT records that are not signed.
     IgnoresSignatures,
-    /// Takes any heartbeat value other than the last one as a sign of life, even a replayed one.
+    /// Takes any heartbeat TXT record other than the last one as a sign of life, even a replayed one.
     TakesReplaysForChanges,
-    /// Holds a line although another site claims it.
+    /// Takes a line although another site has asked for it too.
     IgnoresClaims,
-    /// Keeps a line when the line's home site is back.
+    /// Keeps a line that it took over, although the line's regular site is back.
     NeverReleases,
-    /// Keeps its lines although it can no longer renew its heartbeat value.
+    /// Keeps its lines although it can no longer renew its heartbeat TXT record.
     NeverLapses,
-    /// Resets the sequence number of its heartbeat values at each start.
+    /// Resets the sequence number of its heartbeat TXT records at each start.
     ForgetsSequence,
     /// Writes immediately after a start, or while an earlier write is in flight.
     WritesWithoutWaiting,

@@ -1,9 +1,10 @@
 //! Survivor mode: how the sites of a zone share its lines while the group has no quorum. The zone itself is
 //! the only channel between them.
 //!
-//! A group of two members has no quorum without both. So each site without a quorum keeps a signed heartbeat value in a
-//! TXT record of the zone (`value`), and reads the values of the others. [`Survivor`] is this protocol for one member
-//! and one zone, as a pure state machine: it takes inputs and its caller's clock, and returns orders.
+//! A group of two members has no quorum if either is lost. So each site without a quorum keeps renewing a signed TXT
+//! record in the zone, its heartbeat *value*, and reads those of the others. A line's regular site is its *home*, and
+//! the sites that may take it over are its *takers*. [`Survivor`] is this protocol for one member and one zone, as a
+//! pure state machine: it takes inputs and its caller's clock, and returns the actions to carry out (*orders*).
 //!
 //! # The rules
 //!
@@ -33,49 +34,52 @@
 //!
 //! # What counts as a sign of life
 //!
-//! Another site's heartbeat value counts as a sign of life if all of this is true:
+//! Another site's heartbeat TXT record proves that the site is alive only if it meets all of the following conditions:
 //!
-//! * The value is signed for that site and record name.
-//! * Its sequence is higher than all that were seen from that site ([`Memory`] keeps them).
-//! * It says that its writer has read a recent value of this member (`saw`). This is required once this member's own
-//!   values have been readable for three intervals.
+//! * The heartbeat is signed for that site and record name.
+//! * Its sequence number is higher than all that were seen from that site ([`Memory`] keeps them).
+//! * It says that its writer has read a recent heartbeat of this member (the field `saw`). This is required once this
+//!   member's own heartbeats have been readable for three intervals.
 //!
-//! A forged or replayed heartbeat value therefore never counts, not even one that nobody has seen before. Time is
-//! measured by the reader's own clock, between its own reads. A value that does not count changes nothing: the last one
-//! that counted remains valid.
+//! A forged or replayed heartbeat never counts as a sign of life, not even one that nobody has seen before. It is
+//! ignored, and the site's last accepted heartbeat remains valid. A heartbeat's age is measured by the reader's own
+//! clock, between its own reads.
 //!
-//! The sequence numbers of heartbeat values are Lamport clocks: each is higher than all that its writer has read from
-//! anyone. At its start, a writer takes the highest number from its memory, its plan's floor and the zone. If its disk
-//! is lost, it recovers its number from the zone.
+//! The sequence numbers of heartbeats are Lamport clocks: each is higher than all that its writer has read from anyone.
+//! At its start, a member continues from the highest number in its state file, in the group's history (the plan's
+//! `floor`) or in the zone. So it recovers its number even if its disk is lost.
 //!
 //! # Why two sites never hold one line
 //!
-//! The assumptions are: (a) a call takes effect within `flight` after it was sent, or never, however often it
-//! is repeated on its way; (b) a read that is requested `settle` after a change shows that change; (c) the
-//! rate of any clock is within a fifth of true time; (d) the key is secret, and nobody keeps deleting values
-//! faster than they are renewed; (e) one member writes per site.
+//! The protocol assumes that: (a) a provider call takes effect within the time `flight` after it was sent, or never,
+//! however often it is duplicated on its way; (b) a read that is requested the time `settle` after a change shows that
+//! change; (c) every clock's rate is within a fifth of true time; (d) the signing key is secret, and nobody keeps
+//! deleting heartbeats faster than they are renewed; (e) one member writes per site.
 //!
-//! *A claim is in the zone as long as it is shown.* A member has one write in flight at a time. It sends the
-//! next one only when the last can no longer take effect, so an older value never replaces a newer one. After
-//! a start it first stays silent for one `flight`, and then reads.
+//! *A site's claim on a line stays in its heartbeat record until the site withdraws it.* A member has one write in
+//! flight at a time, and sends the next only when the last can no longer take effect. So an older heartbeat never
+//! replaces a newer one. After a start, a member first waits until its earlier writes can no longer take effect (one
+//! `flight`), and then reads.
 //!
-//! *Two claims on one line.* Suppose that both were read back. The claim that reached the zone last was read back when
-//! both were there. So its reader saw the other claim and did not hold the line, unless it considered the other site
-//! gone.
+//! *Two sites claim one line.* Each writes its claim to the zone, and reads the zone back before it takes the line. The
+//! site whose claim arrived last must see both claims in that read. So it does not take the line, unless it considers
+//! the other site dead.
 //!
-//! *Gone.* X considers Y gone after it has watched Y's value for 3 intervals of its own clock, up to the
-//! request of the last read. That is at least 5/2 intervals of true time. Y's lease is 2 intervals minus 2
-//! flights and a settle time, counted from the *order* for the last write that is known to be in the zone.
-//! That is at most 5/2 intervals minus 5/2 flights of true time. A renewal within the lease takes effect at
-//! most two flights after its order, and is readable a settle time after that, so X would have seen it. Y
-//! sends nothing that points lines in the last flight of its lease, so those changes have taken effect too.
-//! This is why there are three intervals, and a lease of less than two.
+//! *A site is never declared dead while it still acts.* Site X declares site Y dead after it has seen Y's heartbeat
+//! unchanged for 3 heartbeat intervals of its own clock, up to the request of its last read. That is at least 5/2
+//! intervals of true time. Y acts only during its lease: 2 intervals minus 2 `flight` (the longest time in which a call
+//! takes effect) and one `settle` (the longest delay of reads). The lease counts from the *request* for Y's last write
+//! that is known to be in the zone, and is at most 5/2 intervals minus 5/2 `flight` of true time. A renewal within the
+//! lease takes effect at most two `flight` after its request, and is readable one `settle` later, so X would have seen
+//! it. Y changes no address record in the last `flight` of its lease, so those changes have taken effect too. This is
+//! why X waits three intervals, and the lease is less than two.
 //!
-//! *If a call takes effect late (a), or a read is stale (b)*, two sites may hold a line for a while. Each reads the
-//! other's claim within half an interval, and the one that comes later in the order releases the line. If a late write
-//! has moved a record, the holder's next read shows it, and the holder points the record back. If a home comes back at
-//! the very moment when a taker has read back its claim, the home loses its line until the taker's next read. Only a
-//! compare-and-set over two records at the provider could prevent that.
+//! *If a provider call takes effect later than assumed (a), or a read is staler than assumed (b)*, two sites may both
+//! believe for a while that a line is theirs. Each reads the other's heartbeat within half an interval, and the one
+//! that comes later in the line's order gives the line up. If a late write has moved a record, the site that has the
+//! line sees that in its next read, and points the record back. If a line's regular site comes back at the very moment
+//! when another site takes the line over, it loses the line until the other site's next read. Only a compare-and-set
+//! over two records at the provider could prevent that.
 //!
 //! # What the caller does
 //!
@@ -93,12 +97,13 @@
 //!
 //! # Modules
 //!
-//! * `machine`: the protocol. `claims`, `ordering`: its rules on lines, and the orders that it gives.
-//! * `plan`, `orders`: its inputs and outputs.
-//! * `value`, `lines`: what a site shows in the zone. `own_value` writes the own value, `sightings` reads the
-//!   others'.
-//! * `simulation`: sites, their members and a provider, with random faults. `flaw`: the mistakes that it must
-//!   find.
+//! * `machine`: the protocol's state machine. `claims`: its rules for taking and giving up lines. `ordering`: the
+//!   actions that it asks for.
+//! * `plan`, `orders`: its configuration, inputs and outputs.
+//! * `value`, `lines`: the format of a site's heartbeat TXT record. `own_value` writes this site's heartbeat, and
+//!   `sightings` reads those of the others.
+//! * `simulation`: sites, their members and a provider, with random faults. `flaw`: deliberate mistakes that the
+//!   simulation must find.
 
 #![forbid(unsafe_code)]
 

@@ -1,9 +1,9 @@
-//! A set of lines, encoded as bits at the lines' positions in the plan.
+//! A set of lines, encoded as one bit for each line in the zone's sorted list of lines.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 
-/// A bit set of lines, indexed by their positions in the survivor plan.
+/// A bit set of lines, indexed by their positions in the zone's sorted list of lines.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Lines(Vec<u8>);
 

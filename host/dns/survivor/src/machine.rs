@@ -1,4 +1,5 @@
-//! The state machine of survivor mode: it takes an input and returns orders. It has no clock and does no I/O.
+//! The state machine for failover without a quorum: it takes an input and returns the actions to carry out. It has no
+//! clock and does no I/O.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,13 +16,16 @@ use crate::own_value::{Call, OwnValue};
 use crate::plan::{LineKey, ProtocolPlan, SiteName};
 use crate::sightings::{Sightings, latest};
 
-/// Survivor mode of one member in one zone. See [the crate](crate) for the protocol.
+/// The state machine with which one member fails over the lines of one zone while the group has no quorum. See [the
+/// crate](crate) for the protocol.
 #[derive(Debug)]
 pub struct Survivor {
     pub(super) plan: Arc<ProtocolPlan>,
-    /// The latest plan of the group. It replaces `plan` as soon as there is a quorum and no claim is left.
+    /// A newer configuration of sites and lines from the group. It replaces `plan` as soon as there is a quorum and
+    /// this member neither wants nor has a line of its own accord.
     pub(super) next_plan: Option<Arc<ProtocolPlan>>,
-    /// The plan's fingerprint, as it appears in heartbeat values.
+    /// A fingerprint of the configured lines. Heartbeats carry it, so that a site notices when another numbers the
+    /// lines differently.
     pub(super) plan_mark: u32,
     pub(super) me: SiteName,
     pub(super) key: ClusterKey,
@@ -33,10 +37,11 @@ pub struct Survivor {
     pub(super) verdicts: Verdicts,
     pub(super) sightings: Sightings,
     pub(super) own_value: OwnValue,
-    /// The Lamport clock: the highest sequence number of any heartbeat value that is known to have been in the zone.
+    /// The Lamport clock: the highest sequence number of any heartbeat TXT record that is known to have been in the
+    /// zone.
     pub(super) clock: u64,
     pub(super) claims: BTreeMap<usize, OwnClaim>,
-    /// For each line that this member gave up, the time until which it must not claim the line again.
+    /// For each line that this member gave up, the time until which it must not ask for the line again.
     pub(super) cooling: BTreeMap<usize, u64>,
     /// Where the lines' records pointed at the last read.
     pub(super) owners: BTreeMap<LineKey, RecordOwner>,
@@ -44,17 +49,19 @@ pub struct Survivor {
     pub(super) read_ms: Option<u64>,
     pub(super) read_soon_ms: Option<u64>,
     pub(super) pointing: Option<(Call, BTreeMap<LineKey, SiteName>)>,
-    /// When the last order to change records can no longer take effect. `point_shown_ms` is when reads show its result.
+    /// The time after which this member's last change of address records can no longer take effect. `point_shown_ms` is
+    /// when reads show its result.
     pub(super) point_quiet_ms: u64,
     pub(super) point_shown_ms: u64,
-    /// The time from which reads of the zone show this member's heartbeat value with the flag `group`.
+    /// The time from which reads of the zone show this member's heartbeat with the flag `group`, which says that it has
+    /// a quorum.
     pub(super) group_shown_ms: Option<u64>,
-    /// When each of this member's heartbeat values was first known to be in the zone, with its sequence number. Cleared
-    /// after a gap in reading the zone.
+    /// When each of this member's heartbeat TXT records was first known to be in the zone, with its sequence number.
+    /// Cleared after a gap in reading the zone.
     pub(super) shown: VecDeque<(u64, u64)>,
-    /// The earliest time for the next attempt to remove this member's heartbeat value.
+    /// The earliest time for the next attempt to remove this member's heartbeat TXT record.
     pub(super) withdraw_ms: u64,
-    /// When a heartbeat value from another writer under this site's name was last seen.
+    /// When a heartbeat TXT record from another writer under this site's name was last seen.
     pub(super) twin_ms: Option<u64>,
     /// The lines whose records this member tried to point to its site with an unknown result, each with the site that
     /// it pointed to before.
@@ -62,26 +69,27 @@ pub struct Survivor {
     /// Whether all voters are back and nothing is left to do, so the zone need not be read.
     pub(super) rested: bool,
     pub(super) actions: Vec<SurvivorAction>,
-    /// Whether the actions were handed to the group for merging, and the confirmation is still awaited.
+    /// Whether this member has sent the group what it did without a quorum, and is waiting for the confirmation that
+    /// this was stored.
     pub(super) handed_back: bool,
     pub(super) remembered: Memory,
-    /// Whether the memory may have changed since it was last stored.
+    /// Whether the state that must survive a restart ([`Memory`]) may have changed since it was last stored.
     pub(super) learned: bool,
     pub(super) provider_time: Option<u64>,
     pub(super) next_id: CallId,
     pub(super) flaws: Flaws,
 }
 
-/// The state of survivor mode, for operators.
+/// The state of failover without a quorum, for operators.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SurvivorStatus {
-    /// Whether this member keeps a heartbeat value in the zone.
+    /// Whether this member keeps a heartbeat TXT record in the zone.
     pub shows_itself: bool,
     /// The other sites that count as alive.
     pub live: Vec<SiteName>,
-    /// The lines that this member holds.
+    /// The lines that this member has won the exclusive right to serve while there is no quorum.
     pub held: Vec<LineKey>,
-    /// The lines that this member claims but does not hold yet.
+    /// The lines that this member has asked to serve, but has not won yet.
     pub wanted: Vec<LineKey>,
     /// Whether another writer uses this site's name: two members are configured as the same site. Neither
     /// takes a line.
@@ -149,16 +157,18 @@ impl Survivor {
         self
     }
 
-    /// Sets the plan that the group agreed on. While there is no quorum, the member keeps its present one.
+    /// Sets the configuration of sites and lines that the group agreed on. While there is no quorum, the member keeps
+    /// using its current one.
     pub fn set_plan(&mut self, plan: Arc<ProtocolPlan>) {
         self.next_plan = Some(plan);
     }
 
-    /// Takes one input and returns what to do now. Must be called with [`Input::Tick`] at least every half of
-    /// the flight time. `now_ms` is this member's own monotonic clock, preferably one that runs on while the
-    /// machine sleeps (`CLOCK_BOOTTIME`).
+    /// Takes one input and returns what to do now. Must be called with [`Input::Tick`] at least twice per `flight`, the
+    /// longest time in which a provider call takes effect. `now_ms` is this member's own monotonic clock, preferably
+    /// one that runs on while the machine sleeps (`CLOCK_BOOTTIME`).
     pub fn step(&mut self, now_ms: u64, input: Input) -> Vec<Order> {
-        // Check the lease first, so that an answer which arrives now does not revive claims that have already lapsed.
+        // Check for an expired lease before processing the input, so that a late answer from the provider does not let
+        // this member keep lines that it has already lost.
         self.lapse(now_ms);
         self.take(now_ms, input);
         self.expire(now_ms);
@@ -175,8 +185,8 @@ impl Survivor {
         orders
     }
 
-    /// Whether this member holds a line now: it has read its claim back, and no other site can have
-    /// considered it gone since.
+    /// Whether this member has the exclusive right to serve a line now: it has won the line, and no other site can have
+    /// considered it dead since.
     pub fn holds(&self, line: &LineKey, now_ms: u64) -> bool {
         let at = self.plan.position(line);
         at.is_some_and(|at| self.counts_on(at, now_ms))
@@ -186,8 +196,9 @@ impl Survivor {
         self.claims.get(&at) == Some(&OwnClaim::Holding) && self.lease_runs(now_ms)
     }
 
-    /// Whether this member has a quorum, does not claim the line, has no write in flight that concerns lines,
-    /// and has told the group which lines it moved.
+    /// Whether this member has no objection to the leader moving the line. That requires that it has a quorum, neither
+    /// wants nor has the line of its own accord, has no write in flight that concerns lines, and has told the group
+    /// which lines it moved.
     pub fn is_free(&self, line: &LineKey, now_ms: u64) -> bool {
         let claimed = self.plan.position(line).is_some_and(|at| self.claims.contains_key(&at));
         let former_life_is_over = now_ms >= self.started_ms + self.plan.timing.flight;
@@ -195,15 +206,16 @@ impl Survivor {
         self.quorum.stands() && !claimed && is_done && !self.has_unmerged_moves(now_ms)
     }
 
-    /// Whether the group should wait for this member's moves to be merged; otherwise it would treat a moved record as
-    /// drift. The wait is limited, because serving the lines matters more than their history.
+    /// Whether the group should wait for this member to report the lines that it moved without a quorum, so that it
+    /// does not mistake a moved record for drift. The wait is limited, because serving the lines matters more than
+    /// their history.
     fn has_unmerged_moves(&self, now_ms: u64) -> bool {
         let moved = self.actions.iter().any(SurvivorAction::is_move) || !self.unsure.is_empty();
         moved && now_ms < self.quorum_ms + self.plan.timing.patience()
     }
 
-    /// Whether the group may write this line's records. The leader asks right before each write. True if
-    /// there has been a quorum for a while and no member outside of the group claims the line.
+    /// Whether the leader may write this line's records; it asks right before each write. True if there has been a
+    /// quorum for a while, and no site that is cut off from the group wants or has taken the line.
     pub fn group_may_move(&self, line: &LineKey, now_ms: u64) -> bool {
         if !self.quorum.stands() {
             return false;
@@ -222,7 +234,7 @@ impl Survivor {
         settled && recent && warned && !claimed
     }
 
-    /// The state of survivor mode, for operators.
+    /// The state of failover without a quorum, for operators.
     pub fn status(&self, now_ms: u64) -> SurvivorStatus {
         let of = |wanted: fn(&OwnClaim) -> bool| {
             let chosen = self.claims.iter().filter(|(_, claim)| wanted(claim));
@@ -284,7 +296,8 @@ impl Survivor {
         self.take_own_value(asked_ms, now_ms, &zone);
         self.sightings.interrupt_after_gap(2 * times.interval, now_ms);
         if self.quorum == Quorum::Lost && !self.writes_arrive(now_ms) {
-            // A member that cannot write cannot tell whether others have stopped writing.
+            // Restart the timers that declare other sites dead. While this member's own writes fail, the provider may
+            // be at fault, so the missing heartbeats of others prove nothing.
             self.sightings.interrupt();
         }
         if !self.sightings.is_watching() {
@@ -309,8 +322,8 @@ impl Survivor {
         self.rested = self.may_rest(asked_ms, now_ms);
     }
 
-    /// The sequence number of this member's latest heartbeat value that has been in the zone for three intervals. Every
-    /// live site has read it, so a value whose writer has not read it is a replay.
+    /// The sequence number of this member's latest heartbeat that has been in the zone for three intervals. Every live
+    /// site has read it by now, so another site's heartbeat that does not acknowledge it must be a replay.
     fn echo(&mut self, now_ms: u64) -> Option<u64> {
         let patience = self.plan.timing.patience();
         let heard = |it: &&(u64, u64)| now_ms >= it.0 + patience;
@@ -340,7 +353,7 @@ impl Survivor {
         self.raise(shown.seq);
     }
 
-    /// Makes sure that this member's later heartbeat values have a sequence number above `seq`.
+    /// Makes sure that this member's later heartbeat TXT records have a sequence number above `seq`.
     fn raise(&mut self, seq: u64) {
         self.clock = self.clock.max(seq);
         if !self.flaws.has(Flaw::ForgetsSequence) {
@@ -420,19 +433,19 @@ impl Survivor {
         self.twin_ms.is_some_and(|seen| now_ms < seen + patience)
     }
 
-    /// Whether this member's heartbeat value was renewed within the last two intervals.
+    /// Whether this member's heartbeat TXT record was renewed within the last two intervals.
     fn writes_arrive(&self, now_ms: u64) -> bool {
         let ordered = self.own_value.acknowledged_ms();
         ordered.is_some_and(|ordered| now_ms <= ordered + 2 * self.plan.timing.interval)
     }
 
-    /// Whether this member should currently keep a heartbeat value in the zone.
+    /// Whether this member should currently keep a heartbeat TXT record in the zone.
     pub(super) fn shows_itself(&self, now_ms: u64) -> bool {
         let times = &self.plan.timing;
         match self.quorum {
             Quorum::Lost => now_ms >= self.quorum_ms + times.announce_delay(),
             Quorum::Partial => true,
-            // Keep the heartbeat value until the other sites have noticed the quorum too.
+            // Keep the heartbeat TXT record until the other sites have noticed the quorum too.
             Quorum::Whole => {
                 let late = now_ms >= self.quorum_ms + times.patience();
                 let shown = self.own_value.last_ordered_ms().is_some();
@@ -461,7 +474,7 @@ impl Survivor {
         }
     }
 
-    /// Whether the last order to change records can no longer take effect.
+    /// Whether this member's last change of address records can no longer take effect at the provider.
     pub(super) fn lines_are_quiet(&self, now_ms: u64) -> bool {
         self.pointing.is_none() && now_ms >= self.point_quiet_ms
     }
@@ -469,7 +482,8 @@ impl Survivor {
     pub(super) fn lease_runs(&self, now_ms: u64) -> bool {
         let until = self.own_value.lease_until_ms(&self.plan.timing);
         let asked = self.sightings.asked_ms.unwrap_or(0);
-        // The lease also needs recent reads: a member that cannot read does not see the home site claim its line back.
+        // The lease also needs recent reads: a member that cannot read the zone does not see a line's regular site ask
+        // for the line back.
         let reads = now_ms <= asked + 2 * self.plan.timing.interval;
         reads && until.is_some_and(|until| now_ms < until)
     }
@@ -507,7 +521,7 @@ impl Survivor {
     }
 }
 
-/// A hash of the plan's lines (FNV-1a). It does not depend on the cluster key, because two sites may sign with
+/// A hash of the configured lines (FNV-1a). It does not depend on the cluster key, because two sites may sign with
 /// different keys during a rotation.
 fn mark(plan: &ProtocolPlan) -> u32 {
     const START: u32 = 0x811c_9dc5;

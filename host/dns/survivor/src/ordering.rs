@@ -1,4 +1,4 @@
-//! The orders that the state machine gives, and when.
+//! Decides which provider calls and other actions the state machine asks its caller to carry out, and when.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,8 @@ use crate::plan::{LineKey, SiteName};
 use crate::value::{ClaimSummary, Value};
 
 impl Survivor {
-    /// Whether this member may write its heartbeat value: no earlier write can still take effect, not even one from
-    /// before a restart.
+    /// Whether this member may write its heartbeat TXT record: no earlier write can still take effect, not even one
+    /// from before a restart.
     fn may_write(&self, now_ms: u64) -> bool {
         let times = &self.plan.timing;
         if self.flaws.has(Flaw::WritesWithoutWaiting) {
@@ -20,8 +20,8 @@ impl Survivor {
         let over_ms = self.started_ms + times.flight;
         let read = self.sightings.asked_ms;
         let known = read.is_some_and(|asked| asked >= over_ms + times.settle);
-        // Require a recent read: a heartbeat value lists what its writer has read, and would not count as a sign of
-        // life with old data.
+        // Write a heartbeat only after a recent read. It must acknowledge the other sites' recent heartbeats, or they
+        // reject it as a replay.
         let recent = read.is_some_and(|asked| now_ms <= asked + times.interval);
         known && recent && self.own_value.is_quiet(now_ms)
     }
@@ -50,7 +50,8 @@ impl Survivor {
         {
             let id = self.fresh_id();
             self.own_value.withdraw(id, now_ms);
-            // Wait an interval before another removal, which is sent only if a read still shows the value.
+            // Wait one interval before trying to remove the heartbeat again. That happens only if a read still shows
+            // it.
             self.withdraw_ms = now_ms + times.interval;
             orders.push(Order::Withdraw {
                 id,
@@ -105,8 +106,8 @@ impl Survivor {
         orders.push(Order::Point { id, lines, not_after_ms });
     }
 
-    /// The latest time to send a change of records, so that it takes effect before another site can hold the
-    /// line.
+    /// The latest time at which a change of records may be sent, so that it takes effect before another site can take
+    /// the line over.
     fn may_send_until(&self, now_ms: u64) -> u64 {
         let times = &self.plan.timing;
         let soon = now_ms + times.send_window;

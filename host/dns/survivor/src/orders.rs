@@ -59,7 +59,7 @@ pub type Verdicts = BTreeMap<(SiteName, Arc<str>, Family), OwnVerdict>;
 pub enum RecordOwner {
     /// The record points only to addresses of this site.
     Site(SiteName),
-    /// There is no record, or it points to something else. Survivor mode does not touch it.
+    /// There is no record, or it points to no known site. Failover without a quorum leaves such a record alone.
     Other,
 }
 
@@ -107,10 +107,10 @@ pub enum Input {
 /// waits for the answer to an earlier one, except that [`Order::Remember`] must be finished first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Order {
-    /// Store this durably, in place of the previous memory, *before* any later order starts.
+    /// Store this state durably, replacing the state stored earlier, *before* any later action starts.
     Remember(Memory),
-    /// Read the heartbeat values of all sites and the records of all lines, from the provider and never from a cache.
-    /// Every part must be requested after the order was given.
+    /// Read the heartbeat TXT records of all sites and the records of all lines, from the provider and never from a
+    /// cache. Every part must be requested after the order was given.
     Read {
         /// The id to pass back with the result of the read.
         id: CallId,
@@ -121,7 +121,7 @@ pub enum Order {
         id: CallId,
         /// The name of the TXT record. It is always that of this member's own site.
         name: DomainName,
-        /// The heartbeat value, without quotes.
+        /// The text of the site's heartbeat, without quotes.
         text: String,
         /// The call must not be sent after this time.
         not_after_ms: u64,
@@ -146,7 +146,7 @@ pub enum Order {
         id: CallId,
         /// The lines, each with the site that its record points to now.
         lines: BTreeMap<LineKey, SiteName>,
-        /// The call must not be sent after this time, because another site may then believe that it holds the lines.
+        /// The call must not be sent after this time, because another site may then have taken the lines over.
         not_after_ms: u64,
     },
     /// There is a quorum again, and none of this member's writes is in flight: merge these actions into the
@@ -154,12 +154,13 @@ pub enum Order {
     HandBack(Vec<SurvivorAction>),
 }
 
-/// The state that survivor mode keeps across a restart. If any of it is lost, it is recovered from the zone.
+/// The state that failover without a quorum keeps across a restart. If any of it is lost, it is recovered from the
+/// zone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Memory {
-    /// The last sequence number of this member's own heartbeat values.
+    /// The last sequence number of this member's own heartbeat TXT records.
     pub seq: u64,
-    /// The last sequence number seen from each other site. A heartbeat value that is not above it is a replay.
+    /// The last sequence number seen from each other site. A heartbeat TXT record that is not above it is a replay.
     pub seen: BTreeMap<SiteName, u64>,
     /// The actions that are not yet in the group's history.
     #[serde(rename = "deeds")]
@@ -169,9 +170,9 @@ pub struct Memory {
 /// Something that a member did, or noticed, while there was no quorum.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SurvivorAction {
-    /// The sequence number of the member's heartbeat value at that time. Sequences are Lamport clocks: if a site acts
-    /// on what it has read from another, its action has the greater sequence. So the sorted actions of all sites form
-    /// one history with causes before effects.
+    /// The sequence number of the member's heartbeat TXT record at that time. Sequences are Lamport clocks: if a site
+    /// acts on what it has read from another, its action has the greater sequence. So the sorted actions of all sites
+    /// form one history with causes before effects.
     pub seq: u64,
     /// The site that took the action.
     pub site: SiteName,
@@ -193,23 +194,25 @@ impl SurvivorAction {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SurvivorActionKind {
-    /// The site showed that it wants the line.
+    /// The site announced in the zone that it wants to serve the line.
     Claimed,
-    /// The site withdrew its claim, because another site's claim ranked higher or the reason for it was gone.
+    /// The site withdrew its request to serve the line, because a higher-ranked site wanted it or the reason for a
+    /// takeover was gone.
     Withdrew,
-    /// The site read its claim back, and no other site claimed the line.
+    /// The site won the exclusive right to serve the line: it read its request back from the zone, and no other site
+    /// had asked for the line.
     Held,
     /// The site pointed the line's record to itself.
     Pointed {
         /// The site that the record pointed to before.
         from: SiteName,
     },
-    /// The site released the line: to its home site, to the group, or because its own service is down.
+    /// The site gave the line up: to the line's regular site, to the group, or because its own service is down.
     Released,
-    /// The site could not renew its heartbeat value in time, and gave up the line.
+    /// The site could not renew its heartbeat TXT record in time, and gave up the line.
     Lapsed,
 }
 
-/// The most survivor actions that a member keeps for the group. Later actions are dropped, and are missing from the
-/// history.
+/// The most actions taken without a quorum that a member keeps for reporting to the group. Later actions are dropped,
+/// and are missing from the history.
 pub(crate) const MAX_ACTIONS: usize = 500;

@@ -1,12 +1,12 @@
-//! A member's own heartbeat value: its sequence number, the one write that may be in flight, and the lease that follows
-//! from the values that reached the zone.
+//! A member's own heartbeat TXT record: its sequence number, the one write that may be in flight, and the lease that
+//! each successful write renews.
 
 use crate::orders::{CallId, CallResult};
 use crate::plan::Times;
 use crate::value::{ClaimSummary, Value};
 
-/// A heartbeat value counts as far behind if it lags the highest known sequence number by more than this. Sites that
-/// write in turn never differ by so much.
+/// A heartbeat counts as far behind if its sequence number lags the highest known one by more than this. Sites that all
+/// renew their heartbeats regularly never differ by so much.
 const FAR_BEHIND: u64 = 4;
 
 /// A call that has not been answered.
@@ -28,7 +28,7 @@ impl Call {
     }
 }
 
-/// The heartbeat value that this member wrote last.
+/// The heartbeat TXT record that this member wrote last.
 #[derive(Debug, Clone)]
 struct Written {
     seq: u64,
@@ -38,7 +38,7 @@ struct Written {
     stands_ms: Option<u64>,
 }
 
-/// The state of this member's own heartbeat value: its sequence number, the write in flight, and the lease.
+/// The state of this member's own heartbeat TXT record: its sequence number, the write in flight, and the lease.
 #[derive(Debug, Default)]
 pub(crate) struct OwnValue {
     /// The highest sequence number that this member has used or seen.
@@ -48,13 +48,13 @@ pub(crate) struct OwnValue {
     call: Option<Call>,
     quiet_ms: u64,
     written: Option<Written>,
-    /// When the last value that is known to have reached the zone was ordered. `read_back_ms` is that time for the last
-    /// value that was read back.
+    /// When the state machine requested the last heartbeat write that is known to have reached the zone. `read_back_ms`
+    /// is the same time for the last heartbeat that was seen in a read.
     acknowledged_ms: Option<u64>,
     read_back_ms: Option<u64>,
-    /// Whether the last heartbeat value may be missing from the zone, so that it has to be written again at once.
+    /// Whether the last heartbeat TXT record may be missing from the zone, so that it has to be written again at once.
     pub(crate) again: bool,
-    /// Whether a heartbeat value of this site may be in the zone.
+    /// Whether a heartbeat TXT record of this site may be in the zone.
     pub(crate) in_zone: bool,
 }
 
@@ -72,7 +72,7 @@ impl OwnValue {
         self.quiet_ms = self.quiet_ms.max(quiet_ms);
     }
 
-    /// Records that a heartbeat value is about to be written. Returns its sequence number.
+    /// Records that a heartbeat TXT record is about to be written. Returns its sequence number.
     pub(crate) fn write(&mut self, id: CallId, now_ms: u64, summary: ClaimSummary) -> u64 {
         self.seq += 1;
         self.first_seq.get_or_insert(self.seq);
@@ -84,13 +84,13 @@ impl OwnValue {
         self.seq
     }
 
-    /// Records that the heartbeat value is about to be removed.
+    /// Records that the heartbeat TXT record is about to be removed.
     pub(crate) fn withdraw(&mut self, id: CallId, now_ms: u64) {
         self.call = Some(Call { id, ordered_ms: now_ms });
         self.forget();
     }
 
-    /// Forgets the last written heartbeat value, and with it the lease.
+    /// Forgets the last heartbeat that this member wrote, which ends its lease on the lines that it serves.
     pub(crate) fn forget(&mut self) {
         self.written = None;
         self.acknowledged_ms = None;
@@ -126,8 +126,8 @@ impl OwnValue {
         }
     }
 
-    /// Compares the last written value with what a read shows under this site's name. Returns true if a value
-    /// that was in the zone is no longer there: others may never have seen it.
+    /// Compares this member's last heartbeat with the TXT values that a read shows under its site's name. Returns
+    /// `true` if the heartbeat was in the zone and has disappeared, so that other sites may never have seen it.
     pub(crate) fn read_back(
         &mut self,
         times: &Times,
@@ -159,25 +159,26 @@ impl OwnValue {
         must_show
     }
 
-    /// When the last heartbeat value was first known to be in the zone, provided that `enough` accepts its claims.
+    /// When this member's last heartbeat was first known to be in the zone. `None` unless the predicate `enough`
+    /// accepts what the heartbeat announces.
     pub(crate) fn stands_ms(&self, enough: impl Fn(&ClaimSummary) -> bool) -> Option<u64> {
         let written = self.written.as_ref()?;
         written.stands_ms.filter(|_| enough(&written.summary))
     }
 
-    /// When the write of the last heartbeat value that is known to be in the zone was ordered.
+    /// When the state machine requested the last heartbeat write that is known to have reached the zone.
     pub(crate) fn acknowledged_ms(&self) -> Option<u64> {
         self.acknowledged_ms
     }
 
-    /// Whether the last heartbeat value's sequence number is far behind one that was read since. Other sites may then
-    /// ignore the value, as happens after a site has lost its memory.
+    /// Whether the sequence number of this member's last heartbeat is far behind one that it has read since. That
+    /// happens after it has lost its state file, and other sites may then ignore the heartbeat.
     pub(crate) fn is_behind(&self) -> bool {
         let written = self.written.as_ref();
         written.is_some_and(|written| written.seq + FAR_BEHIND < self.seq)
     }
 
-    /// The sequence number of the last heartbeat value if it is in the zone, and 0 otherwise.
+    /// The sequence number of the last heartbeat TXT record if it is in the zone, and 0 otherwise.
     pub(crate) fn standing_seq(&self) -> u64 {
         let standing = self.written.as_ref();
         let standing = standing.filter(|written| written.stands_ms.is_some());
@@ -192,7 +193,8 @@ impl OwnValue {
         self.written.as_ref().map(|written| written.ordered_ms)
     }
 
-    /// Until when no other site can consider this member gone. `None` before its first heartbeat value is in the zone.
+    /// Until when no other site can consider this member gone. `None` before its first heartbeat TXT record is in the
+    /// zone.
     pub(crate) fn lease_until_ms(&self, times: &Times) -> Option<u64> {
         self.acknowledged_ms.map(|ordered| ordered + times.lease)
     }

@@ -1,4 +1,5 @@
-//! The survivor plan, which a member follows while there is no quorum: the last configuration that the group agreed on.
+//! The configuration of sites and lines that a member follows while there is no quorum: the last one that the group
+//! agreed on.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -107,7 +108,7 @@ impl LineRule {
 /// The durations that the protocol relies on. They are the same for all sites of a zone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
-    /// How often a site renews its heartbeat value in the zone.
+    /// How often a site renews its heartbeat TXT record in the zone.
     pub interval: Duration,
     /// How long the group must have had no quorum before any line is taken over.
     pub quorum_delay: Duration,
@@ -121,7 +122,8 @@ pub struct Timing {
 /// Why a plan is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum PlanError {
-    /// The survivor interval is too short for the settle time or the flight time.
+    /// The heartbeat interval is too short for the time that a provider call may take to take effect or to become
+    /// visible.
     #[error(
         "survivor mode in {zone}: the {what} of {found:?} is too long for an interval of {interval:?}; \
          set the interval to {needed:?} or more"
@@ -141,7 +143,7 @@ pub enum PlanError {
     #[error("survivor mode in {zone}: {line} is listed with {site} twice")]
     #[message("survivor-mode-listed-twice")]
     Twice { zone: ZoneName, line: LineKey, site: SiteName },
-    /// A signed heartbeat value would not fit into one TXT string.
+    /// A signed heartbeat TXT record would not fit into one TXT string.
     #[error(
         "survivor mode in {zone}: {lines} lines do not fit into the value of site {site}, which is at \
          most 255 bytes; enable it for fewer services of this zone"
@@ -149,7 +151,7 @@ pub enum PlanError {
     #[message("survivor-mode-lines-not-fit-into")]
     TooManyLines {
         zone: ZoneName,
-        /// The site whose heartbeat value would be too long.
+        /// The site whose heartbeat TXT record would be too long.
         site: SiteName,
         /// The number of lines.
         lines: usize,
@@ -160,23 +162,23 @@ pub enum PlanError {
     Name { zone: ZoneName, site: SiteName, message: Message },
 }
 
-/// The sites and lines of one zone with survivor mode, as the group last agreed on them.
+/// The sites and lines of one zone that can fail over without a quorum, as the group last agreed on them.
 #[derive(Debug, Clone)]
 pub struct ProtocolPlan {
     pub zone: ZoneName,
     /// The revision of the configuration that this plan was made from.
     pub revision: u64,
-    /// The highest sequence of the actions that the group has merged into its history ([`crate::SurvivorAction::seq`]).
-    /// Later actions get higher ones.
+    /// The highest sequence number ([`crate::SurvivorAction::seq`]) among the actions that sites took without a quorum
+    /// and that the group's history already includes. Later actions get higher numbers.
     pub floor: u64,
-    /// The rules of the lines, sorted by key. A line's position is its bit in the line sets of heartbeat values.
+    /// The failover rule of each line, sorted by key. Heartbeats refer to a line by its position in this list.
     pub(crate) lines: Vec<LineRule>,
     pub(crate) sites: BTreeSet<SiteName>,
     pub(crate) timing: Times,
 }
 
 impl ProtocolPlan {
-    /// Checks and sorts the rules. `lines` are those of the services with survivor mode enabled.
+    /// Checks and sorts the failover rules. `lines` are those of the services that may fail over without a quorum.
     ///
     /// # Errors
     /// [`PlanError`], whose text is a message for the operator.
@@ -224,13 +226,13 @@ impl ProtocolPlan {
         Ok(Self { zone, revision, floor, lines, sites, timing: times })
     }
 
-    /// The name of the TXT record with a site's heartbeat value: `_portolan.<site>.<zone>`.
+    /// The name of a site's heartbeat TXT record: `_portolan.<site>.<zone>`.
     pub fn value_name(&self, site: &SiteName) -> DomainName {
         // The fallback is never used, because `new` has already validated this name for each site.
         value_name(&self.zone, site).unwrap_or_else(|_| DomainName::apex(&self.zone))
     }
 
-    /// The sites whose heartbeat values must be read from the zone.
+    /// The sites whose heartbeat TXT records must be read from the zone.
     pub fn sites(&self) -> impl Iterator<Item = &SiteName> {
         self.sites.iter()
     }
@@ -244,7 +246,7 @@ impl ProtocolPlan {
         self.lines.binary_search_by(|rule| rule.key.cmp(line)).ok()
     }
 
-    /// A text that differs between two plans if they encode sets of lines differently.
+    /// A text that differs between two configurations if they number the lines differently.
     pub(crate) fn fingerprint(&self) -> String {
         let mut text = String::new();
         for rule in &self.lines {
@@ -267,14 +269,16 @@ fn value_name(zone: &ZoneName, site: &SiteName) -> Result<DomainName, Message> {
 pub(crate) struct Times {
     pub(crate) interval: u64,
     pub(crate) quorum_delay: u64,
-    /// How long to wait so that the provider's settle time has surely passed, even on a fast clock.
+    /// How long to wait after a change until the provider's reads surely show it, even if this member's clock runs
+    /// fast.
     pub(crate) settle: u64,
-    /// How long to wait so that the flight time of a call has surely passed, even on a fast clock.
+    /// How long to wait after sending a provider call until it surely can no longer take effect, even if this member's
+    /// clock runs fast.
     pub(crate) flight: u64,
-    /// How long after the state machine gave an order its call may still be sent.
+    /// How long after the state machine has requested a provider call that call may still be sent.
     pub(crate) send_window: u64,
-    /// How long a heartbeat value keeps this member's claims valid, counted from the order to write it. See the crate's
-    /// documentation.
+    /// How long one heartbeat entitles this member to keep its lines, counted from when its write was requested. See
+    /// the crate's documentation.
     pub(crate) lease: u64,
 }
 
@@ -308,14 +312,13 @@ impl Times {
         })
     }
 
-    /// How long a site's heartbeat value must be unchanged before the site counts as gone.
+    /// How long a site's heartbeat TXT record must be unchanged before the site counts as gone.
     pub(crate) fn patience(&self) -> u64 {
         3 * self.interval
     }
 
-    /// How long after the loss of the quorum a member starts to publish its heartbeat value. This is before any line
-    /// may be taken over: the member had no value while there was a quorum, and others must not mistake that for its
-    /// death.
+    /// How long after losing the quorum a member starts to publish heartbeats. This must be before any line may be
+    /// taken over, so that other sites do not mistake its lack of a heartbeat for its death.
     pub(crate) fn announce_delay(&self) -> u64 {
         self.quorum_delay.min(self.interval)
     }

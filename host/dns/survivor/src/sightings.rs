@@ -1,7 +1,7 @@
-//! What a member has seen of the other sites' heartbeat values, and whether those sites count as alive.
+//! What a member has seen of the other sites' heartbeat TXT records, and whether those sites count as alive.
 //!
-//! Time is measured by this member's own clock. A heartbeat value's age counts from the answer that first showed it to
-//! the request of the last read that still showed it. The timestamps in values are never used.
+//! Time is measured by this member's own clock. A heartbeat's age counts from the answer that first showed it to the
+//! request of the last read that still showed it. The timestamps in heartbeats are never used.
 
 use std::collections::BTreeMap;
 
@@ -12,19 +12,19 @@ use crate::orders::ZoneReading;
 use crate::plan::{ProtocolPlan, SiteName};
 use crate::value::Value;
 
-/// Whether another site is alive, according to its heartbeat value.
+/// Whether another site is alive, according to its heartbeat TXT record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Presence {
-    /// The site's heartbeat value was renewed within the last three intervals, while this member was watching.
+    /// The site's heartbeat TXT record was renewed within the last three intervals, while this member was watching.
     Fresh,
-    /// The site's heartbeat value has not changed, but has been watched for less than three intervals.
+    /// The site's heartbeat TXT record has not changed, but has been watched for less than three intervals.
     Unknown,
-    /// The site's heartbeat value has been watched for three intervals without a gap, and has not changed.
+    /// The site's heartbeat TXT record has been watched for three intervals without a gap, and has not changed.
     Stale,
 }
 
 impl Presence {
-    /// Whether the site's claims count.
+    /// Whether the site may be alive, so that its requests to serve lines must be respected.
     pub(crate) fn is_live(self) -> bool {
         self != Self::Stale
     }
@@ -32,18 +32,18 @@ impl Presence {
 
 #[derive(Debug, Default)]
 struct Sighting {
-    /// The highest sequence number accepted from this site. Only heartbeat values above it count.
+    /// The highest sequence number accepted from this site. Only heartbeat TXT records above it count.
     seen_seq: u64,
-    /// The site's last accepted heartbeat value.
+    /// The site's last accepted heartbeat TXT record.
     value: Option<Value>,
     changed_ms: Option<u64>,
-    /// Whether the site's heartbeat value changed while it was being watched.
+    /// Whether the site's heartbeat TXT record changed while it was being watched.
     moved: bool,
     /// The site's TXT values at the last read, so that an unchanged text is verified only once.
     text: Vec<String>,
 }
 
-/// What this member has seen of the other sites' heartbeat values, timed by its own clock.
+/// What this member has seen of the other sites' heartbeat TXT records, timed by its own clock.
 #[derive(Debug, Default)]
 pub(crate) struct Sightings {
     sites: BTreeMap<SiteName, Sighting>,
@@ -70,7 +70,7 @@ impl Sightings {
         seen.map(|(site, it)| (site.clone(), it.seen_seq)).collect()
     }
 
-    /// Restarts the period of continuous watching, because heartbeat values may have changed unseen.
+    /// Restarts the timers that declare other sites dead, because their heartbeats may have changed unseen.
     pub(crate) fn interrupt(&mut self) {
         self.since_ms = None;
     }
@@ -86,8 +86,8 @@ impl Sightings {
         }
     }
 
-    /// Records the heartbeat values in a read of the zone. Ignores sites that are not in the plan, and values whose
-    /// writer has not yet read this member's value with the sequence number `echo`.
+    /// Records the other sites' heartbeats from a read of the zone. Ignores sites that are not configured, and
+    /// heartbeats that do not acknowledge this member's heartbeat number `echo`, which may be replays.
     pub(crate) fn observe(
         &mut self,
         key: &ClusterKey,
@@ -100,7 +100,8 @@ impl Sightings {
         let place = plan.sites().position(|site| site == me);
         let echoes = |value: &Value| {
             let seen = place.and_then(|at| value.saw.get(at));
-            // If the value follows another plan, its `saw` list cannot be interpreted, so it counts as a sign of life.
+            // Skip the replay check for a site with a different configuration, because its list of acknowledged
+            // heartbeats (`saw`) cannot be interpreted.
             let told = seen.filter(|_| value.plan == plan_mark);
             echo.is_none_or(|needed| told.is_none_or(|&seen| seen >= needed))
         };
@@ -121,7 +122,8 @@ impl Sightings {
             let known = sighting.seen_seq;
             let any = self.flaws.has(Flaw::TakesReplaysForChanges);
             if value.seq > known && !any && !echoes(&value) {
-                // Forget the text so that it is checked again: a later read may require a lower `echo`.
+                // Forget the rejected heartbeat's text, so that the next read checks it again. That read may require a
+                // less recent acknowledgement (`echo`), and so accept it.
                 sighting.text.clear();
                 continue;
             }
@@ -130,7 +132,7 @@ impl Sightings {
                 sighting.seen_seq = value.seq;
                 sighting.value = Some(value);
                 sighting.changed_ms = Some(now_ms);
-                // A value found by the first read was there before, so it does not count as a renewal.
+                // A heartbeat that the very first read finds may be old, so it does not count as a renewal.
                 sighting.moved = !begins;
             }
         }
@@ -139,7 +141,7 @@ impl Sightings {
         self.answered_ms = now_ms;
     }
 
-    /// How long a site's heartbeat value has been watched without a change, as of the last read.
+    /// How long a site's heartbeat TXT record has been watched without a change, as of the last read.
     pub(crate) fn unchanged_for(&self, site: &SiteName, not_before_ms: u64) -> u64 {
         let (Some(since), Some(asked)) = (self.since_ms, self.asked_ms) else {
             return 0;
@@ -167,7 +169,7 @@ impl Sightings {
         }
     }
 
-    /// The last accepted heartbeat value of a site.
+    /// The last accepted heartbeat TXT record of a site.
     pub(crate) fn value(&self, site: &SiteName) -> Option<&Value> {
         self.sites.get(site)?.value.as_ref()
     }
@@ -184,7 +186,7 @@ impl Sightings {
     }
 }
 
-/// Returns the validly signed heartbeat value of this site with the highest sequence number among `texts`.
+/// Returns the validly signed heartbeat TXT record of this site with the highest sequence number among `texts`.
 pub(crate) fn latest(
     key: &ClusterKey,
     plan: &ProtocolPlan,

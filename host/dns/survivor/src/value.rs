@@ -1,5 +1,5 @@
-//! A site's heartbeat value in the zone: one signed TXT string. It says that the site is alive, and which lines it
-//! claims.
+//! A site's heartbeat in the zone: one signed TXT string. It says that the site is alive, and which lines it wants or
+//! has taken.
 //!
 //! ```text
 //! v=portolan1 site=sh rev=1042 seq=57 tag=9f31c0de plan=5d0c11ab saw=56.0 want=Ag mac=…
@@ -31,7 +31,7 @@ use crate::plan::{ProtocolPlan, SiteName};
 const MAX_BYTES: usize = 255;
 const MAC_BYTES: usize = 32;
 
-/// The content of a site's heartbeat value.
+/// The content of a site's heartbeat TXT record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Value {
     pub(crate) revision: u64,
@@ -44,7 +44,8 @@ pub(crate) struct Value {
     pub(crate) summary: ClaimSummary,
 }
 
-/// The part of a heartbeat value that shows the site's quorum and claims.
+/// The part of a site's heartbeat that says whether the site has a quorum, which lines it wants, and which it has
+/// taken.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ClaimSummary {
     pub(crate) group: bool,
@@ -59,7 +60,7 @@ impl ClaimSummary {
 }
 
 impl Value {
-    /// Encodes and signs the heartbeat value.
+    /// Encodes and signs the heartbeat TXT record.
     pub(crate) fn write(&self, key: &ClusterKey, plan: &ProtocolPlan, site: &SiteName) -> String {
         let mut text = self.unsigned(site);
         let mac = key.sign(&context(plan, site), text.as_bytes());
@@ -156,15 +157,15 @@ impl<'a> Words<'a> {
     }
 }
 
-/// The signing context of a heartbeat value, which ties the signature to its zone, site and record name.
+/// The signing context of a heartbeat TXT record, which ties the signature to its zone, site and record name.
 fn context(plan: &ProtocolPlan, site: &SiteName) -> String {
     format!("steering/survivor/zone/{}/site/{site}/name/{}", plan.zone, plan.value_name(site))
 }
 
-/// Whether a site's longest possible heartbeat value fits into one TXT string, with this many sites and lines.
+/// Whether a site's longest possible heartbeat TXT record fits into one TXT string, with this many sites and lines.
 pub(crate) fn fits(site: &SiteName, sites: usize, lines: usize) -> bool {
-    // Assume that both sets have all lines. A line is never in both, but a set's encoded length depends only on its
-    // last line.
+    // For the worst case, list all lines both as wanted and as taken. A line is never both, but a set's encoded length
+    // depends only on its last line.
     let all = Lines::all(lines);
     let longest = Value {
         revision: u64::MAX,

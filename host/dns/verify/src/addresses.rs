@@ -16,7 +16,8 @@ pub(crate) struct AddressSet {
     pub(crate) line: LineCode,
     /// The addresses, sorted.
     pub(crate) addresses: Vec<IpAddr>,
-    /// Whether the server picks among the addresses, by their weights or among several record sets.
+    /// Whether the name server answers with only some of the addresses, chosen by weight or from one of several record
+    /// sets.
     is_picked: bool,
     /// Whether the provider answers with the addresses of its own proxy instead.
     is_proxied: bool,
@@ -33,7 +34,8 @@ impl AddressSet {
             || !answered.is_empty() && (self.is_proxied || may_be_a_part && is_a_part())
     }
 
-    /// Returns this set's addresses with the serving behaviour (picked, proxied) of the provider's set `stored`.
+    /// Returns a copy of this set that is marked as proxied, or as answered only in part, if the provider's set
+    /// `stored` is.
     pub(crate) fn served_like(&self, stored: Option<&Self>) -> Self {
         Self {
             is_picked: self.is_picked || stored.is_some_and(|it| it.is_picked),
@@ -158,8 +160,8 @@ impl Expected {
         }
     }
 
-    /// Replaces the provider's own line codes with the nested lines that they stand for, because client subnets are
-    /// known only for those.
+    /// Replaces the provider's own line codes with Portolan's codes for nested lines (such as `CT-gd`), because the
+    /// client subnets for queries are known only under those.
     pub fn rename_lines(&mut self, nested: &BTreeMap<LineCode, LineCode>) {
         for it in self.at_provider.iter_mut().chain([&mut self.desired]) {
             let lines = it.sets.iter_mut().map(|set| &mut set.line);

@@ -25,13 +25,13 @@ const TYPICAL: [(&str, &str); 5] = [
 pub struct Client {
     /// The EDNS client subnet to send in the query.
     pub subnet: Option<IpNet>,
-    /// Whether the name server must place this subnet on the line. If not, the answer for any line is accepted, because
-    /// a vendor locates networks with its own database.
+    /// Whether the name server is known to map this subnet to the line. If not, an answer for another line is not an
+    /// error, because vendors locate networks with their own databases.
     pub is_certain: bool,
 }
 
 impl Client {
-    /// A client whose subnet the name server must place on its line.
+    /// A client whose subnet the name server is known to map to the client's line.
     pub fn certain(subnet: IpNet) -> Self {
         Self { subnet: Some(subnet), is_certain: true }
     }
@@ -50,15 +50,16 @@ pub(crate) fn of(setup: &ZoneSetup<'_>) -> BTreeMap<LineCode, Client> {
     clients
 }
 
-/// The lines that a plugin's settings take from the imported line data.
+/// The lines whose networks a provider takes from Portolan's imported line data, according to its plugin's settings.
 pub fn imported_lines(settings: &Map<String, Value>) -> BTreeSet<LineCode> {
     let codes = settings.get("imported_lines").and_then(Value::as_array);
     let codes = codes.into_iter().flatten();
     codes.filter_map(|code| LineCode::parse(code.as_str()?).ok()).collect()
 }
 
-/// Adds client subnets from the imported line data. A name server that has this data must place them on their lines.
-/// For other vendors they are used only for lines without a typical client.
+/// Adds sample client subnets for each line from the imported line data. If the provider's name servers use that data
+/// too, they must map the subnets to the same lines. At other vendors, the subnets are used only for lines that have no
+/// built-in sample.
 pub(crate) fn add_imported(found: &mut Servers, setup: &ZoneSetup<'_>, table: &LineTable) {
     if setup.is_local || !found.views.is_empty() {
         return;
@@ -97,8 +98,8 @@ pub(crate) fn add_imported(found: &mut Servers, setup: &ZoneSetup<'_>, table: &L
     }
 }
 
-/// Finds a client for a line that has no networks of its own: a client on a nested line that falls back to it, because
-/// no nearer line is among those `with_sets`.
+/// Finds a sample client for a line that has no networks of its own. It borrows the client of a nested line (such as
+/// `CT-gd` for `CT`) that gets this line's records, because `with_sets` is false for every nearer line.
 pub(crate) fn within(
     clients: &BTreeMap<LineCode, Client>,
     line: &LineCode,

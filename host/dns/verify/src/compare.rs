@@ -24,8 +24,8 @@ pub(crate) struct Exchange<'a> {
     pub(crate) reply: Result<Reply, Message>,
 }
 
-/// The families and lines to query for a name: those that may have their own answers, in the families that are desired
-/// or at the provider, and those whose record sets were deleted.
+/// The address families and lines to query for a name. In each family that has desired or existing records, these are
+/// all lines that may have their own answers. Lines whose record sets were deleted are queried too.
 pub(crate) fn lines(expected: &Expected, servers: &Servers) -> BTreeSet<(Family, LineCode)> {
     let mut lines = BTreeSet::new();
     for family in Family::ALL {
@@ -41,7 +41,8 @@ pub(crate) fn lines(expected: &Expected, servers: &Servers) -> BTreeSet<(Family,
         let all = own.chain([LineCode::default_line()]);
         lines.extend(all.map(|line| (family, line)));
     }
-    // Skip deleted sets of views, because views are checked by reading the provider, not by queries.
+    // Skip the deleted record sets of lines that the provider serves as separate DNS views. No client subnet selects a
+    // view, so views are checked through the provider's API.
     let deleted = expected.at_provider.iter().flat_map(|sets| &sets.deleted);
     lines.extend(deleted.filter(|it| !servers.views.contains(&it.1)).cloned());
     lines
@@ -185,8 +186,8 @@ impl<'a> Comparison<'a> {
                 (vec![], Some(why.clone()), verdict)
             }
             Ok(Reply::Other(other)) => (vec![], Some(other.clone()), self.wrong(asked, other)),
-            // A CNAME cannot be judged while the provider is unreadable: whether a line should have one depends on the
-            // name's other records there.
+            // Do not judge a CNAME answer while the provider cannot be read. Whether a line should have a CNAME depends
+            // on the name's other records at the provider.
             Ok(Reply::Alias(target)) if self.expected.provider_fails => {
                 let got = message!("verify-cname-to", "a CNAME to {target}");
                 let what = message!(
@@ -247,7 +248,8 @@ impl<'a> Comparison<'a> {
             || sets.any(|set| fits(&set.line))
             || aliases.any(|alias| fits(&alias.line));
         match (fits_another, asked.client.is_certain) {
-            // Without a client subnet, the query came from an unknown line and got that line's answer.
+            // Accept the answer of any line if the query had no client subnet, because the name server then goes by
+            // this member's own address, whose line is unknown.
             (true, false) if asked.client.subnet.is_none() => Verdict::Right,
             (true, false) => Verdict::NotVerified,
             (true, true) if !echoes_subnet => {
@@ -319,7 +321,8 @@ impl<'a> Comparison<'a> {
         desired.alias(&nearest?)
     }
 
-    /// Whether addresses of the other family on a nearer line may hide the CNAME of an enclosing line from its clients.
+    /// Whether a line's clients may not get the CNAME of an enclosing line, because a more specific line has address
+    /// records, even if only of the other family.
     fn hides(&self, line: &LineCode, alias: &Alias) -> bool {
         let has = |line: &LineCode, family| self.expected.desired.get(family, line).is_some();
         let mut nearer = line.lineage().take_while(|line| *line != alias.line);

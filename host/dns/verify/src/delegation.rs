@@ -70,8 +70,8 @@ impl<'a> Resolvers<'a> {
             .any(|it| it.record_type() == RecordType::SOA && text(&it.name) == zone);
         let servers = match response.metadata.response_code {
             ResponseCode::NoError | ResponseCode::NXDomain if !is_a_zone => Vec::new(),
-            // The resolver gets no answer from the zone's name servers, or they have no NS records. Only the parent
-            // zone still knows which they are.
+            // The resolver got no answer from the zone's name servers, or they have no NS records. So ask the parent
+            // zone for the delegation.
             _ => self.referral(&its_servers, zone).await.map_err(unknown)?,
         };
         match servers.is_empty() {

@@ -83,8 +83,8 @@ impl Members {
         join_all(Vec::from_iter(asked)).await.into_iter().flatten().collect()
     }
 
-    /// Finds the members that answer DNS queries. A member that does not respond already has its own trouble, so it is
-    /// a problem here only if no other member serves.
+    /// Finds the members that answer DNS queries. An unresponsive member is reported elsewhere, so it is listed as a
+    /// problem here only if no other member serves the zone.
     pub(crate) async fn find(&self, zone: &ZoneName) -> Servers {
         let ids = self.member.addresses().into_keys();
         let asked = ids.map(|id| async move { (id, self.clients(id).await) });

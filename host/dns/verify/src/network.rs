@@ -51,8 +51,8 @@ impl Network {
             return found;
         }
         found.views = setup.views.iter().cloned().collect();
-        // Use no per-line clients for a `local` zone: a name server outside the group may be a secondary, which has
-        // only the line `default`.
+        // Query a zone of the embedded DNS server without per-line client subnets here: a name server outside the group
+        // may be a secondary, which has only the line `default`.
         let clients = match setup.is_local || !found.views.is_empty() {
             true => BTreeMap::new(),
             false => clients::of(setup),
@@ -166,8 +166,8 @@ impl NameServers for Network {
         if setup.is_signed {
             found.problems.extend(self.members.misdated(setup.zone, &found.servers).await);
         }
-        // A zone with operator-chosen name servers may be a private view of a zone that is signed in public, so the
-        // public DS does not apply.
+        // Do not check the public DS record if the operator has named the zone's servers: the zone may be a private
+        // view of a zone that is signed in public.
         let is_public = !is_reserved(setup.zone.as_str()) && setup.verify.servers.is_empty();
         if !setup.is_signed && (is_public || configured.is_some()) {
             match broken_chain(&resolvers, setup, &found.servers).await {

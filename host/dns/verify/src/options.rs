@@ -13,8 +13,8 @@ pub struct VerifyOptions {
     /// The most routine verification queries per second, for all zones together; with many services the interval grows
     /// instead. After a change, ten times as many may be sent.
     pub queries_per_second: u32,
-    /// How long an answer may differ from the desired records, beyond the provider's settle time, before it is
-    /// reported. Milliseconds.
+    /// How long an answer may differ from the desired records before it is reported, on top of the time that the
+    /// provider needs to apply a change. Milliseconds.
     pub grace_ms: u64,
     /// How long an answer may differ before it is reported, for name servers found through NS records. It is longer
     /// than `grace_ms` because a vendor copies a change to all of its locations. Milliseconds.

@@ -11,8 +11,8 @@ use crate::report::{NameReport, Verdict};
 
 /// How many names are verified together.
 const BATCH: usize = 20;
-/// How many names with wrong answers are listed in the findings. The listed names are queried often, so that their
-/// trouble ends soon after its cause.
+/// How many names with wrong answers are reported individually. Those names are queried often, so that their trouble
+/// clears soon after the cause is fixed.
 const LISTED: usize = 20;
 /// The shortest time between two checks of a name with wrong answers, whatever the grace period is.
 const LEAST_PAUSE: Duration = Duration::from_millis(100);

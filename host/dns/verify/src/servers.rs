@@ -65,8 +65,8 @@ pub struct Servers {
     pub servers: Vec<Server>,
     /// Why other name servers cannot be queried, or why there are none.
     pub problems: Vec<Problem>,
-    /// The lines that are views. A view is a zone of its own, whose clients do not fall back to `default`. No client
-    /// subnet selects it, so it is judged by what the plugin reads from it.
+    /// The lines that the provider serves as DNS views: separate zones whose clients do not fall back to `default`. No
+    /// client subnet selects a view, so it is verified through the provider's API instead of by queries.
     pub views: BTreeSet<LineCode>,
 }
 

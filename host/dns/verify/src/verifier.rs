@@ -99,8 +99,8 @@ impl Verifier {
         answer.map_err(|it| it.0)
     }
 
-    /// How long the answers of these name servers may differ from the desired records before that is reported, for a
-    /// provider with this settle time.
+    /// How long the answers of these name servers may differ from the desired records before that is reported, given
+    /// how long the provider needs to apply a change.
     pub fn grace(&self, servers: &Servers, settle: Duration) -> Duration {
         let grace_ms = match servers.servers.iter().any(|server| server.is_delegated) {
             true => self.options.propagation_ms.max(self.options.grace_ms),

@@ -86,8 +86,8 @@ pub(crate) fn misdated(zone: &ZoneName, server: &Server) -> Problem {
     ))
 }
 
-/// Returns a problem for the first of the zone's name servers that has no address. Names inside the zone are looked up
-/// at `own`.
+/// Returns a problem for the first of the zone's name servers that has no address. Host names inside the zone are
+/// looked up at the name server `own`, and others at the resolvers.
 pub(crate) async fn lost_server(
     network: &impl NameServers,
     resolvers: &Resolvers<'_>,

@@ -20,8 +20,8 @@ use crate::format::{
 
 /// About how many bytes of rows go into one part.
 const PART_BYTES: usize = 256 << 10;
-/// A backup is abandoned if its reader takes no part for this long, because the backup's data stays in memory until it
-/// ends.
+/// A backup is abandoned if its reader fetches no data for this long, because the backup's snapshot of the store stays
+/// in memory until it ends.
 const STALLED: Duration = Duration::from_secs(60);
 /// How many finished parts of a backup may wait for the reader.
 const WAITING: usize = 2;
@@ -111,8 +111,8 @@ impl Backup {
                     return;
                 }
             }
-            // `None` marks a complete backup, as opposed to this task giving up. The send fails only if the reader is
-            // gone.
+            // Send `None` to mark the backup as complete, so that the reader can tell this from the task giving up. The
+            // send fails only if the reader is gone.
             let _ = sender.send(None).await;
         });
         unfold(Some(receiver), |receiver| async move {

@@ -1,5 +1,5 @@
-//! Includes the private keys of the group's certificate authorities in key rotations. The `Sealed` implementation is
-//! here because their own crate is below this one.
+//! Makes a rotation of the cluster key re-encrypt the private keys of the group's certificate authorities. The `Sealed`
+//! implementation is here because the crate that defines them cannot depend on this one.
 
 use portolan_consensus::{Authorities, Space};
 use portolan_types::message;

@@ -8,9 +8,9 @@
 //! -----END PORTOLAN CLUSTER KEY-----
 //! ```
 //!
-//! An exported key has a line `key` with the id of each key. The passphrase is stretched with Argon2id (RFC 9106),
-//! whose line has the memory in KiB, the passes, the lanes and the salt. XChaCha20-Poly1305 encrypts the keys, and
-//! authenticates all preceding lines.
+//! An exported key has one line `key` for each key's id. Its line `argon2id` has the parameters with which the
+//! passphrase is stretched (RFC 9106): the memory in KiB, the passes, the lanes and the salt. XChaCha20-Poly1305
+//! encrypts the keys, and authenticates all preceding lines.
 
 use argon2::{Algorithm, Argon2, Params, Version};
 use base64::Engine as _;

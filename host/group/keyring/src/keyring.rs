@@ -16,7 +16,8 @@ use crate::error::KeyringError;
 use crate::rotation::{KEY, KeyPlan, Next, Rotation, RotationStep};
 use crate::sealed::{SealedDocuments, Secrets};
 
-/// How often a member compares its keys with the stored key plan. The comparison costs nothing while they are the same.
+/// How often a member compares its cluster keys with the stored list of keys that it must have. The comparison costs
+/// nothing while they are the same.
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// The options of cluster key rotations.
@@ -68,7 +69,7 @@ impl Keyring {
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         self.answer_members();
         let follow = async {
-            // Sleep until a key plan exists, because most groups have never rotated their key.
+            // Sleep until the first key rotation is requested, because most groups never rotate their key.
             let mut plan = self.member.watch(Space::System, KEY, Revision::LATEST);
             while self.member.peek(Space::System, KEY).is_none() {
                 plan.changed().await;
@@ -133,12 +134,13 @@ impl Keyring {
         Ok(())
     }
 
-    /// Brings this member's keys in line with the plan. On the leader, continues a rotation.
+    /// Makes this member's cluster keys match the stored list of keys that it must have. On the leader, also continues
+    /// a rotation.
     async fn step(&self) -> Result<(), KeyringError> {
         let Some(key) = self.member.cluster_key() else {
             return Ok(());
         };
-        // Without a plan the key was never rotated.
+        // If no list of keys is stored, the cluster key was never rotated, and there is nothing to do.
         let Some(plan) = self.load(Consistency::Stale).await? else {
             return Ok(());
         };
@@ -154,9 +156,9 @@ impl Keyring {
         Ok(())
     }
 
-    /// Fetches the keys that the key plan names from other members, and drops all other keys.
+    /// Fetches from other members the cluster keys that are on the stored list of keys, and drops all other keys.
     async fn follow_plan(&self, key: &ClusterKey) -> Result<(), KeyringError> {
-        // Read the plan linearizably: with a stale plan, this member could drop a new key.
+        // Read the stored list of keys linearizably, because a stale list could make this member drop a new key.
         let Some(plan) = self.load(Consistency::Linearizable).await? else {
             return Ok(());
         };
@@ -198,8 +200,8 @@ impl Keyring {
             Next::Draw if key.ids() != plan.keys => return Ok(()),
             Next::Draw => {
                 let new = ClusterKey::random();
-                // Save the new key locally before the plan names it. If the plan is not stored, the key is dropped
-                // again.
+                // Save the new key locally before adding its id to the stored list of keys. If that write fails, the
+                // key is dropped again.
                 self.member.replace_keys(&key.and(&new))?;
                 new.ids().into_iter().for_each(|id| plan.spread(id));
             }

@@ -48,7 +48,7 @@ impl Keyring {
             let question = id.as_bytes().to_vec();
             let answer = self.member.ask(other, TOPIC, question, PATIENCE).await;
             let bytes = Zeroizing::new(answer.unwrap_or_default());
-            // The id is derived from the key, so a wrong answer is noticed.
+            // A key's id is derived from the key, so an answer with the wrong key is detected.
             let key = ClusterKey::from_bytes(&bytes).filter(|key| key.ids() == [id]);
             if key.is_some() {
                 return key;

@@ -7,8 +7,9 @@
 //! | `renewing` | the new key, then the old one | all members seal with the new key, and nothing needs the old one |
 //! | `dropping` | the new key | no member has the old one |
 //!
-//! With these steps, no member ever meets a secret or a signature whose key it does not have. A member that was left
-//! out gets the keys when it returns. The store has the ids of the keys, never the keys.
+//! The steps of a rotation ensure that no member ever meets a secret or a signature whose key it does not have. A
+//! member that the rotation did not wait for gets the keys when it returns. The store holds only the ids of the keys,
+//! never the keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,8 +18,8 @@ use portolan_consensus::{KeyId, MemberId};
 use portolan_types::Message;
 use serde::{Deserialize, Serialize};
 
-/// The store key of the key plan, in the space `system`. Without this document, the group still has the key that it was
-/// founded with.
+/// The store key of the [`KeyPlan`], which lists the cluster keys that members must have, in the space `system`. If it
+/// does not exist, the group still has the key that it was founded with.
 pub(crate) const KEY: &str = "cluster-key";
 
 /// The stored plan of which cluster keys all members must hold, with the state of a rotation.

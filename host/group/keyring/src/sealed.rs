@@ -92,7 +92,8 @@ impl<'a> Secrets<'a> {
         let documents = documents.iter().find(is_in)?;
         match (documents.visit)(key, text, self) {
             Ok(changed) => changed,
-            // Count an unreadable document as locked, because any secrets in it are unusable.
+            // Count an unreadable document among the secrets that cannot be decrypted, because any secrets in it are
+            // unusable.
             Err(error) => {
                 self.locked.push(error.to_message());
                 None

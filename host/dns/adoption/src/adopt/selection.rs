@@ -81,7 +81,8 @@ impl Selection {
         }
     }
 
-    /// Leaves out the names that the catalogue would refuse, so that the other names can still be adopted.
+    /// Leaves a name unadopted if its record sets cannot be stored together, so that the other names can still be
+    /// adopted.
     fn leave_what_cannot_be_stored(&mut self, draft: &ZoneDraft) {
         for name in BTreeSet::from_iter(self.chosen.keys().map(|key| key.name.clone())) {
             let all = at_name(&draft.records, &name).chain(at_name(&self.chosen, &name));
@@ -125,7 +126,8 @@ impl Selection {
                 self.leave(key, reason);
             }
         }
-        // The plan changes another set at a chosen name. The adoption may be the cause, so leave out the whole name.
+        // If the plan changes another record set at a name that is being adopted, the adoption may be the cause. So
+        // adopt nothing at that name.
         for Action { key, .. } in plan.changes().filter(|it| !blamed.contains(&it.key.name)) {
             let reason = message!(
                 "adopt-about-change-try-again-when",
@@ -173,7 +175,7 @@ fn candidate(
     key: &RecordKey,
     is_named: bool,
 ) -> Result<Desired, Message> {
-    // The set is already desired, and only its ownership is missing.
+    // The record set is already in the desired state. Adopting it only has to mark it as owned by Portolan.
     if let Some(desired) = draft.records.get(key) {
         return Ok(desired.clone());
     }

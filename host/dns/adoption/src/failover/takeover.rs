@@ -1,4 +1,4 @@
-//! Checks that a failover service would control every record that leads clients of its name to a server. Pure.
+//! Pure checks that a new failover service would control all records that direct the name's clients to a server.
 
 use std::net::IpAddr;
 
@@ -29,8 +29,8 @@ fn cannot(reason: Message) -> SteeringError {
     ))
 }
 
-/// Refuses a request with only one address of a family (IPv4 or IPv6), because that record could not leave a dead
-/// server.
+/// Refuses a request with exactly one IPv4 or exactly one IPv6 address, because that address would have no spare to
+/// fail over to.
 pub(super) fn check_families(spec: &NameFailoverSpec) -> Result<(), SteeringError> {
     for family in Family::ALL {
         let own = spec.servers.iter().map(|it| it.address).filter(|it| Family::of(*it) == family);

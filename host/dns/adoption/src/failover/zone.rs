@@ -61,7 +61,7 @@ impl Adoption {
                 continue;
             }
             match self.zones_of(provider, stored, true).await {
-                // Some protocols cannot list zones.
+                // Treat an empty list as unknown, because some providers cannot list their zones.
                 Ok(zones) if zones.content.is_empty() => unlisted.push(provider),
                 Ok(zones) => listed.extend(longest(&zones.content).map(|zone| (zone, provider))),
                 Err(error) => failure = failure.or(Some(error)),

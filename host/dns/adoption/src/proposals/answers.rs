@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use portolan_dns::{Family, LineCode, RecordData, RecordKey};
 
-/// A record set, either fixed or read from a provider.
+/// A record set, either defined by an operator or read from a provider.
 pub(crate) type Set<'a> = (&'a RecordKey, &'a RecordData);
 
 /// The addresses that a line gets, each with its weight.
@@ -23,8 +23,8 @@ pub(crate) struct Answers<'a> {
 }
 
 impl<'a> Answers<'a> {
-    /// Divides the record sets of a name. A service needs records on every line in each of its families, so it gets
-    /// both IPv4 and IPv6 only if they cover the same lines, and otherwise the family with more lines.
+    /// Divides a name's record sets into those that a service can replace and the rest. The service gets both IPv4 and
+    /// IPv6 only if both cover the same lines, and otherwise the family that covers more lines.
     pub(crate) fn of(sets: &[Set<'a>]) -> Self {
         let [ipv4, ipv6] = Family::ALL.map(|family| usable_lines(sets, family));
         let families = match (ipv4 == ipv6, ipv4.len() >= ipv6.len()) {

@@ -36,7 +36,8 @@ pub(crate) struct Proposer {
     services: BTreeSet<String>,
     /// The domain names that existing services already publish.
     steered: BTreeSet<DomainName>,
-    /// Whether an existing service runs at all sites, and so would use any new site that offers lines.
+    /// Whether an existing service runs at all sites. Such a service would start to use any new site that is configured
+    /// with lines.
     has_open_service: bool,
 }
 
@@ -129,7 +130,8 @@ impl Proposer {
         let mut service = self.plain_service(zone, name, &answers, choices)?;
         let first_new = self.pool.sites.len();
         let (mut duties, mut owners) = (BTreeMap::<usize, Duty>::new(), Owners::default());
-        // Lines with few addresses come first, because they show best which IPv4 and IPv6 addresses belong together.
+        // Process the lines with the fewest addresses first, because they show best which IPv4 and IPv6 addresses
+        // belong to the same site.
         let mut lines = Vec::from_iter(&answers.lines);
         lines.sort_by_key(|(_, addresses)| addresses.len());
         for (&line, addresses) in lines {
@@ -258,8 +260,8 @@ impl Proposer {
         let counts = answers.families.iter().map(|it| self.pool.addresses(index, &[*it]).len());
         let count = u32::try_from(counts.max().unwrap_or(1)).unwrap_or(1);
         let weight = duty.weight.map(|weight| weight.saturating_mul(count));
-        // Make only an unconfigured site a fallback. A site with lines and no `fallback` is meant to serve only those
-        // lines.
+        // Let the site take over other lines only if it has neither lines nor `fallback` configured. A site with lines
+        // and no `fallback` is meant to serve only those lines.
         let is_idle = site.lines.is_empty() && site.fallback.is_none();
         let own = SiteOverride {
             lines: (!lists_them).then(|| site_lines(&duty)),

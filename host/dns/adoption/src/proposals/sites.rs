@@ -44,7 +44,8 @@ impl SitePool {
         while let Some((&first, &weight)) = line.first_key_value() {
             let index = match self.best_fit(&line, families) {
                 Some(index) => index,
-                // A new site has one address per family, so that each name can use any of them without the others.
+                // Give a new site at most one IPv4 and one IPv6 address, so that other names can reuse the site without
+                // getting extra addresses.
                 None => {
                     let is_partner = |(other, its): &(&IpAddr, &Option<u32>)| {
                         Family::of(**other) != Family::of(first) && **its == weight
@@ -76,8 +77,9 @@ impl SitePool {
         fitting.min().map(|(_, index)| index)
     }
 
-    /// Returns the index of the site whose only address in this family is `address`, looking it up by `code` if one is
-    /// given. Adds the site if there is none. A proposed site can get its second family this way.
+    /// Returns the index of the site that has `address` as its only address of that family (IPv4 or IPv6), and adds a
+    /// site if there is none. `code`, if given, selects the site. A proposed site that lacks this family can get the
+    /// address added.
     pub(crate) fn with_address(
         &mut self,
         address: IpAddr,

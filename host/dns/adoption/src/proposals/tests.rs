@@ -40,7 +40,7 @@ fn propose(
     proposal.map_err(|error| format!("{}: {}", error.at, error.message))
 }
 
-/// A health view in which only the site with this code is down.
+/// A fake source of site health that reports the site with this code as down, and all others as up.
 struct Down<'a>(&'a str);
 
 impl HealthView for Down<'_> {
@@ -164,7 +164,8 @@ fn invalid_choices_are_refused_with_the_field_path() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
-    /// Each number is a bit mask of the addresses that one of four names has on one line in one family.
+    /// The generated input describes four names. Each number is a bit mask that selects a name's addresses for one line
+    /// and address family.
     #[test]
     fn a_service_answers_as_the_records_that_it_replaces(names in prop::array::uniform4(prop::array::uniform8(0_u8..8))) {
         let mut sites = Vec::new();

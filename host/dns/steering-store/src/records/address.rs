@@ -1,4 +1,4 @@
-//! Which record set a request is about.
+//! Identifies a record set from the path and query of a request.
 
 use portolan_dns::{
     DomainName, InvalidField, InvalidValue, LineCode, RecordKey, RecordType, SetId, ZoneName,

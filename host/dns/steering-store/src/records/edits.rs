@@ -56,8 +56,8 @@ pub fn apply_edits(
         let mut records: Vec<Desired> = staying.chain(coming).cloned().collect();
         records.sort_by(|one, other| one.key.cmp(&other.key));
         if let Some((field, Refusal { key, reason })) = fault(&records) {
-            // The faulty set may be an unchanged one that clashes with a new set. In that case, blame the first edit
-            // that writes a set.
+            // The record set that fails validation may be an unchanged one that clashes with a new set. In that case,
+            // report the error at the first edit that writes a set.
             let written = changes.iter().position(|(_, it)| it.after.is_some());
             let (index, _) = &changes[change_of(&key).ok().or(written).unwrap_or_default()];
             return Err(SteeringError::invalid(place(*index, field), reason));

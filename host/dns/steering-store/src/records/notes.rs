@@ -11,7 +11,8 @@ pub fn instead_of(key: &RecordKey, beside: &[RecordSetView], views: &[LineCode])
     let RecordKey { name, rtype, line, .. } = key;
     let name = unicode_name(name.as_str()).unwrap_or_else(|| name.to_string());
     let stands_in = |set: &&RecordSetView| {
-        // Address records can stand in for a CNAME, because its clients ask for addresses.
+        // When a CNAME is paused, A and AAAA records at the name can answer instead, because clients query for
+        // addresses.
         let is_address = set.rtype.is("A") || set.rtype.is("AAAA");
         let answers =
             set.rtype == *rtype || set.rtype.is("CNAME") || (rtype.is("CNAME") && is_address);

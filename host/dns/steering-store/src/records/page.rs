@@ -48,7 +48,7 @@ pub struct SetFilter {
     pub line: Option<LineCode>,
     /// With `true`, lists only record sets that have a paused value; with `false`, only sets that have none.
     pub paused: Option<bool>,
-    /// Lists only fixed record sets, or only the sets that a service steers.
+    /// Lists only the record sets that operators have defined (`fixed`), or only those that a service maintains.
     pub source: Option<SetSource>,
     /// The pagination cursor: the `next` of the previous page.
     pub after: Option<String>,
@@ -97,15 +97,15 @@ pub struct RecordSetPage {
 /// Tells whether a service may have written records of a type.
 type Writes<'a> = &'a dyn Fn(&ServiceName, &RecordType) -> bool;
 
-/// The record sets at a name that has services: the JSON of a document with all its sets, and the service of each set,
-/// if any.
+/// The record sets at a name that has services: their JSON text, and for each set the service that maintains it, if
+/// any.
 struct SteeredName {
     text: Vec<u8>,
     services: Vec<Option<ServiceName>>,
 }
 
-/// Reads one page of a zone's record sets. For services it lists the sets that were last written to `copy`. It decodes
-/// only the documents on the page and the documents of services.
+/// Reads one page of a zone's record sets. A service's record sets are listed as they were last written to the provider
+/// of `copy`. Only the documents on the page and those of services are decoded.
 pub fn read_page(
     state: &State,
     copy: &ZoneCopy,

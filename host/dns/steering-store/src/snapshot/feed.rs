@@ -41,8 +41,9 @@ impl SnapshotFeed {
         loop {
             self.0.send_replace(Arc::new(snapshot.clone()));
             let mut next = Some(watch.next().await);
-            // Publish one snapshot for all waiting changes, because each change to a shared snapshot copies a part of
-            // it. The changes of one transaction arrive together.
+            // Apply all queued changes before publishing the next snapshot, because the first change after each
+            // publication has to copy shared data. A transaction's changes are queued together, so they are published
+            // together.
             while let Some(event) = next {
                 let event: Event = match event {
                     Ok(event) => event,

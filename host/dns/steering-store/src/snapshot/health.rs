@@ -31,8 +31,8 @@ pub struct SnapshotHealth<'a> {
     holds_until_ms: AtomicU64,
 }
 
-/// The cache key of a site's health: the site, the line whose view counts (`None` for the voters' view), and the
-/// seconds for which a silent server is tolerated.
+/// The cache key of a site's health: the site, the ISP line from which it is checked (`None` for the Raft voters'
+/// checks), and for how many seconds an unresponsive server still counts as up.
 type SiteOnLine = (SiteCode, Option<LineCode>, u32);
 
 impl<'a> SnapshotHealth<'a> {
@@ -47,7 +47,7 @@ impl<'a> SnapshotHealth<'a> {
         }
     }
 
-    /// The earliest time at which a health value that this view has returned changes by itself, without a new snapshot.
+    /// The earliest time at which one of the health values returned so far will change merely because time passes.
     pub fn holds_until_ms(&self) -> u64 {
         self.holds_until_ms.load(Ordering::Relaxed)
     }
@@ -79,7 +79,8 @@ impl<'a> SnapshotHealth<'a> {
         best.filter(|it| it.is_alive() || !is_pending)
     }
 
-    /// The state that follows from [`Self::observed`] and the operator's intent.
+    /// The site's state, from its displayed health ([`Self::observed`]) and from whether an operator has drained or
+    /// forced it.
     pub fn state(&self, site: &Site) -> SiteState {
         SiteState::of(self.intent(site), self.observed(site).unwrap_or_else(|| self.site(site)))
     }

@@ -1,5 +1,5 @@
-//! Evaluates health for the lines of one service. Line assignment asks for the same health many times, and a target id
-//! is a digest, so both are cached.
+//! Evaluates health for the lines of one service. It caches health values, which line assignment asks for many times,
+//! and check target ids, which are hashes and costly to compute.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -44,8 +44,8 @@ impl SnapshotHealth<'_> {
     }
 }
 
-/// The cache key of a health value: the address family, the site, and the line whose view counts (`None` for the
-/// voters' view).
+/// The cache key of a health value: the address family, the site, and the ISP line from which it is checked (`None` for
+/// the Raft voters' checks).
 type FamilyOnLine = (Family, SiteCode, Option<LineCode>);
 
 /// [`SnapshotHealth`] for one service.

@@ -1,4 +1,5 @@
-//! Checks a service for conflicts with fixed records on its lines, and with sites that are given by a host name.
+//! Checks a service for conflicts with operator-defined records on its lines, and with sites that have a host name
+//! instead of addresses.
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_dns::{Desired, RecordType};
@@ -6,7 +7,7 @@ use portolan_lines::{Service, Site, host_conflict, service_lines};
 use portolan_steering_store::{SteeringError, SteeringStore};
 use portolan_types::{Message, message};
 
-/// The advice that an error gives when a fixed record conflicts with a service's line.
+/// The advice in the error for an operator-defined record that is on one of a service's lines.
 pub(super) fn leave_the_line() -> Message {
     message!(
         "dns-fixed-record-can-only-line",

@@ -22,8 +22,8 @@ impl Services {
         }
         let txn =
             txn.put_if(Space::Steering, &keys::service(&service.name), Revision::ZERO, service);
-        // Update the name index before checking for other services: its guard fails if another service arrives after
-        // the check.
+        // Add the service to the name's list of services before checking that list for conflicts. The write's guard
+        // then fails if another service is added after the check.
         let txn = self.index(txn, service, true).await?;
         let scope = Scope::Names(service.domain().into_iter().collect());
         let others = self.store.at_names::<ServicesAt>(&service.zone, &scope, Stale);

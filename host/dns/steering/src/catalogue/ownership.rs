@@ -66,7 +66,8 @@ pub(super) async fn giving_up(
             let after = stored.at(name).and_then(|document| {
                 let mut owned = document.clone().at(&document.origin);
                 for key in keys {
-                    // A set on a nested line is owned under the provider's code for that line.
+                    // For a nested line such as `CT-gd`, the ownership may be stored under the provider's own code for
+                    // that line.
                     if owned.remove(*key).is_none()
                         && let Some(own) = line_map.own_key(key)
                     {
@@ -83,7 +84,7 @@ pub(super) async fn giving_up(
     Ok(txns)
 }
 
-/// A provider's codes for nested lines. Empty if the provider was deleted.
+/// The provider's own codes for nested lines such as `CT-gd`. Empty if the provider was deleted.
 pub(super) async fn line_map_of(
     store: &SteeringStore,
     connections: &Connections,

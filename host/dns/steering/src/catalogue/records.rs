@@ -179,8 +179,8 @@ impl Records {
             (unsupported_types, refused) =
                 refused_by_all(&self.connections, &zone, &records, &touched, true).await?;
             attributes = match schemas_of(&self.connections, &zone).await {
-                // Fail while the plugin is loading. With an empty list of attributes, an import would drop the
-                // attributes in its file.
+                // Fail while the plugin is loading, instead of reporting that no attributes are supported. An import
+                // would then drop the attributes in its file.
                 Err(error @ (SteeringError::Compiling { .. } | SteeringError::Awaited { .. })) => {
                     return Err(error);
                 }

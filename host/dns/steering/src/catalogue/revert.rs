@@ -79,8 +79,8 @@ impl Catalogue {
         Ok(RevertOutcome { id: recorder.entry(), counts: plan.counts(), zone: plan.zone })
     }
 
-    /// Makes one attempt to write the deltas of a revert. If the restored state is invalid together with the current
-    /// state, the error is a conflict.
+    /// Makes one attempt to write the changes of a revert. Fails with a conflict if the restored record sets and
+    /// services clash with the rest of the current state.
     async fn write_deltas(
         &self,
         zone: &ZoneName,
@@ -216,8 +216,8 @@ impl Catalogue {
         if service.survivor.is_some() {
             txn = self.services.check_records(txn, service).await?;
         }
-        // Restore the line owners only if the name has records that must keep being served. Otherwise the service waits
-        // for health verdicts like a new one.
+        // Restore which sites serve the service's lines only if the name has records that must keep being served. If it
+        // has none, the service waits for health check results like a new one.
         if let Some(owners) = delta.owners.as_ref().filter(|_| replaces_sets || delta.unmanaged) {
             txn = txn.put(Space::Steering, keys::owners(name), encode(owners));
         }
@@ -260,7 +260,8 @@ impl Catalogue {
                 let origin = document.origin.clone();
                 let mut owned = document.at(&origin);
                 for Desired { key, .. } in fixed {
-                    // A set on a nested line is owned under the provider's code for that line.
+                    // For a nested line such as `CT-gd`, the ownership may be stored under the provider's own code for
+                    // that line.
                     if owned.remove(key).is_none() && key.line.is_nested() {
                         let lines = line_map_of(store, connections, &origin.binding).await?;
                         if let Some(own) = lines.own_key(key) {

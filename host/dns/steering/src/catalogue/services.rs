@@ -134,7 +134,9 @@ impl Services {
         .await
     }
 
-    /// The service that [`put`](Self::put) would store for a body, or [`patch`](Self::patch) if `patched` is given.
+    /// Builds the service that a request body describes, without storing it. If `patched` is given, the body is a merge
+    /// patch of that service, as for [`patch`](Self::patch); otherwise it is a whole service, as for
+    /// [`put`](Self::put).
     pub fn parse(
         name: &str,
         body: &Value,
@@ -164,8 +166,9 @@ impl Services {
             let txn = delete_if(key, stored.modified).delete(Space::Steering, keys::owners(&name));
             let txn = txn.delete(Space::Steering, keys::figures(&name));
             let txn = self.index(txn, &stored.document, false).await?;
-            // Release the records if they cannot be deleted at once. Otherwise the deletion would lie in wait until
-            // someone adds a provider or switches the zone to `manage`.
+            // If the records cannot be deleted now (the zone has no provider, or is only watched), leave them
+            // unmanaged. A pending deletion would come as a surprise when someone later adds a provider or switches the
+            // zone to `manage`.
             let zone = &stored.document.zone;
             let can_delete = self.store.serving(zone, Linearizable).await?.is_some()
                 && !self.store.is_watched(zone);

@@ -47,8 +47,8 @@ pub struct SiteView {
     /// The site's addresses at which its own check fails.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub down_addresses: Vec<IpAddr>,
-    /// When the site's router last pushed its addresses. While they stay the same, this is updated only hourly.
-    /// Milliseconds since 1970.
+    /// When the site's router last reported its public addresses. While they stay the same, this is updated only
+    /// hourly. Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pushed_ms: Option<u64>,
     /// The document's revision, for `ETag` and `If-Match`.
@@ -215,7 +215,8 @@ impl Sites {
         .await
     }
 
-    /// Fails if the site is evacuated. Otherwise returns the revision of the evacuation document, for a guard.
+    /// Fails if the site is evacuated. If it is not, returns the revision of the stored evacuation state, so that the
+    /// caller's transaction can require it to be unchanged.
     async fn check_in_service(&self, code: &SiteCode) -> Result<Revision, SteeringError> {
         let stored = self.store.load::<EvacuatedSite>(keys::EVACUATION, Stale).await?;
         match stored.as_ref().map(|it| &it.document) {
@@ -391,7 +392,8 @@ impl Sites {
         check_lines(&self.connections, "lines", lines, &zones).await
     }
 
-    /// Validates how the site's addresses are detected, including against the other sites (uplinks) of the same member.
+    /// Validates how the site's addresses are detected. If the site is one of several uplinks of a member, also checks
+    /// it against the sites of the other uplinks.
     async fn check_member(&self, site: &Site) -> Result<(), SteeringError> {
         let member = &self.store.member;
         check_level(member, "push", !uplinks::pushed_families(site).is_empty())?;

@@ -88,8 +88,9 @@ pub(crate) fn judge(zones: Vec<&mut Vec<Held>>, bounds: Bounds, now_ms: u64, sou
     shrink(&mut all, bounds.all_bytes);
 }
 
-/// Keeps `most` entries, and drops those that have the most newer entries from the same author and for the same label.
-/// So a program that writes `_acme-challenge` all day evicts its own entries, even if it shares its token with people.
+/// Reduces a history to `most` entries. It first drops the entries that have the most newer entries by the same author
+/// and for names with the same first label. So a program that writes `_acme-challenge` all day evicts its own entries,
+/// even if people use the same token.
 fn thin_out(entries: &mut [&mut Held], most: usize, source: Source<'_>) {
     if entries.len() <= most {
         return;
@@ -111,8 +112,8 @@ fn thin_out(entries: &mut [&mut Held], most: usize, source: Source<'_>) {
     }
 }
 
-/// Shrinks the history to `room` bytes. First empties the oldest large entries while large entries take more than half
-/// of the room, and then drops the oldest entries.
+/// Shrinks the history to `room` bytes. While large entries take more than half of the room, it deletes the recorded
+/// changes of the oldest large entry. Then it drops the oldest entries.
 fn shrink(entries: &mut [&mut Held], room: u64) {
     let mut total: u64 = entries.iter().map(|it| it.bytes()).sum();
     let large = entries.iter().filter(|it| it.is_large());
@@ -144,7 +145,8 @@ mod tests {
         all_bytes: 6 * LARGE_BYTES,
     };
 
-    /// Entries whose keys are `AUTHOR LABEL`, with the sizes of their parts, one millisecond apart.
+    /// Builds a zone's history entries, one millisecond apart from `first_ms`. Each pair gives an entry's
+    /// `AUTHOR LABEL` and the size of its recorded changes.
     fn zone(first_ms: u64, entries: &[(&str, u64)]) -> Vec<Held> {
         let held = (first_ms..).zip(entries).map(|(at_ms, (key, bytes))| Held {
             key: (*key).into(),

@@ -1,4 +1,5 @@
-//! The stored documents of the change history, and their keys. All are from feature level 2.
+//! The stored documents of the change history, and their keys. They are written only once all members support feature
+//! level 2.
 
 use portolan_dns::{DomainName, ZoneName};
 use portolan_steering_store::keys;
@@ -72,7 +73,7 @@ pub(crate) struct StoredChange {
     pub(crate) counts: ChangeCounts,
     /// Whether the request's last transaction was committed.
     pub(crate) complete: bool,
-    /// A summary of each of the entry's parts, including parts that are not stored.
+    /// A summary of each chunk ([`Part`]) of the entry's changes, including chunks that are not stored.
     pub(crate) parts: Vec<PartRange>,
 }
 

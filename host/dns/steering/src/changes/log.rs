@@ -32,7 +32,7 @@ pub struct ChangeLog {
     rows: Vec<(Key, Record)>,
 }
 
-/// A decoded history entry, with its parts if all of them are still stored.
+/// A decoded history entry, with the chunks that hold its changes if all of them are still stored.
 struct Loaded {
     id: u64,
     entry: StoredChange,
@@ -132,8 +132,8 @@ impl ChangeLog {
                 ),
             ));
         }
-        // The clocks of members differ, so cut the list at one entry instead of filtering by time. That gives a state
-        // that the zone really had.
+        // Members' clocks differ, so the entries' times can be out of order. Take all entries from one position onwards
+        // instead of filtering by time, so that the revert restores a state that the zone really had.
         let later = self.rows.iter().skip_while(|it| time_in(&it.0) <= at_ms);
         later.map(|row| self.load(row)).collect()
     }
@@ -164,8 +164,8 @@ impl ChangeLog {
 }
 
 impl Loaded {
-    /// Returns the entry's first changes, or its first changes at `name`. `None` if it has none at that name. An empty
-    /// list means that it may have had some, but they are not stored.
+    /// Returns the first few changes of a history entry, only those at `name` if one is given. Returns `None` if there
+    /// is no such change, and an empty list if there may be some but the entry's changes are not stored.
     fn first_changes(
         &self,
         name: Option<&DomainName>,

@@ -136,9 +136,9 @@ impl RevertPlan {
                 }
             }
         }
-        // If adopted record sets later became a service, the service has their records, so reverting it must leave
-        // those records at the provider. The same holds if a service became record sets, and for adopting released
-        // records again.
+        // Records can pass between plain record sets and a service at the same name. If they were adopted in one form
+        // and then converted, the revert must leave them at the provider. If they were converted and then released, the
+        // revert must adopt them again.
         let passed_on = |is_unmanaged: fn(&Span) -> bool| -> BTreeSet<(DomainName, bool)> {
             let gone = spans.values().filter(|it| is_unmanaged(it));
             let gone = gone.filter(|it| it.delta.before.is_none() && it.delta.after.is_none());
@@ -154,8 +154,8 @@ impl RevertPlan {
             if now == then {
                 continue;
             }
-            // Ignore `adopt` when looking for conflicts: an earlier revert may have set it to adopt records again,
-            // which is not an operator's change.
+            // Ignore the flag `adopt` when looking for conflicts: an earlier revert may have set it, so a difference in
+            // it is not an operator's change.
             if now.clone().map(DeltaState::adopting) != left.map(DeltaState::adopting) {
                 conflicts.insert(subject.clone());
             }

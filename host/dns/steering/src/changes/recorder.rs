@@ -36,8 +36,8 @@ pub struct Recorder {
     is_enabled: bool,
     author: Option<Author>,
     kind: ChangeKind,
-    /// For a revert: its target, and the record sets and services whose records it adopts from the provider or leaves
-    /// there.
+    /// If the request is a revert: what it reverts, and the record sets and services whose records it adopts or leaves
+    /// unmanaged at the provider.
     revert: Option<(RevertTarget, BTreeSet<DeltaSubject>)>,
     committed: Mutex<Committed>,
 }
@@ -109,8 +109,8 @@ impl Recorder {
         if !self.is_enabled {
             return (txn, entries);
         }
-        // Remove the history writes of changes that were recorded separately and then merged into this transaction, so
-        // that they become one entry.
+        // The transaction may have been merged from several that each carried their own history entry. Remove those
+        // entries, so that the whole change gets one.
         txn.ops.retain(|op| {
             let key = op.key_in(Space::Steering);
             !key.is_some_and(|it| {
@@ -119,7 +119,7 @@ impl Recorder {
         });
         let member = &self.store.member;
         let stored = |key: &str| Some(member.peek(Space::Steering, key)?.value);
-        // When the store is full, record no parts, so that the history does not keep a delete from freeing space.
+        // When the store is full, record the entry without its detailed changes, so that a delete can still free space.
         let room = match member.quota() {
             quota if quota.is_reserve_spent() => 0,
             quota => Bounds::of(quota.limit).entry_bytes,
@@ -179,7 +179,8 @@ impl Recorder {
 }
 
 impl OpenEntry {
-    /// Adds the deltas to the entry as parts. If the entry's parts would exceed `room` bytes, none of them is stored.
+    /// Adds changes to the history entry, split into chunks. If the entry's chunks would exceed `room` bytes in total,
+    /// none of them is stored.
     fn add(&mut self, mut txn: Txn, zone: &ZoneName, deltas: Vec<Delta>, room: u64) -> Txn {
         let earlier = self.entry.parts.len();
         let mut texts = Vec::new();

@@ -120,8 +120,9 @@ fn held(state: &State, (key, record): (Key, Record)) -> Held {
     }
 }
 
-/// Returns the author of an entry and the first label of its first name. A large entry gets an empty label, so that it
-/// does not evict the small entries for that name.
+/// Returns a history entry's author and the first label of the first domain name that it changed; both are used to
+/// choose the entries to evict. A large entry gets an empty label, so that it does not evict the small entries for that
+/// name.
 fn source_of(state: &State, held: &Held) -> Option<(String, String)> {
     let record = state.get(Space::Steering, &held.key)?;
     let entry: StoredChange = decode(&held.key, &record.value).ok()?;
@@ -132,8 +133,8 @@ fn source_of(state: &State, held: &Held) -> Option<(String, String)> {
     Some((entry.author.clone(), label.to_owned()))
 }
 
-/// Deletes the dropped entries and the parts of emptied ones, in small transactions. The start of the history is moved
-/// first, so that no revert to an earlier time overlooks a missing entry.
+/// Deletes the history entries, or their recorded changes, that were chosen for removal, in small transactions. It
+/// first advances the history's start time, so that a revert to an earlier time is refused instead of missing an entry.
 async fn carry_out(
     store: &SteeringStore,
     state: &State,
@@ -149,7 +150,8 @@ async fn carry_out(
         for key in held.parts.iter().chain(own) {
             txn = txn.delete(Space::Steering, key.clone());
         }
-        // Guard the entry: a large change may still be adding parts, which would be orphaned.
+        // Require the history entry to be unchanged: a large request may still be adding chunks to it, and those would
+        // be orphaned.
         let modified = state.get(Space::Steering, &held.key).map(|it| it.modified);
         txn = txn.guard(Space::Steering, held.key.clone(), modified.unwrap_or_default());
         if txn.ops.len() >= STEP_KEYS {

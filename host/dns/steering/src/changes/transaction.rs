@@ -54,7 +54,8 @@ pub(crate) fn deltas_of(txn: &Txn, stored: Lookup<'_>) -> BTreeMap<ZoneName, Vec
         } else if let Some(place) = place_of_owned(key) {
             let at_name = names.entry(place).or_default();
             at_name.writes_ownership = true;
-            // Only service deltas need `gains_ownership`. Skipping it otherwise saves a large adoption the decoding.
+            // Compute `gains_ownership` only if the transaction changes a service, because nothing else uses it. This
+            // saves decoding every ownership document in a large adoption.
             if has_services {
                 let sides = sides::<OwnedSets>(key, value, stored);
                 let [before, after] = sides.map(|it| it.map_or(0, |it| it.count()));
@@ -74,8 +75,9 @@ pub(crate) fn deltas_of(txn: &Txn, stored: Lookup<'_>) -> BTreeMap<ZoneName, Vec
 impl AtName {
     /// Returns the deltas, with `unmanaged` set on those that adopt records from the provider or leave records there.
     ///
-    /// Only a later reconcile round shows whether a set or service with `adopt` finds records to take over. It counts
-    /// as an adoption anyway, so that a revert never deletes records that Portolan did not create.
+    /// A new record set or service with the flag `adopt` counts as an adoption, although it is not yet known whether
+    /// the provider has records to take over. This ensures that a revert never deletes records that Portolan did not
+    /// create.
     fn marked(mut self) -> Vec<Delta> {
         let has = |is_of_service, action| {
             let mut deltas = self.deltas.iter();

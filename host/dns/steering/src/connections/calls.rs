@@ -20,7 +20,7 @@ use super::queue::BindingQueue;
 use super::ticket::Ticket;
 use crate::connections::meter::CallMeter;
 
-/// How long a read for a plan waits for room in the vendor's quota.
+/// How long a provider read for an operator's preview of changes may wait for the vendor's request quota.
 const PLAN_WAITS: Duration = Duration::from_secs(60);
 /// How long a routine write may continue while a failover is waiting to write to the same zone.
 const GRACE: Duration = Duration::from_millis(500);
@@ -44,8 +44,8 @@ pub struct ProviderCalls {
 }
 
 impl ProviderCalls {
-    /// Replaces the ticket, which carries the priority of the calls. The initial ticket has the priority of a plan that
-    /// an API request waits for.
+    /// Sets the priority of the calls, which `ticket` carries. By default, calls have the priority of an operator's
+    /// request to preview changes.
     #[must_use]
     pub fn with_ticket(self, ticket: Arc<Ticket>) -> Self {
         Self { ticket, ..self }
@@ -113,7 +113,7 @@ impl ProviderCalls {
         Ok(())
     }
 
-    /// Waits until the quota share of this ticket's priority has room for this many requests.
+    /// Waits until the part of the vendor's quota that calls of this priority may use has room for this many requests.
     async fn share(&self, requests: u32) -> Result<Arc<QuotaAccount>, ProviderError> {
         let (ticket, pacer) = (&self.ticket, &self.queue.pacer);
         if ticket.priority != Priority::Plan {
@@ -131,7 +131,8 @@ impl ProviderCalls {
         })
     }
 
-    /// Waits until the quota has room for one request, and returns the provider that charges it.
+    /// Waits until the vendor's quota has room for one request. Returns the provider, wrapped so that its requests
+    /// count against the quota.
     async fn paced(&self) -> Result<Arc<dyn DnsProvider>, ProviderError> {
         Ok(self.charged(self.share(1).await?))
     }

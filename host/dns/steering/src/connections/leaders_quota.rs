@@ -1,5 +1,5 @@
-//! Provider reads for plans on other members wait for the leader's quota, because a vendor counts an account's requests
-//! whichever member sends them.
+//! Makes the provider reads of non-leader members wait for the vendor quota that the leader tracks, because a vendor
+//! counts an account's requests whichever member sends them.
 //!
 //! Before each read, a member tells the leader how many requests it has sent since it last asked. The leader counts
 //! them, and answers when the quota share for plans has room. If the leader does not answer, only the member's own

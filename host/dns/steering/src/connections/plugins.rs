@@ -297,7 +297,8 @@ impl DnsProvider for PluginProvider {
         let page = self.plugin.read(zone.as_str(), name, cursor).await;
         let page = page.map_err(reading)?;
         let read = page.sets.len();
-        // Count a record set with an unparsable key as foreign: Portolan never writes such a key.
+        // A record set whose key cannot be parsed is only counted, as `foreign`. It cannot be Portolan's, because
+        // Portolan never writes such a key.
         let sets: Vec<RecordSet> =
             page.sets.into_iter().filter_map(|set| from_plugin(set).ok()).collect();
         Ok(RecordPage { foreign: read - sets.len(), sets, total: page.total, next: page.next })

@@ -155,7 +155,8 @@ impl Connections {
         zone: ZoneName,
     ) -> Result<Arc<Run>, SteeringError> {
         self.store.check_managed(&zone)?;
-        // The connection is not used. Connecting sets the call rate of the provider's queue.
+        // Connect only for the side effect of setting the call rate of the provider's queue. The connection itself is
+        // not used.
         self.connect(name, stored)?;
         let unsealed = self.store.unseal(name, &stored.document)?;
         let rotating = stored.document.access.rotating_credentials.iter();
@@ -167,7 +168,8 @@ impl Connections {
             "zone_in_use": zone,
         });
         let (provider, recorded) = self.providers.connect_recorded(unsealed)?;
-        // Use the priority of a change, which waits for the quota without a time limit, unlike a plan.
+        // Give the test's calls the priority `Change`, so that they wait for the vendor's quota without a time limit.
+        // With the default priority they would time out.
         let provider = self.calls(name, stored, provider).with_ticket(Ticket::of(Priority::Change));
         let view = ProviderTest {
             plugin: stored.document.plugin.clone(),

@@ -72,8 +72,8 @@ struct State {
     paused: Option<Postponed>,
     /// The revision of the binding that `failures` and `paused` apply to.
     revision: Revision,
-    /// The connected provider, with the binding revision and the plugin change count that it was connected at. It keeps
-    /// its connections open between calls.
+    /// The cached connection to the provider, with the revision of the provider's configuration and the count of plugin
+    /// changes when it was made. Its network connections stay open between calls.
     connected: Option<(Revision, u64, Arc<dyn DnsProvider>)>,
 }
 
@@ -286,7 +286,8 @@ mod tests {
             message: "slow".into(),
             retry_after: Some(Duration::from_secs(30)),
         });
-        // A successful round of another zone, an operator or a change of the binding would resume the queue like this.
+        // Resume the queue, as happens when another zone is reconciled successfully, an operator asks for it, or the
+        // provider's configuration changes.
         queue.resume();
         assert!(queue.enter(Revision(2), Priority::Change).await.is_ok());
         let left = Some(Duration::from_secs(30));

@@ -1,9 +1,9 @@
 //! A ticket carries the priority of a reconcile round and its provider calls, and lets more urgent work preempt the
 //! round.
 //!
-//! A zone has one round at a time, and a routine round can wait for minutes. So more urgent work for the zone ends the
-//! round while it waits for a slot or for the quota, and a failover ends it even during a call. A cancelled write
-//! leaves an intent without an outcome, which a later round completes.
+//! A zone is reconciled by one task at a time, and routine work can wait for minutes. So more urgent work for the zone
+//! cancels routine work that is waiting for a concurrency slot or for quota, and a failover cancels it even during a
+//! provider call. A cancelled write stays recorded as pending, and a later reconciliation completes it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 pub struct Ticket {
     /// How urgent the calls are.
     pub priority: Priority,
-    /// The names that a failover is about.
+    /// For a failover, the domain names whose records it changes.
     pub names: BTreeSet<DomainName>,
     /// The quota that has already been reserved for the next write.
     pub next_write: Mutex<Option<Arc<QuotaAccount>>>,
@@ -63,7 +63,7 @@ impl Ticket {
         self.priority < Priority::Failover || self.names.contains(name)
     }
 
-    /// Tells the round that work of this priority waits for its zone.
+    /// Signals that other work with this priority is waiting for the same zone, which may preempt the ticket's work.
     pub fn compete(&self, priority: Priority) {
         if priority > self.priority {
             self.outranked.cancel();

@@ -17,7 +17,8 @@ pub(super) const RETRY: Duration = Duration::from_secs(5);
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 /// The longest time between two lookups while an address is missing from the last answer and about to be removed.
 const OVERLAP: Duration = Duration::from_secs(10);
-/// The most addresses that are taken from one DNS answer. Two answers together then fit the address limit of a site.
+/// The most addresses that are taken from one DNS answer. A site keeps the addresses of the last two answers, and those
+/// must fit its address limit.
 const MAX_ADDRESSES: usize = 8;
 
 /// The resolver's answer for each family, or why there is none.
@@ -44,8 +45,8 @@ impl Resolution {
 
     /// Computes the site's addresses after a lookup, and the time until the next lookup.
     ///
-    /// An address is removed only when two answers in a row lack it, so the site keeps checked addresses while the new
-    /// ones wait for their first verdict. After a failed lookup all addresses stay; the second failure in a row is
+    /// An address is removed only when two answers in a row lack it, so that the site keeps its old addresses until the
+    /// new ones have been health-checked. After a failed lookup all addresses stay; the second failure in a row is
     /// reported as a trouble.
     pub(super) fn take_in(
         &mut self,

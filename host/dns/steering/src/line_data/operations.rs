@@ -29,7 +29,7 @@ use crate::line_data::view::LineSourceView;
 pub struct LineData {
     pub(crate) member: Member,
     pub(crate) current: watch::Sender<Arc<Current>>,
-    /// The line table of `current`. It has its own channel, because it changes less often.
+    /// Publishes the table that maps IP addresses to lines. `current` contains it too, but changes more often.
     table: watch::Sender<Arc<LineTable>>,
     /// Merging takes time and memory, so one task does it and the others wait for its result.
     refreshing: Arc<Mutex<()>>,
@@ -126,7 +126,8 @@ impl LineData {
         self.get(name).await
     }
 
-    /// Like [`Self::put`], but returns no view, so that it also works on a draft of the store.
+    /// Creates a line source or replaces its settings, like [`Self::put`], but does not read the result back. So it
+    /// also works on a draft of the store, whose writes are not committed yet.
     pub async fn set(
         &self,
         name: &str,
@@ -219,8 +220,8 @@ impl LineData {
         change(&self.member, name, expected, None, decide).await
     }
 
-    /// Changes an existing line source. `edit` returns whether the change is possible; if not, `lack` goes into the
-    /// error.
+    /// Changes an existing line source with `edit`. If `edit` returns `false`, fails with a conflict whose message ends
+    /// in `lack`.
     async fn edit(
         &self,
         name: &str,
@@ -250,7 +251,8 @@ impl LineData {
         &self,
         consistency: Consistency,
     ) -> Result<Arc<Current>, LineDataError> {
-        // Read the real store, never a draft: the networks of a draft must not take effect.
+        // Read the committed store even if this handle works on a draft of uncommitted writes, because networks in a
+        // draft must not take effect.
         let state = self.member.direct().state(consistency).await?;
         let _alone = self.refreshing.lock().await;
         let known = self.current();

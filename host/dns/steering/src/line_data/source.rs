@@ -1,5 +1,5 @@
-//! The stored form of a line source, in the space `steering`, and the rules for accepting and scheduling its downloads.
-//! From feature level 2.
+//! The stored form of a line source (a list of IP networks with their lines), and the rules for accepting and
+//! scheduling its downloads. Sources are stored only once all members support feature level 2.
 //!
 //! | Key | Value |
 //! |---|---|

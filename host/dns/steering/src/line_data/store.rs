@@ -98,7 +98,8 @@ async fn write_chunks(
     member: &Member,
     (version, networks): Upload<'_>,
 ) -> Result<Vec<(String, Revision)>, StoreError> {
-    // Check the quota here, because the store would let these writes use its reserve, which is meant for failovers.
+    // Check the store's size limit here. The store itself would let these writes use the spare space that it reserves
+    // for failovers.
     let quota = member.quota();
     let live_bytes = quota.used() + version.bytes as u64;
     if live_bytes > quota.limit {

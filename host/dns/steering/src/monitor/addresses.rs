@@ -25,7 +25,7 @@ use crate::monitor::health_monitor::joined;
 
 /// How soon a changed address is detected again to confirm it.
 const CONFIRM: Duration = Duration::from_secs(5);
-/// How soon an uplink that has fallen silent is tried again.
+/// How soon address detection is retried on an uplink after it got no answer.
 const RETRY: Duration = Duration::from_secs(1);
 /// How many detections in a row must find a changed address before it is used.
 const CONFIRMATIONS: u32 = 2;

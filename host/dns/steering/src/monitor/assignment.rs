@@ -17,8 +17,8 @@ use crate::policies::Advices;
 
 /// How often the leader decides again while it waits for first verdicts.
 const WAITING_MS: u64 = 1_000;
-/// The longest time between two decisions on lines that follow latency or a policy. A service with a shorter hold time
-/// is decided more often.
+/// How often, at least, the leader reassigns the lines of services that choose sites by latency or by a policy plugin.
+/// It does so more often for a service whose minimum time between moves is shorter.
 const LATENCY_MS: u64 = 5_000;
 /// Fail-back windows open and close at whole minutes.
 const MINUTE_MS: u64 = 60_000;
@@ -47,8 +47,9 @@ impl Decision {
     }
 }
 
-/// Computes the writes for the services whose lines move to other sites. `leaves_out` says whether the group supports
-/// omitting dead addresses from records. A move is postponed unless it also follows from the `foreseen` health.
+/// Computes the writes for the services whose lines move to other sites. `foreseen` is the health that results if the
+/// latest probe results are confirmed; a move that would not be made with that health is postponed. `leaves_out` says
+/// whether the group supports omitting dead addresses from records.
 pub(crate) fn changed_owners(
     health_view: &SnapshotHealth<'_>,
     foreseen: Option<&SnapshotHealth<'_>>,
@@ -66,8 +67,8 @@ pub(crate) fn changed_owners(
         }
         let stored = snapshot.owners.get(name);
         let before = stored.map_or(&nobody, |stored| &stored.document);
-        // Reuse the previous service's decision if this service is steered alike. Where there are thousands of
-        // services, they were usually created in series from one template.
+        // Reuse the previous service's line assignment if this service has the same steering settings and state. This
+        // is common, because thousands of services are usually created from one template.
         if !decided.is_some_and(|(other, owners)| {
             owners == before
                 && service.is_steered_like(other)
@@ -96,8 +97,9 @@ pub(crate) fn changed_owners(
     writes
 }
 
-/// The earliest time after `now_ms` at which lines must be assigned again: a target has been up long enough to return,
-/// the wait for a first verdict may have ended, or a service may choose differently.
+/// The earliest time after `now_ms` at which lines must be reassigned even without new input: a recovered target has
+/// been up long enough for a fail-back, the wait for a first health result may have ended, or a service's choice of
+/// sites may change with time.
 pub(crate) fn next_decision_ms(
     snapshot: &SteeringSnapshot,
     targets: &BTreeMap<TargetId, (Target, Vec<Message>)>,

@@ -1,4 +1,4 @@
-//! The health checks, as each voter and each observer sees them now.
+//! The health checks, with the current result of each Raft voter and of each member that checks from an ISP line.
 
 use portolan_dns::{LineCode, TextFilter};
 use portolan_health::TargetState;
@@ -18,7 +18,7 @@ pub struct CheckView {
     pub target: Message,
     /// The sites and services that depend on this check.
     pub purposes: Vec<Message>,
-    /// The view of each voter, and of each responding learner that observes a line, sorted by member id.
+    /// The result of each voter, and of each responding learner that checks from an ISP line, sorted by member id.
     pub members: Vec<CheckVote>,
 }
 

@@ -34,12 +34,14 @@ struct AssignmentCache {
     snapshot: SteeringSnapshot,
     members: MemberViews,
     lines: LineJudge,
-    /// Whether the group's feature level allowed verdicts by line observers at the last decision.
+    /// Whether, at the last decision, all members supported separate health verdicts for each ISP line.
     judges_lines: bool,
-    /// Whether the votes in `members` change no verdict of `snapshot`.
+    /// Whether the members' check results in `members` agree with the up/down verdicts stored in `snapshot`, so that
+    /// none has to be rewritten.
     is_settled: bool,
     targets: BTreeMap<TargetId, (Target, Vec<Message>)>,
-    /// How long each of the `targets` may be silent. It is computed only when a target first falls silent.
+    /// How long each of the `targets` may be unresponsive before it counts as down. Computed only when a target first
+    /// stops answering.
     patience: Option<Patience>,
     /// The earliest time at which a decision can change without any new input.
     again_ms: u64,

@@ -38,10 +38,11 @@ const HERE: &str = "steering/here";
 #[derive(Default)]
 struct Watches {
     tasks: JoinSet<()>,
-    /// The token that stops each target's task. A probe that is already running still counts for its site.
+    /// The cancellation token of each target's probe task. A probe that is running when its task is cancelled still
+    /// counts towards its site's failure count.
     ends: BTreeMap<TargetId, CancellationToken>,
-    /// The failure counts, by purpose (what is checked at which site), whether the address is IPv4, and check. They
-    /// survive a change of the site's address.
+    /// The counts of consecutive probe failures. The key is what is checked at which site, whether the address is IPv4,
+    /// and the check. It omits the address, so that a count survives a change of the site's address.
     failures: HashMap<(Message, bool, Check), Failures>,
 }
 
@@ -53,7 +54,7 @@ pub struct HealthMonitor {
     pub options: SteeringOptions,
     /// This member's current results for all health check targets.
     pub observations: Arc<OwnObservations>,
-    /// This member's state as an observer of an ISP line. `None` if it is on no line.
+    /// This member's state for checking sites on behalf of the clients of its ISP line. `None` if it is on no line.
     vantage: Option<Vantage>,
     /// Wakes the evaluator, because a member sees a target in another state.
     pub(crate) target_changed: Notify,
@@ -254,8 +255,8 @@ impl TargetProber for HealthMonitor {
         Ok(Probed::after(took))
     }
 
-    /// Probes of a member never overlap: all requests to it share one connection, so a second probe would add no
-    /// evidence.
+    /// Whether several probes of a target may run at once. Never for a target that is a member: all requests to it
+    /// share one connection, so a second probe would add no evidence.
     fn may_overlap(&self, target: &Target) -> bool {
         matches!(target, Target::Server { check, .. } if self.prober.may_overlap(check))
     }

@@ -1,4 +1,5 @@
-//! The troubles that only the observers of a line see.
+//! Reports the problems that are visible only from one ISP line, as seen by the members that run health checks from
+//! that line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -15,8 +16,8 @@ use crate::monitor::matrix::{SiteChecks, services_by_site};
 /// How many checks or services a message names.
 const MAX_NAMED: usize = 3;
 
-/// The troubles for sites that a line cannot reach although the voters can, and for lines whose observers reach
-/// nothing. Targets that are down for the voters already have their own trouble.
+/// Reports the sites that are unreachable from an ISP line although the Raft voters reach them, and the lines from
+/// which nothing is reachable. A target that is also down for the voters is reported elsewhere.
 pub(crate) fn line_troubles(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
     let snapshot = health_view.snapshot;
     let all = snapshot.line_verdicts.values();
@@ -89,7 +90,8 @@ fn stranded(
     served: Option<&BTreeMap<&str, &LineCode>>,
 ) -> Message {
     let snapshot = health_view.snapshot;
-    // Skip services that have a record for this very line: they move it, or report the trouble `service-unserved`.
+    // Skip services that have a record for this very line. Such a service moves the line to another site, or else is
+    // reported as `service-unserved`.
     let without_line = served.into_iter().flatten().filter(|(_, got)| **got != line);
     let failing = without_line.map(|(name, _)| *name).filter(|name| {
         let service = snapshot.services.get(*name).map(|it| &it.document);

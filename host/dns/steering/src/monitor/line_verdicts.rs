@@ -1,4 +1,5 @@
-//! Decides from the votes of each line's observers which targets that line reaches, and how fast.
+//! Decides which health check targets are reachable from each ISP line, and how fast, from the results of the members
+//! on that line.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -14,18 +15,20 @@ use crate::monitor::evaluator::Writes;
 use crate::monitor::observations::Observations;
 use crate::monitor::reports::Observers;
 
-/// How long an observer may take to restart. Without enough votes, a line's verdicts stay for this long, plus the time
-/// that the observer needs for new results.
+/// How long a member that checks from an ISP line may take to restart. When too few such members report, the line's
+/// health verdicts are kept for this long, plus the time needed for new check results.
 pub(crate) const RESTART_MS: u64 = 5_000;
 /// If only latencies have changed, they are stored at most this often, and only for the `LATENCIES_AT_ONCE` targets
 /// that have waited longest.
 const LATENCY_INTERVAL_MS: u64 = 10_000;
 const LATENCIES_AT_ONCE: usize = 200;
 
-/// The state that the leader keeps between its decisions on line verdicts. A new leader starts with an empty state.
+/// The state that the leader keeps between its decisions on which targets are up for each ISP line. A new leader starts
+/// with an empty state.
 #[derive(Default)]
 pub(crate) struct LineJudge {
-    /// Since when each line verdict has been kept without enough votes.
+    /// For each target and line: since when its health verdict has been kept although too few members on the line
+    /// report on it.
     lingering: HashMap<(TargetId, LineCode), u64>,
     /// When a change of only latencies was last stored.
     latencies_stored_ms: Option<u64>,
@@ -33,7 +36,7 @@ pub(crate) struct LineJudge {
     again_ms: Option<u64>,
 }
 
-/// The inputs for deciding the line verdicts of one target.
+/// The inputs for deciding whether one health check target is up on each ISP line.
 struct Case<'a> {
     id: &'a TargetId,
     target: &'a Target,

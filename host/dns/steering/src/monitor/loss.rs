@@ -28,7 +28,8 @@ pub struct SiteLoss<'a> {
     pub lost: &'a BTreeSet<MemberId>,
     /// The voters that still answer after the site has died.
     pub left: &'a BTreeSet<MemberId>,
-    /// Whether the remaining voters are a majority. If not, they rely on their own checks, as in survivor mode.
+    /// Whether the remaining voters are a majority. If not, each relies on its own health checks, as sites do when they
+    /// fail over without a quorum.
     pub has_quorum: bool,
     /// The leader's steering options.
     pub options: &'a SteeringOptions,
@@ -38,18 +39,21 @@ pub struct SiteLoss<'a> {
 
 /// The predicted verdicts of the group after the death of a site.
 pub struct LossVerdicts {
-    /// The snapshot before any check has failed, without the latencies of lost observers. `None` if no observer is
-    /// lost.
+    /// The predicted state right after the site dies, before any check has failed: it only lacks the latencies measured
+    /// by the members that die with the site. `None` if none of those members checks from an ISP line.
     pub undetected: Option<SteeringSnapshot>,
-    /// The snapshot once the checks have failed.
+    /// The predicted state once the health checks of the dead site have failed.
     pub detected: SteeringSnapshot,
-    /// The snapshot once the verdicts of lost observers have lapsed, too. None if no observer is lost.
+    /// The predicted state once the per-line health verdicts of the members that die with the site have expired. `None`
+    /// if none of those members checks from an ISP line.
     pub lapsed: Option<SteeringSnapshot>,
-    /// The longest time between the snapshots `detected` and `lapsed`.
+    /// The longest time from the detection of the site's death (`detected`) until its members' per-line verdicts expire
+    /// (`lapsed`).
     pub lapse_ms: u64,
-    /// The checks that too few voters can run at some address of the site.
+    /// The checks that cannot mark some address of the site as down, because too few voters are able to run them.
     outvoted: HashSet<Check>,
-    /// Whether the site has no check and its member is lost, so that the member's silence marks it as down.
+    /// Whether the site is detected as down only because its member stops answering: the site has no health check, and
+    /// the member dies with it.
     misses_member: bool,
     /// How long it takes until the site's uplink counts as down, if the site's member survives and watches that uplink.
     uplink_ms: Option<u64>,
@@ -66,8 +70,8 @@ impl LossVerdicts {
         let of_member =
             self.misses_member.then(|| Tally::detection_ms(&Pace::default(), patience_s));
         let decisive = checks().filter(|it| !self.outvoted.contains(it)).map(time);
-        // If the voters cannot decide any check, the line observers decide. They need one more series of failures to
-        // rule out their own uplink.
+        // If too few voters can run any of the checks, the members on the ISP lines decide. That takes twice as long,
+        // because they must first rule out a failure of their own uplink.
         let fastest = decisive
             .chain(of_member)
             .chain(self.uplink_ms)
@@ -205,8 +209,9 @@ impl SiteLoss<'_> {
     }
 }
 
-/// Changes an observer's "down" votes to "isolated" if it reaches no other site. This matters only for the `outvoted`
-/// targets, which the voters leave up.
+/// Changes a member's predicted votes for its ISP line from "down" to "isolated" if it reaches no other site, because
+/// it must then suspect its own uplink. Only the `outvoted` targets are changed: those that too few voters can check to
+/// mark them down.
 fn doubt_uplink(
     observer: &mut MemberReport,
     snapshot: &SteeringSnapshot,
@@ -233,8 +238,8 @@ fn doubt_uplink(
     }
 }
 
-/// Applies to the snapshot only the writes for the `judged` targets. The other writes are spurious deletes, because the
-/// decision treats all other targets as unchecked.
+/// Applies to the snapshot the writes that concern the `judged` targets, and skips the rest. The rest are spurious
+/// deletes, because the simulated decision was given only those targets.
 fn assume(snapshot: &mut SteeringSnapshot, writes: Writes, judged: &Targets) {
     for (key, _, value) in writes.documents {
         let id = key.rsplit('/').next().unwrap_or_default();

@@ -24,7 +24,7 @@ const MAX_FAILING: usize = 5;
 pub struct LineHealthView {
     /// The line.
     pub line: LineCode,
-    /// The members that observe this line and currently respond.
+    /// The members that run health checks from this line and currently respond.
     pub observers: Vec<MemberId>,
     /// All sites, by code.
     pub sites: Vec<LineSiteView>,
@@ -37,18 +37,20 @@ pub struct LineSiteView {
     pub site: SiteCode,
     /// Whether the site is reachable according to its checks, regardless of drains and forced states.
     pub state: Reachability,
-    /// Whose checks decide `state`: the observers of this line or of an enclosing line, or the voters.
+    /// Whose checks decide `state`: those of the members on this line or on an enclosing line, or those of the Raft
+    /// voters.
     pub basis: LineBasis,
-    /// The smoothed median time that the site's checks take for the line's observers. Milliseconds.
+    /// The smoothed median duration of the site's checks, as measured by the members on this line. Milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latency_ms: Option<u32>,
     /// Up to five of the checks that fail.
     pub failing: Vec<String>,
     /// How many services send the clients of this line to this site.
     pub services: usize,
-    /// The latencies of the last day, one for each ten minutes, oldest first. Only a line with observers has them.
+    /// The latencies of the last day, one for each ten minutes, oldest first. Recorded only if a member runs checks
+    /// from this line.
     pub latencies: Vec<LatencyStep>,
-    /// The outages of the last day, oldest first. Only a line with observers has them.
+    /// The outages of the last day, oldest first. Recorded only if a member runs checks from this line.
     pub outages: Vec<LineOutage>,
 }
 

@@ -1,4 +1,4 @@
-//! The metrics of lines that have observers. Only the leader has them.
+//! The health metrics of the ISP lines from which members run checks. Only the leader exports them.
 
 use std::collections::BTreeMap;
 

@@ -26,16 +26,19 @@ pub(crate) struct TargetObservation {
     /// Why the target is not up.
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub(crate) reason: Message,
-    /// The member's vote as an observer of its line. `None` if it is on no line, or does not vote on this target.
+    /// The member's vote on whether the target is reachable from its ISP line. `None` if the member is on no line, or
+    /// does not vote on this target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) vote: Option<LineVote>,
     /// The smoothed duration of the target's probes. Only a member that observes a line reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) latency_ms: Option<u32>,
-    /// For how many seconds the target has not answered. Set only while the target is down because of a short silence.
+    /// For how many seconds the target has not answered. Set only while the target is down because of timeouts, and for
+    /// so short a time that a service may still tolerate it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) silent_s: Option<u32>,
-    /// Whether the target's answer is overdue, or it has only just stopped being silent.
+    /// Whether the target is under suspicion: its last probe failed, or one timed out recently. Never set for a target
+    /// that is merely slow.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_missed: bool,
 }
@@ -63,7 +66,8 @@ type Reported = BTreeMap<TargetId, TargetObservation>;
 /// A point in the history of one member's observations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Cursor {
-    /// A random number that changes when the member starts and when it forgets a target. A change forces a full report.
+    /// A random number that changes when the member starts and when it forgets a target. A request with an outdated
+    /// number gets all observations, not just the changed ones.
     epoch: u64,
     changes: u64,
 }
@@ -247,8 +251,8 @@ mod tests {
         own.set(&TargetId(target.to_owned()), seen);
     }
 
-    /// Polls `own`. Returns how many observations were sent, whether a vote may have changed, and all states that are
-    /// known afterwards.
+    /// Requests a report from `own` and applies it to `view`. Returns how many observations were sent, whether a vote
+    /// may have changed, and the target states in `view` afterwards.
     fn ask(own: &OwnObservations, view: &mut MemberView) -> (usize, bool, Vec<TargetState>) {
         let text = serde_json::to_string(&own.report(&view.question())).unwrap();
         let has_changed = view.update(serde_json::from_str(&text).unwrap());

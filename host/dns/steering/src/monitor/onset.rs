@@ -7,8 +7,8 @@ use portolan_types::Message;
 use crate::monitor::health_monitor::HealthMonitor;
 
 impl HealthMonitor {
-    /// When a member last saw a failing site (or a service at it) up, and why the check fails since. Only the leader
-    /// knows this. The time is 0 if no member ever saw it up.
+    /// For a failing site, or a service at it: when a member last saw it up (0 if never), and why its check fails. Only
+    /// the leader knows this.
     pub fn onset(
         &self,
         site: &Site,

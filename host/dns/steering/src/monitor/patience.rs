@@ -1,10 +1,9 @@
 //! Avoids failovers that would cost more than the outage. A name's patience is how long it tolerates a silent server,
 //! and depends on its TTL. Pure.
 //!
-//! * A silent target is not voted down until the silence has outlasted the patience of one of the names that depend on
-//!   it.
+//! * A target that stops answering is voted down only after one of the names that depend on it has run out of patience.
 //! * A member that reaches no server at all may have lost its own link, so its votes wait for the longest patience.
-//! * A line does not move while a verdict that would change the move is about to flip.
+//! * A line is not moved while a pending change of a health verdict would lead to a different move.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -39,9 +38,9 @@ impl Patience {
         all
     }
 
-    /// Adjusts the reports for voting: a silence that has outlasted no name's patience counts as up. A longer silence
-    /// is rounded down to the longest patience that it has outlasted, and its length is omitted unless verdicts
-    /// `can_store` it.
+    /// Adjusts the members' reports before the vote, so that an unresponsive target stays up while every name that
+    /// depends on it still tolerates the silence. A longer silence is rounded down to the longest tolerance that it
+    /// exceeds. Its length is reported only if `can_store` is set.
     pub(super) fn apply(
         &self,
         mut reports: MemberReports,
@@ -124,8 +123,8 @@ pub(super) fn foreseen(
     foreseen
 }
 
-/// Undoes the line moves from `before` to `after` that `foreseen` does not also have. Returns whether any move was
-/// undone.
+/// Undoes each line move from `before` to `after` that is not also in `foreseen`, the assignment that results if the
+/// latest probe results are confirmed. Returns whether any move was undone.
 pub(super) fn postpone(before: &Owners, after: &mut Owners, foreseen: &Owners) -> bool {
     let mut is_postponed = false;
     for (line, families) in before.lines.iter() {

@@ -1,8 +1,8 @@
 //! The loop that repeatedly probes one target.
 //!
-//! A silent target makes each probe wait for its whole timeout. So the next probe starts on its own connection as soon
-//! as the previous one is overdue. Each probe keeps its whole timeout, and the first success cancels the others. During
-//! a silence, one extra probe waits for as long as any name tolerates silence, to tell a slow server from a dead one.
+//! A probe of an unresponsive target takes its whole timeout, so the next probe starts on its own connection as soon as
+//! the previous one is later than usual. The first success cancels the other probes. While the target is unresponsive,
+//! one extra probe runs with a much longer timeout, to tell a slow server from a dead one.
 
 use std::time::Duration;
 
@@ -40,7 +40,8 @@ pub(crate) struct ProbeLoop<'a> {
 }
 
 impl ProbeLoop<'_> {
-    /// Probes the target until `end` is cancelled. A probe that is running at that time still counts for its site.
+    /// Probes the target until `end` is cancelled. A probe that is running at that time still counts towards its site's
+    /// failure count.
     pub(crate) async fn run(self, prober: &impl TargetProber, end: &CancellationToken) {
         let Self { mut watch, of_site, observations, vantage } = self;
         let (id, target) = (watch.id, watch.target);
@@ -49,8 +50,8 @@ impl ProbeLoop<'_> {
         }
         let bell = vantage.map(|it| it.bell(id)).unwrap_or_default();
         let (mut under_way, mut late) = (FuturesUnordered::new(), FuturesUnordered::new());
-        // `due` is when the next probe starts. `soonest` is the earliest start if another target requests a probe
-        // through `bell`.
+        // `due` is when the next regular probe starts. Another target's loop can request an earlier probe through
+        // `bell`, but not before `soonest`.
         let (mut due, mut soonest) = (Instant::now(), Instant::now());
         loop {
             let (is_idle, has_room) = (under_way.is_empty(), under_way.len() < watch.at_once());

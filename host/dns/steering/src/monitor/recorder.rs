@@ -53,7 +53,8 @@ pub(crate) async fn record_lines(evaluator: &Evaluator<'_>) {
 }
 
 impl Recorder {
-    /// Records the current health of all lines. Returns `true` if there are neither observers nor stored histories.
+    /// Records the current health of all lines. Returns `true` if there is nothing to do: no member checks from an ISP
+    /// line, and no history is stored.
     async fn look(&mut self, evaluator: &Evaluator<'_>) -> Result<bool, SteeringError> {
         let (store, now_ms) = (&evaluator.monitor.store, now_ms());
         let cells = self.cells(&store.snapshot(), now_ms);
@@ -78,7 +79,7 @@ impl Recorder {
                     after.latencies.extend(mean.add(now_ms, present.latency_ms));
                     after.record(now_ms, present.state, present.latency_ms);
                 }
-                // The line has lost its observers, or the site is gone.
+                // Record the state as unknown: no member checks from this line any more, or the site was deleted.
                 None => after.record(now_ms, Reachability::Unknown, None),
             }
             if after != before {

@@ -1,5 +1,6 @@
-//! A simulated group on virtual time, for tests. Its members count their probes, and its leader decides, with the
-//! daemon's code. Only the network and the store are left out. Its probes never overlap, which is the slowest case.
+//! A simulated group on virtual time, for tests. It uses the daemon's real code to count probe results and to make the
+//! leader's decisions, and leaves out only the network and the store. Probes never overlap here, which is the slowest
+//! case.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -14,9 +14,9 @@ use crate::monitor::HealthMonitor;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SiteReport {
     pub state: SiteState,
-    /// When the site was last heard from, in milliseconds since 1970. For this member's own sites it is the current
-    /// time, until their uplink dies. For other sites it is when this member last saw the site up, or, if it never has,
-    /// when the group's verdict began. `None` if nothing checks the site.
+    /// When the site was last heard from, in milliseconds since 1970. `None` if nothing checks the site. For this
+    /// member's own site it is the current time, as long as the uplink works. For another site it is when this member
+    /// last saw the site up or, failing that, when the group last marked it up or down.
     pub heard_ms: Option<u64>,
 }
 

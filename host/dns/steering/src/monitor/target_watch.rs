@@ -43,13 +43,14 @@ pub(crate) struct Attempt {
     pub(crate) timeout: Duration,
     began: Instant,
     pub(crate) overdue_at: Instant,
-    /// Whether other sites were reachable when this probe began. Set only if the line vote needs it.
+    /// Whether other sites were reachable when this probe began. Set only if this member needs it to rule out a failure
+    /// of its own uplink.
     elsewhere: Option<Elsewhere>,
 }
 
 impl Attempt {
-    /// Whether the probe's whole timeout has passed. If the last answer was slow, this can happen before the probe
-    /// counts as overdue.
+    /// Whether the probe's timeout has passed. This can happen before `overdue_at`, which is derived from how long the
+    /// last answer took.
     pub(crate) fn has_expired(&self, now: Instant) -> bool {
         now >= self.began + self.timeout
     }
@@ -121,7 +122,8 @@ impl<'a> TargetWatch<'a> {
         self.tally.state() == TargetState::Up
     }
 
-    /// How many probes may run at the same time. They overlap only while further failures would move a line.
+    /// How many probes of the target may run at the same time. More than one is allowed only while further failures
+    /// could trigger a failover.
     pub(crate) fn at_once(&self) -> usize {
         let is_urgent = self.is_up()
             || self.silence.is_running() && self.silent_at.is_some()
@@ -176,8 +178,8 @@ impl<'a> TargetWatch<'a> {
         if state == TargetState::Down && matches!(result, Err(ProbeFailure::Silent(_))) {
             self.silent_at = Some(ended);
         }
-        // Remember a silence for two probe rounds: if this member's own link was at fault, the other targets need two
-        // probes to show that.
+        // Remember a timeout for the duration of two more probes. If this member's own link was at fault, it takes two
+        // probes of the other targets to show that.
         let round = Duration::from_millis(self.pace.interval_ms(TargetState::Down))
             + self.pace.timeout(TargetState::Down);
         self.silent_at.take_if(|at| ended > *at + 2 * round);

@@ -76,7 +76,8 @@ impl Leader {
         leader
     }
 
-    /// Makes the observer of a line vote on the targets whose descriptions end in `at`, and decides a second later.
+    /// Sets the vote of the member on the line `code` for the targets whose descriptions end in `at`, and runs the
+    /// leader's decision a second later.
     fn sees(&mut self, code: &str, at: &str, vote: LineVote, latency_ms: u32) -> usize {
         let is_up = vote == LineVote::Up;
         for (id, (target, _)) in self.snapshot.purposes() {

@@ -1,5 +1,5 @@
-//! Lets the observer of a line tell a dead site from a failure of its own uplink, by tracking which other sites it
-//! still reaches.
+//! Lets a member that checks from an ISP line tell a dead site from a failure of its own uplink, by tracking which
+//! other sites it still reaches.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -15,12 +15,12 @@ use portolan_types::MemberId;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// How many other targets are probed early when a probe is overdue. It is more than one, because such a target may be
-/// cut off too.
+/// When a probe is overdue, this many other targets are probed at once to test this member's own uplink. One is not
+/// enough, because that target may be unreachable too.
 const CALLED: usize = 3;
 
-/// A group of comparable targets. If the observer reaches one of them, the failure of another is not caused by the
-/// observer's own uplink.
+/// A group of health check targets that serve as controls for one another: if this member reaches one of them, the
+/// failure of another is not caused by the member's own uplink.
 type Peers = BTreeMap<TargetId, IpAddr>;
 
 /// This member's state as an observer of its ISP line: which targets it votes on, and which it reaches.
@@ -39,8 +39,8 @@ struct Known {
 }
 
 impl Known {
-    /// The comparable targets of `id` that are currently reached, each with the start of its last probe. Only other
-    /// addresses of the same family count, because an uplink can lose IPv6 alone.
+    /// The reachable targets that prove this member's uplink works when the target `id` fails, each with the start of
+    /// its last probe. Only other addresses of the same family count, because an uplink can lose IPv6 alone.
     fn reached_peers(&self, id: &TargetId) -> impl Iterator<Item = (&TargetId, Instant)> {
         self.judged.get(id).into_iter().flat_map(move |(own, groups)| {
             let peers = groups.iter().flat_map(|index| &self.groups[*index]);
@@ -51,12 +51,14 @@ impl Known {
 }
 
 impl Vantage {
-    /// Rebuilds the groups of comparable targets from a snapshot.
+    /// Works out from a snapshot which targets this member compares with one another to tell a dead site from a failure
+    /// of its own uplink.
     ///
-    /// A service's check is compared with the same check at other sites, so a check that this member cannot pass
+    /// A service's check is compared with the same check at other sites. So a check that this member cannot pass
     /// anywhere (for lack of a certificate, say) moves no line. A site's own check is compared with all checks except
-    /// those of last-resort sites: an observer that reaches nothing else must not send its line there. The member's own
-    /// site is left out: it is reached without the uplink, and may be unreachable from behind its router.
+    /// those of last-resort sites, so that a member which reaches only a last resort does not move its line there. The
+    /// member's own site is left out, because checking it does not test the uplink and may fail from behind the site's
+    /// router.
     pub(crate) fn follow(&self, snapshot: &SteeringSnapshot, own: MemberId) {
         let addresses = snapshot.addresses();
         let sites = snapshot.sites.values().map(|it| &it.document);
@@ -70,7 +72,7 @@ impl Vantage {
             servers.collect()
         };
         let services = || snapshot.services.values().map(|it| &it.document);
-        // Many services share their targets.
+        // Collect the groups of targets in a set to remove duplicates, because many services have the same targets.
         let groups: BTreeSet<Peers> = services().map(|it| checked(&remote, Some(it))).collect();
         let (mut groups, of_sites) = (Vec::from_iter(groups), checked(&remote, None));
         let mut judged: HashMap<TargetId, (IpAddr, Vec<usize>)> = HashMap::new();

@@ -55,8 +55,8 @@ pub(crate) fn changed_verdicts(
     writes
 }
 
-/// For how many seconds a majority of the voters has found the target silent. [`u32::MAX`] if it is down in a way that
-/// no name tolerates.
+/// For how many seconds a majority of the voters has had no answer from the target. [`u32::MAX`] if its failure must
+/// cause a failover at once, whatever a service tolerates.
 fn silence(id: &TargetId, reports: &MemberReports) -> u32 {
     let mut all = Vec::from_iter(reports.voters().map(|voter| {
         let down = voter
@@ -99,8 +99,8 @@ fn next_verdict(before: Option<&Verdict>, at_ms: u64, votes: &Votes) -> Option<V
     }
 }
 
-/// Whether a target counts as up although all voters that can check it see it down. They are too few to mark it down,
-/// but it must not keep a dead site up. So its verdict is deleted, and it follows the site's other addresses.
+/// Whether a target is stored as up although every voter that can check it sees it down, and those voters are too few
+/// to mark it down. The caller deletes such a verdict, so that it cannot keep a dead site up.
 fn is_unfounded(verdict: &Verdict, votes: &Votes) -> bool {
     verdict.up && votes.up == 0 && votes.down > 0 && votes.unable > 0
 }

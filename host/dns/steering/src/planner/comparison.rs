@@ -26,7 +26,8 @@ pub(super) struct Comparer<'a> {
     pub(super) services: &'a [Served],
     pub(super) snapshot: &'a SteeringSnapshot,
     pub(super) learnt: &'a Learnt,
-    /// The record sets that must not change, because a site may hold their lines in survivor mode.
+    /// The record sets that must not change, because a site that is cut off from the group may have taken over their
+    /// lines.
     pub(super) pinned: &'a BTreeMap<RecordKey, Message>,
 }
 
@@ -36,7 +37,7 @@ pub(super) struct Compared {
     pub(super) attributes: Vec<NameWrite<AttributesAt>>,
     pub(super) desired: Vec<Desired>,
     pub(super) kept: BTreeMap<RecordKey, Message>,
-    /// Maps the provider's own line codes to the nested lines that they stand for.
+    /// Maps the provider's own line codes to Portolan's codes for nested lines, such as `CT-gd`.
     pub(super) nested_lines: BTreeMap<LineCode, LineCode>,
 }
 

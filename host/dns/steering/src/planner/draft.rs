@@ -24,7 +24,7 @@ use crate::connections::{CopyBinding, ProviderCalls};
 /// An editable copy of the stored state of a part of a zone at one provider. The caller adds the records read from the
 /// provider, makes changes, and gets the plan that the reconciler would make.
 pub struct ZoneDraft {
-    /// The zone, and the slot of its provider.
+    /// The zone, and the number that identifies its copy at this provider.
     pub copy: ZoneCopy,
     /// The provider binding that has this copy of the zone.
     pub held: CopyBinding,
@@ -88,13 +88,14 @@ impl ZoneDraft {
         &self.caps
     }
 
-    /// The provider's own codes for nested lines.
+    /// The provider's own codes for nested lines such as `CT-gd`.
     pub fn line_map(&self) -> &LineMap {
         &self.line_map
     }
 
-    /// The key under which an existing record set is desired, or would be. For a set that is not desired yet, it uses
-    /// the nested line code, which other providers understand too.
+    /// The key that a record set at the provider has, or would get, in the desired state. A set that is not desired yet
+    /// gets Portolan's code for a nested line (such as `CT-gd`) instead of the provider's, so that the key works at
+    /// other providers too.
     pub fn desired_key(&self, set: &RecordSet) -> RecordKey {
         match self.records.contains_key(&set.key) {
             true => set.key.clone(),

@@ -33,8 +33,8 @@ impl Learnt {
         })
     }
 
-    /// Gives the remembered attributes to the records that will be created. Returns the attribute documents that must
-    /// be stored before any record is deleted.
+    /// Copies a name's remembered provider attributes to the records that a plan creates there. Returns the writes that
+    /// save the current attributes, which must be committed before any record is deleted.
     pub(super) fn carry(
         &self,
         desired: &mut [Desired],

@@ -17,7 +17,8 @@ use portolan_types::Revision;
 pub(crate) struct OwnershipIndex {
     pub(crate) owned: Ownership,
     written: HashMap<DomainName, Revision>,
-    /// The names whose ownership was last written through an earlier binding, and not yet through this one.
+    /// The names whose records Portolan wrote through an earlier provider configuration of this zone, and has not yet
+    /// written through the current one.
     inherited: BTreeSet<DomainName>,
 }
 
@@ -38,14 +39,15 @@ impl OwnershipIndex {
         Ok(Self { owned, written, inherited })
     }
 
-    /// Marks all owned names as inherited, so that their sets are released instead of deleted. In a watched zone, a
-    /// deletion would otherwise stay pending until the zone is managed.
+    /// Treats all owned record sets like those left by an earlier provider: if they are not desired any more, they
+    /// become unmanaged instead of being deleted. This keeps deletions from staying pending in a zone that Portolan
+    /// only watches.
     pub(super) fn inherit_all(&mut self) {
         self.inherited.extend(self.owned.keys().map(|key| key.name.clone()));
     }
 
-    /// The inherited record sets that a service or a fixed record still declares. A plan may delete these, because of a
-    /// pause or a dead server.
+    /// Of the record sets that were written through an earlier provider, those that a service or an operator-defined
+    /// record still covers. A plan may delete these, for example when they are paused or their server is dead.
     pub(super) fn still_declared(
         &self,
         desired: &[Desired],
@@ -57,8 +59,9 @@ impl OwnershipIndex {
         steered.filter(|it| it.leads_to_servers()).chain(fixed).cloned().collect()
     }
 
-    /// Releases the inherited record sets that a plan would delete without a replacement. The operator who removed the
-    /// earlier binding was told that its records stay, and clients may depend on them.
+    /// Removes from a plan the deletions of record sets that were written through an earlier provider and have no
+    /// replacement, and leaves those sets unmanaged. The operator who removed that provider was told that its records
+    /// stay, and clients may depend on them.
     pub(super) fn spare_inherited(&self, plan: &mut Plan, declared: &BTreeSet<RecordKey>) {
         let inherited = plan.actions.iter().filter(|it| self.inherited.contains(&it.key.name));
         let staying = inherited.filter(|it| it.kind != ActionKind::Delete);

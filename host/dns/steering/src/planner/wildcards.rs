@@ -1,5 +1,5 @@
-//! Finds the CNAMEs that keep names covered by a wildcard service. A name without records is no longer matched by the
-//! wildcard once a name below it exists.
+//! Finds the CNAMEs that must be added so that a wildcard service keeps covering empty non-terminals. A DNS wildcard
+//! does not match a name without records once a name below it exists.
 
 use std::collections::BTreeSet;
 
@@ -19,8 +19,8 @@ pub(crate) fn is_below_wildcard(store: &SteeringStore, zone: &ZoneName, name: &D
     keys.any(|key| store.member.peek(Space::Steering, &key).is_some())
 }
 
-/// The CNAMEs that keep empty names in `scope` covered by a wildcard service. `records` and `services` must be the
-/// documents of that scope.
+/// The CNAMEs to add at the empty non-terminals in `scope`, which a service's wildcard name would otherwise not match.
+/// `records` and `services` must be the documents of that scope.
 pub(super) async fn cnames(
     store: &SteeringStore,
     zone: &ZoneName,

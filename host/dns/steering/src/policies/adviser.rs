@@ -20,8 +20,8 @@ use crate::policies::input::Input;
 use crate::policies::lookup::{Policies, settings};
 use crate::policies::status::{self, Outcome};
 
-/// How often policy inputs are rebuilt even if the store has not changed: hold times end, figures expire, sites become
-/// stable, and plugins come and go.
+/// How often the inputs of steering policies are rebuilt even if the store has not changed. They also change with time
+/// (waiting periods end, reported load expires) and when plugins are loaded or removed.
 const TICK: Duration = Duration::from_secs(1);
 /// The minimum time between two passes over the policies, so that a burst of changes leads to one call.
 const PAUSE: Duration = Duration::from_millis(100);

@@ -65,7 +65,8 @@ impl Policies {
                     true => delete_if(key, read),
                     false => put_if(key, read, &after),
                 };
-                // Guard the service, or a concurrent delete of it would leave these figures behind.
+                // Require the service to be unchanged, so that a concurrent delete of the service cannot leave its
+                // reported figures behind.
                 let txn = txn.guard(Space::Steering, keys::service(&name), stored.modified);
                 store.commit(txn).await?;
             }

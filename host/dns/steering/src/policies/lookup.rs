@@ -133,7 +133,8 @@ impl Policies {
                 tried = policy.steer(&input.snapshot, &settings).await.map(drop);
             }
             match tried {
-                // An unusable input does not count against the new version: the old version may lack the same figures.
+                // Ignore the error "unusable input": it does not show that the new plugin version is broken, because
+                // the old version may lack the same reported data.
                 Ok(()) | Err(CallError::Policy { error: PolicyError::Unusable(_), .. }) => {}
                 Err(error) => drop(broken.insert(name, error.to_message())),
             }

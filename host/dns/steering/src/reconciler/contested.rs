@@ -1,6 +1,7 @@
 //! Notices record sets that somebody else keeps changing, and slows their repair. Pure: times are arguments.
 //!
-//! Two writers that undo each other's work make the answer flap, and use up the vendor's quota. Only an operator can end that.
+//! Two writers that undo each other's changes make the DNS answer flap, and use up the vendor's quota. Only an operator
+//! can stop the other writer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -72,9 +73,9 @@ impl ContestedSets {
         }
     }
 
-    /// Whether this repair proves that another writer is changing the set. A provider that merely normalises a TTL or a
-    /// text does so at once and adds no server, so an earlier repair must have held, or the set must point to a foreign
-    /// server.
+    /// Whether this repair proves that another writer keeps changing the record set, and not just that the provider
+    /// normalises a TTL or a text. Besides enough recent repairs, it requires that an earlier repair was read back
+    /// intact, or that the set points to a server that Portolan did not write.
     pub(crate) fn proves_rival(&self, action: &Action, now: Instant) -> bool {
         let sets = action.before.as_ref().zip(action.after.as_ref());
         let leads_elsewhere = action.key.leads_to_servers()

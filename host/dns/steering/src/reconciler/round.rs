@@ -1,8 +1,8 @@
 //! One reconcile round of a zone: read the zone, plan, store the intent, make the changes, store the outcome.
 //!
-//! The order of the steps makes a round safe. The intent is stored before a change is sent to the provider, guarded by
-//! every document that the plan is based on. Right before each call, this member confirms that it still leads. Whatever
-//! the outcome of the call, the next round knows which record sets are owned.
+//! The order of the steps makes reconciliation safe. Before a change is sent to the provider, the intent to make it is
+//! stored, on condition that no document behind the plan has changed. Right before each call, this member confirms that
+//! it still leads. So whatever the outcome of the call, the next pass knows which record sets Portolan owns.
 
 mod outcome;
 mod part;
@@ -89,7 +89,8 @@ impl Round<'_> {
                 }
                 let waits = [verify_in, memory.next_try(Instant::now())];
                 let retry = waits.into_iter().flatten().min();
-                // Under a quota, a regular read may run much later than it is due, so always schedule the retry itself.
+                // If the vendor's quota limits the provider's calls, schedule the retry even if a periodic read is due
+                // sooner, because the quota can delay that read for a long time.
                 let binding = memory.status.provider.as_ref();
                 let is_paced = binding.is_some_and(|it| connections.is_paced(it));
                 let retry = retry.filter(|retry| is_paced || *retry < interval);

@@ -34,18 +34,18 @@ use super::round::{NextRound, Round};
 use super::zone_memory::ZoneMemory;
 use crate::planner::{NodesUnknown, RESOURCE_STATES, is_below_wildcard};
 
-/// How long running rounds may take to end when the leadership or the daemon ends. A change that is cut off
-/// after that is an intent without an outcome, which the next leader completes.
+/// How long running reconciliations may take to finish when the leadership or the daemon ends. A change that is cut off
+/// after that stays recorded as pending, and the next leader completes it.
 const WIND_UP: Duration = Duration::from_secs(5);
 /// The pause before the next try after the store has failed.
 const RETRY: Duration = Duration::from_secs(1);
-/// If the line owners of this many services change at once, the scheduler waits for more changes: until a gap of
-/// `BURST_GAP`, and for at most `LONGEST_BURST`.
+/// If this many services move their lines to other sites at once, the scheduler waits for more such changes before it
+/// starts work: until a gap of `BURST_GAP`, and for at most `LONGEST_BURST`.
 const MANY_OWNERS: usize = 200;
 const BURST_GAP: Duration = Duration::from_millis(25);
 const LONGEST_BURST: Duration = Duration::from_millis(400);
 
-/// The result of a reconcile round: the zone's memory, and when its next round is due.
+/// The result of reconciling a zone once: the state to keep for the next time, and when that is due.
 type Finished = (Box<ZoneMemory>, NextRound);
 
 /// The zone and the name of a service's records.
@@ -69,7 +69,7 @@ pub(crate) struct Scheduler {
     running: JoinSet<Finished>,
     /// The zone copy and the abort handle of each running round, by task id.
     rounds: HashMap<Id, (ZoneCopy, AbortHandle)>,
-    /// The cluster nodes that each service followed last.
+    /// The addresses of the cluster nodes that each service pointed to when it was last checked.
     followed: BTreeMap<ServiceName, Result<Vec<IpAddr>, NodesUnknown>>,
     failovers: FailoverDetector,
     /// The tracing context of the store write that is being processed.
@@ -149,7 +149,8 @@ impl Scheduler {
                             self.reconciler.connections.forget_pauses();
                             self.all_due();
                         }
-                        // Plugin changes are not reported any more. The store and the clock still trigger rounds.
+                        // The channel of plugin changes has closed, so stop listening to it. Store changes and timers
+                        // still trigger reconciliation.
                         Err(_) => more_plugins = false,
                     },
                     doubted = self.reconciler.inboxes.doubted() => {
@@ -207,9 +208,8 @@ impl Scheduler {
         Ok(revision)
     }
 
-    /// Processes a store change and those that follow in the same burst. The line owners of thousands of services are
-    /// stored in consecutive transactions, and the later ones would otherwise wait for a round that began with the
-    /// first.
+    /// Processes a store change together with those that follow in the same burst. A failover of thousands of services
+    /// is stored in several transactions, and processing them together lets one reconciliation cover them all.
     async fn notice_burst(&mut self, first: Event, watch: &mut Watch) {
         let (mut event, mut owners, until) = (first, 0, Instant::now() + LONGEST_BURST);
         loop {
@@ -232,7 +232,8 @@ impl Scheduler {
         let zone = |prefix| ZoneName::parse(key.strip_prefix(prefix)?).ok();
         let document = |prefix| keys::parse_zone_and_name(prefix, key);
         if let Some(zone) = zone(keys::ZONES).or_else(|| zone(keys::ZONE_SERVICES)) {
-            // Only a new zone is due as a whole. For a known zone, the per-name documents show what has changed.
+            // Schedule the whole zone only if it is new to the scheduler. In a known zone, each changed name is
+            // scheduled when its own document changes.
             if !self.is_known(&zone) {
                 self.due(&zone, Priority::Change);
             }
@@ -256,8 +257,8 @@ impl Scheduler {
                 self.failovers.owners_changed(name, event, &self.reconciler.store.snapshot());
             self.service_due(name, priority);
         } else if let Some(service) = key.strip_prefix(keys::SERVICES) {
-            // Forget the nodes that the service followed. It may have a new target, whose next nodes could equal the
-            // old target's and so go unnoticed.
+            // The service has changed, so forget which cluster nodes it last pointed to. If it now follows another
+            // cluster, comparing with the old cluster's nodes could hide a change.
             self.followed.retain(|name, _| name.as_str() != service);
             let record = event.record.as_ref();
             if let Some((zone, name)) = record.and_then(|record| location_of(key, record)) {

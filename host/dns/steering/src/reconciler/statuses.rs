@@ -41,8 +41,8 @@ impl ZoneStatuses {
         Ok(statuses)
     }
 
-    /// Whether a zone has a provider, or a service that needs one. Any other zone was left alone on purpose, so its
-    /// status is not reported.
+    /// Whether a zone has a provider, or a service that needs one. A zone with neither was deliberately taken out of
+    /// management, so its status is not reported.
     pub(crate) fn is_managed(&self, zone: &ZoneName, copies: &CopyIndex) -> bool {
         copies.of(zone).iter().any(|it| it.binding.is_some())
             || self.store.snapshot().services.values().any(|it| it.document.zone == *zone)

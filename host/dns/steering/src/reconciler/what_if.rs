@@ -17,7 +17,7 @@ pub(crate) struct WhatIf(BTreeMap<RecordKey, Unmade>);
 
 #[derive(Clone)]
 struct Unmade {
-    /// What the provider had at the last round.
+    /// The record set's data at the provider when the zone was last read.
     found: Option<RecordData>,
     wanted: Option<RecordData>,
     since: Instant,

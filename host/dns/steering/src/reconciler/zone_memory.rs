@@ -209,7 +209,8 @@ impl ZoneMemory {
         let zone = &self.status.zone;
         tracing::warn!(%zone, count = changed.len(), key = %first, "more has changed than was asked for");
         if let Some(times) = self.unmanaged.is_no_coincidence() {
-            // Keep the backoff growing, although the rounds in between succeeded.
+            // Raise the failure count to the number of writes with side effects, so that the backoff keeps growing
+            // although the reconciliations in between succeeded.
             self.failures = self.failures.max(times);
             return Err(SteeringError::Unavailable(message!(
                 "dns-times-row-more-changed-zone",
@@ -326,7 +327,8 @@ impl ZoneMemory {
         self.tried.get(key)?.rejected_ms
     }
 
-    /// Returns a reason if a change was written so often without lasting that this write will not last either.
+    /// Returns the reason if a change has already been written several times without persisting at the provider, so
+    /// that writing it again is futile.
     pub(crate) fn why_in_vain(&self, key: &RecordKey) -> Option<&Message> {
         let tried = self.tried.get(key).filter(|it| it.writes > 2)?;
         Some(&tried.reason)

@@ -1,4 +1,4 @@
-//! The state of survivor mode on this member for each zone, and the clock that survivor mode uses.
+//! This member's per-zone state of survivor mode (failover without a quorum), and the clock that this mode uses.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use nix::time::{ClockId, clock_gettime};
 use portolan_survivor::{LineKey, Quorum, SurvivorStatus};
 use portolan_types::Message;
 
-/// The state of survivor mode in one zone on this member.
+/// The state of survivor mode (failover without a quorum) in one zone on this member.
 #[derive(Debug, Clone)]
 pub(crate) struct LocalState {
     /// The time of this state, by [`monotonic_ms`].
@@ -17,10 +17,11 @@ pub(crate) struct LocalState {
     pub(crate) site: String,
     pub(crate) interval_ms: u64,
     pub(crate) quorum: Quorum,
-    /// The lines that the group may move as far as this member is concerned: it has a quorum, and no claim, write in
-    /// flight or unreported move.
+    /// The lines that this member allows the leader to move. That requires that the member has a quorum, is not serving
+    /// or requesting the line by itself, and has no write in flight and no unreported move.
     pub(crate) free: BTreeSet<LineKey>,
-    /// The lines that nobody claims in the zone, according to this member's reads.
+    /// The lines that no site has taken over or asked to take over, according to the heartbeat TXT records that this
+    /// member has read from the zone.
     pub(crate) clear: BTreeSet<LineKey>,
     pub(crate) status: SurvivorStatus,
     pub(crate) error: Option<Message>,

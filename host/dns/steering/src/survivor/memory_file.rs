@@ -1,5 +1,5 @@
-//! The state that survivor mode needs after a restart. It is kept in a small local file, because without a quorum the
-//! store cannot be written.
+//! The state that failover without a quorum needs after a restart. It is kept in a small local file, because without a
+//! quorum the store cannot be written.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -8,10 +8,10 @@ use portolan_consensus::files::write_atomically;
 use portolan_dns::ZoneName;
 use portolan_survivor::Memory;
 
-/// The folder in the data directory that holds the survivor state files.
+/// The folder in the data directory for the files in which failover without a quorum keeps its state.
 const FOLDER: &str = "survivor";
 
-/// The file with the survivor state of one zone.
+/// The local file that keeps one zone's state of failover without a quorum across restarts.
 #[derive(Debug, Clone)]
 pub(super) struct MemoryFile(PathBuf);
 

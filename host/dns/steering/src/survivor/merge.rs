@@ -1,5 +1,5 @@
-//! Adds what was done without a quorum to the group's history, exactly once. The group then owns the records
-//! that were written.
+//! Adds the line moves that sites made without a quorum to the group's history, each exactly once. The reconciler then
+//! recognises the moved records as its own, and not as drift.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,7 +28,8 @@ fn addresses(plan: &SurvivorPlan, line: &LineKey, site: &SiteName) -> Option<Rec
     })
 }
 
-/// The text of the event for a survivor action. `None` for routine actions, such as a site releasing its own line.
+/// The event text for something that a site did while it had no quorum. `None` for routine actions, such as a site
+/// releasing its own line.
 fn event_text(action: &SurvivorAction, plan: &SurvivorPlan) -> Option<Message> {
     let SurvivorAction { line, site, what, .. } = action;
     match what {
@@ -51,7 +52,7 @@ fn event_text(action: &SurvivorAction, plan: &SurvivorPlan) -> Option<Message> {
     }
 }
 
-/// Merges actions into the group's history, and retries until that works.
+/// Adds what sites did without a quorum to the group's history, and retries until that succeeds.
 pub(super) async fn merge_actions(
     store: &SteeringStore,
     zone: &ZoneName,
@@ -79,7 +80,7 @@ async fn try_to_merge(
     if new.is_empty() {
         return Ok(());
     }
-    // Each site reports its own actions, so a move may be reported after one that followed it.
+    // Each site reports its own actions, so a line move may be reported after a later move of the same line.
     let moves = new.iter().filter_map(|action| {
         let later = merged_before.moves_after(action);
         let later = later.filter_map(|action| entry(store.member.id(), action, plan));
@@ -88,7 +89,7 @@ async fn try_to_merge(
     let moves: Vec<(HistoryEntry, Vec<HistoryEntry>)> = moves.collect();
     let names = moves.iter().map(|(entry, _)| entry.key.name.clone());
     let scope = Scope::Names(names.collect());
-    // A zone in survivor mode has one provider.
+    // Take the zone's first provider: failover without a quorum is allowed only in zones with exactly one.
     let copy = store.copies_of(zone, Stale).await?.remove(0).copy;
     let owned = store.at_names::<OwnedSets>(&copy, &scope, Stale).await?;
     let mut ours: BTreeMap<&DomainName, OwnedSets> =

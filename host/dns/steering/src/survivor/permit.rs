@@ -1,5 +1,5 @@
-//! Before the leader moves a line that is in survivor mode, it asks the members whether a site that is cut off from the
-//! group holds the line.
+//! Before the leader moves a line that sites may also move without a quorum, it asks the members whether a site that is
+//! cut off from the group has taken the line over.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,24 +17,26 @@ use super::local_state::monotonic_ms;
 use super::plans::SurvivorPlan;
 use crate::monitor::peers;
 
-/// The topic of the request for the survivor state of a zone's lines.
+/// The topic of the leader's request that asks a member which of a zone's lines the leader may move.
 const LINES: &str = "steering/survivor-lines";
 
 /// A member's report on which lines of a zone the group may move.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct FreeLines {
-    /// The lines that the member's site neither holds nor claims.
+    /// The lines that the member's site has neither taken control of nor asked for while it had no quorum.
     free: BTreeSet<LineKey>,
-    /// The lines that no site claims, according to the member's reads of the zone.
+    /// The lines that no site has taken over or asked to take over, according to the heartbeat TXT records that the
+    /// member has read from the zone.
     clear: BTreeSet<LineKey>,
 }
 
-/// Which lines of a zone in survivor mode the group may move.
+/// Which lines the leader may move in a zone where sites can also move lines without a quorum.
 #[derive(Debug, Default)]
 pub(crate) struct MovePermit {
     /// The record sets that must not change, each with the reason.
     pub(crate) pinned: BTreeMap<RecordKey, Message>,
-    /// When the permit expires and must be requested again. `None` if no line is in survivor mode.
+    /// When the permit expires and must be requested again. `None` if no line of the zone can fail over without a
+    /// quorum.
     pub(crate) until: Option<Instant>,
 }
 
@@ -54,7 +56,8 @@ impl SurvivorSupervisor {
         });
     }
 
-    /// This member's report on a zone's lines. `None` if it has no recent survivor state for the zone.
+    /// This member's report on which of a zone's lines the leader may move. `None` if its state of failover without a
+    /// quorum is missing or outdated for the zone.
     fn free_lines(&self, zone: &ZoneName) -> Option<FreeLines> {
         let zones = self.zones.lock();
         let state = zones.get(zone)?;
@@ -62,7 +65,8 @@ impl SurvivorSupervisor {
         is_recent.then(|| FreeLines { free: state.free.clone(), clear: state.clear.clone() })
     }
 
-    /// Asks the members of all sites in the zone's plan which lines the group may move.
+    /// Asks the members of all sites that can move the zone's lines without a quorum which of those lines the leader
+    /// may move.
     pub(crate) async fn permit_to_move(&self, zone: &ZoneName) -> MovePermit {
         let Some(plan) = SurvivorPlan::of(&self.store.snapshot(), zone) else {
             return MovePermit::default();
@@ -85,8 +89,9 @@ impl SurvivorSupervisor {
     }
 }
 
-/// The record sets of the lines that must not move. A line may move if every member that answered reports it as free,
-/// and if either all members answered or one has seen in the zone that no other site claims it.
+/// The record sets of the lines that the leader must not move. A line may move only if no member that answered objects.
+/// If some member did not answer, another must also have seen in the zone's heartbeat TXT records that no site wants
+/// the line.
 fn pinned(plan: &SurvivorPlan, reports: &[Option<FreeLines>]) -> BTreeMap<RecordKey, Message> {
     let answers = || reports.iter().flatten();
     let everyone = reports.iter().all(Option::is_some);

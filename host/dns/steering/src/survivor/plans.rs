@@ -1,4 +1,4 @@
-//! The plan of each zone's survivor mode, according to the group's last configuration in the snapshot. Pure.
+//! Derives from the snapshot, for each zone, which sites may take over which lines while the group has no quorum. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,26 +16,29 @@ use portolan_types::{MemberId, Message, message};
 /// The survivor mode configuration of one zone: which sites may take over which lines without the group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SurvivorPlan {
-    /// The longest survivor interval of the zone's services. Milliseconds.
+    /// How often sites without a quorum renew their heartbeat TXT records: the longest such interval among the zone's
+    /// services. Milliseconds.
     pub interval_ms: u64,
     /// The store revision of the last change to the configuration that this plan is derived from.
     pub(crate) revision: u64,
-    /// The highest sequence number of any survivor action that the group has merged into its history.
+    /// The highest sequence number among the actions that sites took without a quorum and that the group's history
+    /// already includes.
     pub(crate) floor: u64,
-    /// The lines that can move without the group.
+    /// The lines that can fail over while the group has no quorum, each with its sites in order.
     pub rules: Vec<LineRule>,
     /// The member that writes to the zone on behalf of each site.
     pub(crate) members: BTreeMap<SiteName, MemberId>,
     pub(crate) codes: BTreeMap<SiteName, SiteCode>,
     pub(crate) records: BTreeMap<LineKey, RecordKey>,
     pub(crate) ttls: BTreeMap<LineKey, Ttl>,
-    /// The addresses of all sites, because a record may point to a site that does not take part in survivor mode.
+    /// The addresses of all sites, because a record may point to a site that does not take part in failover without a
+    /// quorum.
     pub(crate) addresses: BTreeMap<(SiteName, Family), BTreeSet<String>>,
-    /// Lines that cannot move without the group, and why.
+    /// The lines that cannot fail over while the group has no quorum, and why.
     pub(crate) left_out: Vec<String>,
 }
 
-/// The plans of all zones with a service in survivor mode.
+/// Builds the configuration for failover without a quorum for each zone in which a service enables it.
 pub(crate) fn plans(snapshot: &SteeringSnapshot) -> BTreeMap<ZoneName, SurvivorPlan> {
     let zones: BTreeSet<&ZoneName> =
         in_survivor_mode(snapshot).map(|(stored, _)| &stored.document.zone).collect();
@@ -52,7 +55,7 @@ fn in_survivor_mode(
 }
 
 impl SurvivorPlan {
-    /// The plan of a zone. None if no service of the zone is in survivor mode.
+    /// Builds a zone's configuration for failover without a quorum. `None` if no service of the zone enables it.
     pub fn of(snapshot: &SteeringSnapshot, zone: &ZoneName) -> Option<Self> {
         let of_zone = |(stored, _): &(&Stored<Service>, _)| stored.document.zone == *zone;
         let mut services = in_survivor_mode(snapshot).filter(of_zone).peekable();
@@ -131,7 +134,7 @@ impl SurvivorPlan {
         }
     }
 
-    /// The members of all sites that take part in a line of this zone.
+    /// The members of all sites that serve, or may take over, one of the zone's lines while there is no quorum.
     pub(crate) fn parts(&self) -> BTreeSet<MemberId> {
         let sites = self.rules.iter().flat_map(LineRule::sites);
         sites.filter_map(|site| self.members.get(site).copied()).collect()
@@ -154,8 +157,8 @@ impl SurvivorPlan {
     }
 }
 
-/// Builds the rule for a line from its sites in order of preference: the first is its home, and the others can take it
-/// over.
+/// Builds the failover rule for a line from its sites in order of preference: the first normally serves the line, and
+/// the others can take it over.
 fn rule(key: &LineKey, order: &[&Site]) -> Result<LineRule, Message> {
     let Some((home, others)) = order.split_first() else {
         return Err(message!("dns-no-site-serves", "no site serves it"));
@@ -179,8 +182,8 @@ fn rule(key: &LineKey, order: &[&Site]) -> Result<LineRule, Message> {
     Ok(LineRule { key: key.clone(), home, takers })
 }
 
-/// A site's name in survivor mode: its code in lower case, because DNS ignores case. Two site codes never differ only
-/// in case.
+/// A site's name as it appears in its heartbeat TXT record: its code in lower case, because DNS ignores case. Two site
+/// codes never differ only in case.
 fn name(site: &Site) -> Option<SiteName> {
     SiteName::parse(&site.code.as_str().to_ascii_lowercase()).ok()
 }

@@ -36,7 +36,8 @@ struct QuorumEvidence {
 /// Finds out whether the group has a quorum, and shares the result with the other members.
 pub(super) struct QuorumWatch {
     member: Member,
-    /// The result of the last quorum check. `None` until a zone is in survivor mode on this member.
+    /// The result of the last quorum check. `None` until this member runs failover without a quorum for some zone,
+    /// because no check runs before that.
     found: Mutex<Option<Quorum>>,
 }
 
@@ -48,8 +49,8 @@ impl QuorumWatch {
         watch
     }
 
-    /// Periodically checks the group's quorum, and publishes the result. `members` are the members of the sites in
-    /// survivor mode.
+    /// Periodically checks the group's quorum, and publishes the result. `members` are the members of the sites that
+    /// can fail over without a quorum.
     pub(super) async fn run(
         self: Arc<Self>,
         members: BTreeSet<MemberId>,

@@ -1,4 +1,5 @@
-//! The plans of survivor mode, and the merging of actions.
+//! Tests of the configuration for failover without a quorum, and of merging the sites' actions into the group's
+//! history.
 
 use portolan_consensus::documents::Stored;
 use portolan_dns::fixtures::{data, zone};
@@ -41,7 +42,7 @@ fn snapshot(sites: &[Value], service: Value) -> SteeringSnapshot {
     snapshot
 }
 
-/// A survivor plan with two sites, each with a line of its own.
+/// A configuration for failover without a quorum with two sites, each with a line of its own.
 pub(super) fn two_sites() -> SurvivorPlan {
     let sites = [site("SH", 1, Some(1), &["CT"]), site("bj", 2, Some(2), &["CU"])];
     plan(&snapshot(&sites, json!({}))).unwrap()

@@ -1,5 +1,5 @@
-//! Reads and writes a zone for survivor mode. It touches only the sites' heartbeat TXT values and the records of the
-//! lines.
+//! Reads and writes a zone while the group has no quorum. It touches only the sites' heartbeat TXT records and the
+//! address records of the lines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,13 +26,13 @@ use super::own_checks::OwnChecks;
 use super::plans::SurvivorPlan;
 use crate::connections::{ProviderCalls, Ticket};
 
-/// The TTL of the TXT records with the sites' heartbeat values. Nobody resolves them, and every provider accepts this
-/// TTL. Seconds.
+/// The TTL of the sites' heartbeat TXT records. They are read through the provider's API, so it only has to be a TTL
+/// that every provider accepts. Seconds.
 const VALUE_TTL: u32 = 600;
 /// Up to this many names are read one by one. With more names, the whole zone is read.
 const NAMES_ONE_BY_ONE: usize = 6;
 
-/// Reads and writes one zone at its provider for survivor mode.
+/// Reads and writes one zone at its provider, for failover without a quorum.
 pub(super) struct ZoneClient {
     supervisor: Arc<SurvivorSupervisor>,
     zone: ZoneName,
@@ -43,7 +43,7 @@ pub(super) struct ZoneClient {
     sets: Mutex<BTreeMap<RecordKey, RecordSet>>,
 }
 
-/// The survivor plans that say which records of a zone to read, and how to interpret them.
+/// A zone's configuration for failover without a quorum, which says which records to read and how to interpret them.
 pub(super) struct CurrentPlans {
     pub(super) zone_plan: Arc<SurvivorPlan>,
     pub(super) plan: Arc<ProtocolPlan>,
@@ -59,8 +59,8 @@ impl ZoneClient {
         Self { supervisor, zone, me, deadline, sets: Mutex::default() }
     }
 
-    /// Reads the sites' heartbeat values and the lines' records. Nothing comes from a cache: all are requested after
-    /// this call begins.
+    /// Reads the sites' heartbeat TXT records and the lines' address records. Nothing comes from a cache: all are
+    /// requested after this call begins.
     pub(super) async fn read(&self, reading: &CurrentPlans) -> Result<ZoneReading, SteeringError> {
         let calls = self.connect().await?;
         let mut names: BTreeSet<DomainName> =
@@ -106,7 +106,8 @@ impl ZoneClient {
         Ok(read?.sets)
     }
 
-    /// Makes `text` the only heartbeat value of this member's site. `None` removes the value.
+    /// Sets the heartbeat TXT record of this member's site to `text`, replacing all other texts at that name. `None`
+    /// removes the record.
     pub(super) async fn set_value(
         &self,
         name: &DomainName,
@@ -120,7 +121,8 @@ impl ZoneClient {
         let before = self.sets.lock().remove(&key);
         let before = match before {
             Some(before) => Some(before),
-            // The record set was written since the last read, so read it again to get its current handle.
+            // The record set was written since it was last read, so read it again: a change must name the set's current
+            // state at the provider.
             None => match self.read_name(&calls, name).await {
                 Ok(mut sets) => sets.remove(&key),
                 Err(error) => return self.not_done("read", &error),
@@ -257,7 +259,8 @@ fn value_key(name: &DomainName) -> RecordKey {
     }
 }
 
-/// Quotes a heartbeat value as the content of a TXT record. Such values contain no character that needs escaping.
+/// Quotes the text of a site's heartbeat as the content of a TXT record. The text never has a character that needs
+/// escaping.
 fn quoted(text: &str) -> String {
     let quoted = format!("\"{text}\"");
     canonical(&RecordType::txt(), &quoted).unwrap_or(quoted)

@@ -1,4 +1,5 @@
-//! Runs survivor mode for one zone: the state machine, its clock and its calls.
+//! Runs failover without a quorum for one zone: drives the state machine with a clock, and makes the provider calls
+//! that it asks for.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,13 +22,13 @@ use super::own_checks::OwnChecks;
 use super::plans::SurvivorPlan;
 use super::zone_client::{CurrentPlans, ZoneClient};
 
-/// The flight time is the survivor interval divided by this. After the flight time, a provider call can no longer take
-/// effect ([`Timing::flight`]).
+/// A provider call is assumed to take effect within the heartbeat interval divided by this, or never
+/// ([`Timing::flight`]).
 const FLIGHTS: u32 = 8;
-/// The delay before retrying, if a zone's survivor plan could not be built.
+/// The delay before retrying, if a zone's configuration for failover without a quorum could not be built.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// Runs survivor mode for one zone.
+/// Runs failover without a quorum for one zone.
 pub(super) struct ZoneRunner {
     supervisor: Arc<SurvivorSupervisor>,
     zone: ZoneName,
@@ -37,14 +38,15 @@ pub(super) struct ZoneRunner {
     started_ms: u64,
 }
 
-/// A zone's survivor state machine, with its provider client and its running calls.
+/// A zone's state machine for failover without a quorum, with its provider client and its running calls.
 struct RunningMachine {
     machine: Survivor,
     client: Arc<ZoneClient>,
     reading: Arc<CurrentPlans>,
     verdicts: Verdicts,
     calls: JoinSet<Input>,
-    /// Whether the last write of the state file failed. While it is set, the machine's orders are not carried out.
+    /// Whether the last write of the state file failed. While it is set, the provider calls that the state machine asks
+    /// for are not made.
     memory_unwritten: bool,
     trouble: Option<Message>,
 }
@@ -55,7 +57,7 @@ impl ZoneRunner {
         Self { supervisor, zone, me, memory, started_ms: monotonic_ms() }
     }
 
-    /// Runs the zone's survivor state machine until the future is dropped.
+    /// Runs the zone's state machine for failover without a quorum, until the future is dropped.
     pub(super) async fn run(
         self,
         mut plans: watch::Receiver<Arc<SurvivorPlan>>,
@@ -163,8 +165,8 @@ impl ZoneRunner {
         plan.map(Arc::new).map_err(|error| error.to_message())
     }
 
-    /// Switches to a new survivor plan, and returns whether the interval has changed. If the new plan is invalid, the
-    /// old one stays.
+    /// Switches to a new configuration for failover without a quorum, and returns whether the heartbeat interval has
+    /// changed. If the new configuration is invalid, the old one stays.
     async fn replan(&self, running: &mut RunningMachine, zone_plan: &Arc<SurvivorPlan>) -> bool {
         let before = running.reading.zone_plan.interval_ms;
         match self.plan(&running.client, zone_plan).await {
@@ -181,7 +183,7 @@ impl ZoneRunner {
         before != zone_plan.interval_ms
     }
 
-    /// Passes an input to the machine, and carries out its orders.
+    /// Passes an input to the state machine, and carries out the commands that it returns.
     async fn step(
         &self,
         running: &mut RunningMachine,
@@ -201,7 +203,8 @@ impl ZoneRunner {
                     }
                     running.memory_unwritten = written.is_err();
                 }
-                // Drop the order while the state file cannot be written. The machine treats that like a lost call.
+                // Drop the state machine's command while the state file cannot be written. The state machine treats
+                // that like a lost call.
                 _ if running.memory_unwritten => {}
                 order => self.begin_call(running, order, quorum),
             }
@@ -283,7 +286,8 @@ impl ZoneRunner {
         self.publish(state);
     }
 
-    /// Publishes why survivor mode could not start. A state machine that never started claims no lines.
+    /// Publishes why failover without a quorum could not start for the zone. The member has then taken no lines, so it
+    /// does not keep the leader from moving them.
     fn publish_trouble(&self, plan: &SurvivorPlan, quorum: Quorum, trouble: Message) {
         tracing::warn!(zone = %self.zone, trouble = trouble.as_str(), "survivor mode cannot work");
         let former_life = flight(plan.interval_ms) * 5 / 4;

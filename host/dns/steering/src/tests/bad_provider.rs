@@ -96,8 +96,8 @@ impl Stage {
 #[tokio::test]
 async fn an_outage_of_five_minutes_loses_nothing() {
     let stage = Stage::new().await;
-    // Let the round that may follow the first writes finish. If the outage hit that round, the failover would be tried
-    // right after it, because a failover ignores the provider's backoff.
+    // Let the reconciler finish its pass after the first writes, so that the provider outage does not hit that pass. A
+    // failover ignores the backoff, so it would follow that failed call at once.
     stage.time.pass(2 * SECOND).await;
     let twin = &stage.rig.twin;
     let (stood, writes) = (twin.all(), stage.writes());
@@ -197,7 +197,7 @@ async fn cut_off_write_is_read_back_and_no_change_is_repeated() {
         assert_eq!(stage.writes()[&key(name).to_string()], 1, "{name}");
     }
 
-    // Cut-off answers must not repeat updates and deletes either.
+    // Repeat the test with updates and deletes: a truncated answer must not cause those to be sent twice either.
     let before = stage.writes();
     twin.fail_apply(ApplyFault::CutAfter(1));
     twin.fail_apply(ApplyFault::CutAfter(1));

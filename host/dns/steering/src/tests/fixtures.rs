@@ -162,8 +162,8 @@ impl Rig {
             } else if !seen.contains(&status.last_reconcile_ms) {
                 seen.push(status.last_reconcile_ms);
             }
-            // Wait for three different round times: the first may be from an earlier round, and the second round may
-            // have started before the zone was in sync.
+            // Wait until the time of the last reconciliation has had three different values. The first two passes may
+            // have begun before the zone was in sync; the third cannot have.
             if seen.len() == 3 {
                 return status;
             }

@@ -1,4 +1,5 @@
-//! The fields of uplinks and pushes, which feature level 2 brings. Every later release must read them without a loss.
+//! The stored fields for sites with several uplinks and for DynDNS updates, as feature level 2 writes them. Every later
+//! release must read them without loss.
 
 use portolan_lines::Site;
 use portolan_steering_store::DetectedAddresses;

@@ -141,7 +141,8 @@ async fn side_effect_on_another_record_set_is_reported() {
     let key = noticed(&rig).await;
     assert!(key.contains("aaa"), "{key}");
 
-    // One such side effect may be another person's edit. If it happens at every write, the plugin is responsible.
+    // A single change of another record set during a write may be someone else's edit. If it happens at every write,
+    // the plugin is blamed.
     for number in 10..40 {
         rig.want(&[WWW, ("ftp A", &[&format!("192.0.2.{number}")])]).await;
         let desired = format!("192.0.2.{number}");

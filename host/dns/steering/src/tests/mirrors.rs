@@ -131,7 +131,7 @@ impl Stage {
         patched.await.map(drop)
     }
 
-    /// Waits until the zone has these states at its providers, in the order of their slots.
+    /// Waits until the zone has these states, one for each of its providers.
     async fn states(&self, states: &[ZoneState]) {
         eventually(&format!("{states:?}"), || {
             let live = self.rig.steering.reconciler.statuses.live();

@@ -138,7 +138,8 @@ async fn provider_with_records_cannot_be_removed_without_force() {
     );
     fails(put(&rig, "main", json!({"plugin": "twin"})).await, ErrorKind::Conflict, "example.com");
 
-    // The records are not desired any more but not deleted yet, so removing the provider would leave them behind.
+    // Deleting the provider must fail while records that are not desired any more still exist there, because they would
+    // be left behind.
     let work = rig.work();
     rig.in_sync().await;
     work.stop().await;

@@ -267,7 +267,8 @@ impl Run {
         let in_use = sites.clone().filter(|it| !self.drained.contains(it.0));
         let healthy = in_use.flat_map(|it| it.1).filter(|it| !dead.contains(*it));
         let healthy: BTreeSet<&IpAddr> = healthy.collect();
-        // A host name adds no family to those of the other sites.
+        // Ignore the addresses of a site that is given by a host name: they do not count when deciding whether the
+        // service has IPv6.
         let mut own = sites.flat_map(|it| it.1).filter(|it| !HOST_ADDRESSES.contains(*it));
         let has_ipv6 = own.any(IpAddr::is_ipv6);
         let name = key(&format!("{service} A")).name;

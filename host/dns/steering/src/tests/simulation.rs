@@ -1,13 +1,12 @@
 //! A simulation of random site failures with the in-memory provider, for three, five and nine sites.
 //!
-//! One seed is one run. `PORTOLAN_SEED=7` runs that one alone, `PORTOLAN_SEEDS=1000` runs that many. The
-//! health of sites changes, leaders die between a change and its result, and calls of the provider fail, take
-//! effect without an answer, or take effect only in part. The decisions are those of the daemon. At every
-//! read of the zone: a line has moved from one owner to at most one other since the last change of health, no
-//! record set that once existed is missing, and record sets of others are unchanged.
+//! One seed is one run. `PORTOLAN_SEED=7` runs that seed alone, and `PORTOLAN_SEEDS=1000` runs that many. The daemon's
+//! real code makes the decisions while site health changes, leaders die in the middle of a change, and provider calls
+//! fail, lose their answer, or take effect only in part. Every read of the zone checks that no line has moved more than
+//! once since the last health change, that no record set has disappeared, and that unmanaged record sets are unchanged.
 //!
-//! To prove that the simulation can fail, it also runs the failover rule of the `/v1` contract's reference
-//! implementation, which must break the invariants.
+//! To prove that the simulation can fail, it also runs the failover rule of CocoaSyncer, an earlier DNS failover
+//! daemon. That rule must break the invariants.
 
 mod per_line;
 
@@ -36,7 +35,7 @@ const LINES: [&str; 6] = ["default", "CT", "CU", "CMCC", "CNEdu", "OverSea"];
 enum Rule {
     /// The group decides, with Portolan's rule.
     Group,
-    /// Every live site decides by itself, and takes the lines of all dead sites.
+    /// CocoaSyncer's rule: every live site decides by itself, and takes over the lines of all dead sites.
     Reference,
 }
 
@@ -70,8 +69,8 @@ struct Run {
     /// Record sets that once existed. They must not be missing again.
     stood: BTreeSet<RecordKey>,
     passed: Passed,
-    /// The line owners of the last round, if that round had nothing to change. Another round with the same owners can
-    /// be skipped.
+    /// Which sites served each line in the last reconciliation, if it had nothing to change. Another one with the same
+    /// assignment can be skipped.
     settled: Option<Owners>,
     now_ms: u64,
 }
@@ -235,7 +234,8 @@ impl Run {
         let mut due: Vec<Action> = plan.changes().cloned().collect();
         self.settled = due.is_empty().then(|| owners.clone());
         if self.rule == Rule::Reference {
-            // The reference rule only writes the lines that it claims, and deletes none.
+            // Under CocoaSyncer's failover rule, a site only writes the lines that it takes over, and never deletes a
+            // record.
             due.retain(|action| action.kind != ActionKind::Delete);
         }
         for action in &due {
@@ -276,7 +276,8 @@ impl Run {
             if passed.last() != Some(&value.content) {
                 passed.push(value.content.clone());
             }
-            // At most two owners are allowed: the one before the change of health, and the one after.
+            // A line may have pointed to at most two sites: the one before the last change of health, and the one
+            // after.
             if passed.len() > 2 {
                 return Err(format!("{} has several owners: {passed:?}", set.key));
             }

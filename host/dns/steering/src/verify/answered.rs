@@ -1,5 +1,5 @@
-//! Finds out when clients get the new answers after lines have moved. It queries only name servers, because a failover
-//! needs the provider's quota.
+//! Finds out when clients get the new answers after lines have moved. It polls the name servers and not the provider's
+//! API, to leave the API quota to the failover.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -14,11 +14,12 @@ use tokio::time::Instant;
 use super::delays::Samples;
 use crate::planner::Survey;
 
-/// The verification inboxes of all zone copies. Reconcile rounds fill them, and one watch task per copy reads them.
+/// One mailbox for each zone at each provider, in which the reconciler leaves the expected DNS answers for the task
+/// that verifies the name servers.
 #[derive(Default)]
 pub(crate) struct Inboxes {
     zones: Mutex<HashMap<ZoneCopy, Arc<Inbox>>>,
-    /// The inboxes that have no watch task yet.
+    /// The zones that have expected answers from the reconciler, but no task yet that verifies them.
     unwatched: Mutex<Vec<(ZoneCopy, Arc<Inbox>)>>,
     added: Notify,
     /// The names that get wrong answers although the provider had the right records when it was last read.
@@ -27,7 +28,7 @@ pub(crate) struct Inboxes {
     pub(super) samples: Samples,
 }
 
-/// What reconcile rounds have passed to the verification of one zone copy.
+/// The expected DNS answers that the reconciler has passed on for verifying one zone at one provider.
 #[derive(Default)]
 pub(crate) struct Inbox {
     pub(super) known: Mutex<ZoneExpectations>,
@@ -44,10 +45,10 @@ pub(super) struct ZoneExpectations {
     /// Whether `names` has all service names of the zone.
     pub(super) is_whole: bool,
     pub(super) names: BTreeMap<DomainName, Expected>,
-    /// The names whose desired records may have changed since a round last read them, each with the time of the change.
-    /// Their round may be waiting for the provider.
+    /// The names whose desired records may have changed since the reconciler last read them, each with the time of the
+    /// change. The reconciler may still be waiting for the provider.
     pub(super) unread: HashMap<DomainName, Instant>,
-    /// The changed names that the watch task has not scheduled yet, each with whether it is urgent.
+    /// The changed names that are not scheduled for verification yet, each with whether it is urgent.
     pub(super) changed: HashMap<DomainName, bool>,
     /// The members whose embedded DNS servers answer for the zone. Empty if its binding names other servers.
     pub(super) members: BTreeSet<MemberId>,
@@ -66,7 +67,7 @@ impl Inboxes {
         Arc::clone(inbox)
     }
 
-    /// Reads the expectations for a zone copy, without starting a watch task for it.
+    /// Reads the expected DNS answers for a zone at one provider, without starting a task that verifies them.
     pub(super) fn peek<T: Default>(
         &self,
         copy: &ZoneCopy,
@@ -76,7 +77,7 @@ impl Inboxes {
         inbox.map(|it| read(&it.known.lock())).unwrap_or_default()
     }
 
-    /// Waits for new inboxes that have no watch task yet, and returns them.
+    /// Waits until some zones have expected answers but no task that verifies them, and returns those zones' inboxes.
     pub(super) async fn unwatched(&self) -> Vec<(ZoneCopy, Arc<Inbox>)> {
         self.added.notified().await;
         std::mem::take(&mut self.unwatched.lock())
@@ -87,7 +88,8 @@ impl Inboxes {
         self.zones.lock().remove(copy);
     }
 
-    /// Forgets what reconcile rounds have read of a zone copy, and wakes its watch task, if it has one.
+    /// Forgets the expected DNS answers for a zone at one provider, and wakes the task that verifies the zone, if there
+    /// is one.
     pub(crate) fn reset(&self, copy: &ZoneCopy) {
         if let Some(inbox) = self.zones.lock().get(copy) {
             *inbox.known.lock() = ZoneExpectations::default();
@@ -143,13 +145,13 @@ impl Inboxes {
     ) {
         let (copy, is_whole) = (&survey.copy, *scope == Scope::Zone);
         if !survey.is_verified {
-            // Verification is off. Reset the inbox, so that a watch task from when it was on forgets the zone and
-            // withdraws its findings.
+            // Verification is disabled. Clear the expected answers, so that a verification task that is still running
+            // forgets the zone and withdraws its findings.
             return self.reset(copy);
         }
         let mut read = expected(survey, made.clone());
         self.samples.offer(survey, began, &read, made);
-        // Verify the apex of a zone without services, because that zone also fails if no member answers for it or
+        // In a zone without services, verify the apex instead, to detect that no member answers for the zone or that
         // resolvers reject it.
         if is_whole && read.is_empty() && survey.has_records {
             let apex = DomainName::apex(&copy.zone);
@@ -167,7 +169,8 @@ impl Inboxes {
                 known.changed.insert(name, true);
             }
         }
-        // A new leader's first read is not a change, so its names are verified at the routine pace.
+        // Verify changed names urgently, except after a new leader's first full read of the zone: the names are then
+        // only new to that leader, unless the plan has changes.
         let is_urgent = known.is_whole || !is_whole || survey.plan.changes().next().is_some();
         for (name, mut expected) in read {
             if let Some(before) = known.names.get(&name) {
@@ -186,8 +189,8 @@ impl Inboxes {
     }
 }
 
-/// For each service name in a survey: the desired answers, and the records that the provider has after the changes in
-/// `made`.
+/// For each service name in a part of a zone that was read and planned: the desired answers, and the records that the
+/// provider has after the changes in `made`.
 pub(super) fn expected<'a>(
     survey: &Survey,
     made: impl Iterator<Item = &'a Action>,

@@ -16,8 +16,8 @@ pub(super) fn accept_any_line(servers: &mut Servers) {
 }
 
 impl ZoneVerifier {
-    /// Adds the lines and weights that this copy's provider does not support to the expected answers, if name servers
-    /// of other providers may be queried.
+    /// Also accepts the answers for lines and weights that this provider does not support, if the name servers to be
+    /// queried may belong to another provider of the zone that does.
     pub(super) async fn accept_unheld(
         &self,
         copy: &ZoneCopy,

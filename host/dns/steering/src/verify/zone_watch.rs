@@ -23,8 +23,8 @@ use crate::connections::CopyBinding;
 
 /// The pause before the next try after the store has failed.
 const RETRY: Duration = Duration::from_secs(1);
-/// The first check after a change comes after the grace period divided by this, so that it does not compete with the
-/// reconcile round.
+/// After a change, the name servers are first queried after this fraction (1/N) of the time that the change may take to
+/// appear. The delay keeps verification from competing with the reconciler.
 const FIRST_CHECK: u32 = 10;
 
 /// Verifies all zones as long as this member leads.
@@ -33,8 +33,8 @@ pub(crate) async fn watch_zones(parent: Arc<ZoneVerifier>, term: CancellationTok
         while !parent.store.member.has_feature(Feature::Verification) {
             sleep(RETRY).await;
         }
-        // Start a watch for each zone with findings of the previous leader, so that they are revised even if no round
-        // can read the zone.
+        // Start verifying each zone for which the previous leader stored findings, so that they are updated even if the
+        // reconciler cannot read the zone.
         let stored = parent.store.names(keys::FINDINGS, Stale);
         for key in stored.await.map(|(names, _)| names).unwrap_or_default() {
             if let Some(copy) = ZoneCopy::from_key(&key) {
@@ -96,7 +96,7 @@ impl ZoneWatch {
     /// Verifies the zone copy continuously. Returns when no provider has the copy any more.
     async fn run(mut self) {
         loop {
-            // Box the step to keep a waiting watch small, because there can be thousands.
+            // Box the step's future to keep an idle verification task small, because there can be thousands.
             match Box::pin(self.step()).await {
                 Ok(Some(next)) => drop(timeout_at(next, self.inbox.updated.notified()).await),
                 Ok(None) => return self.parent.inboxes.remove(&self.copy),
@@ -255,7 +255,8 @@ impl ZoneWatch {
         }
         let found = self.parent.find_servers(&self.copy.zone, held, is_local, has_services);
         let servers = Arc::new(found.await);
-        // Skip the servers that were found through NS records, because those records name the members too.
+        // Use only the configured servers to tell which members answer for the zone. The servers found through NS
+        // records would list the same members again.
         let named = servers.servers.iter().filter(|it| !it.is_delegated);
         let members = named.map(|server| match server.endpoint {
             Endpoint::Member(id) => Some(id),

@@ -11,7 +11,8 @@ use crate::Quorum;
 const TROUBLE: u64 = 40 * INTERVAL;
 /// How long recovery may take after the faults have ended.
 const RECOVERY: u64 = 40 * INTERVAL;
-/// A member whose calls are slow occasionally loses its lease. It must hold its lines again within this time.
+/// A member whose provider calls are slow occasionally loses its lease, and with it its lines. It must have them back
+/// within this time.
 const HELD_AGAIN: u64 = 4 * INTERVAL;
 /// The length of the last part of the recovery, in which no line may move.
 const CALM: u64 = 8 * INTERVAL;
@@ -100,8 +101,8 @@ impl Simulator {
         }
     }
 
-    /// Simulates an attacker who writes under a site's name: old heartbeat values, values of other sites, or forged
-    /// ones.
+    /// Simulates an attacker who writes TXT records under a site's name: old heartbeats, those of other sites, or
+    /// forged ones.
     fn attack(&mut self, at: usize) {
         let mut texts = self.provider.values[at].now().clone();
         let recorded = self.recorded.len();
@@ -133,8 +134,8 @@ impl Simulator {
         self.after(0, Event::Arrive(write, None));
     }
 
-    /// Forges a heartbeat value without the key. It has the highest sequence number, says that it has read everything,
-    /// and claims lines.
+    /// Forges a heartbeat without the signing key. It has the highest sequence number, acknowledges all other
+    /// heartbeats, and asks for lines.
     fn forged(&mut self, at: usize) -> String {
         let site = &self.setup.sites[at];
         let known = self.recorded.last().map_or("", |(_, text)| text.as_str());
@@ -148,7 +149,7 @@ impl Simulator {
         )
     }
 
-    /// Repeatedly writes old and forged heartbeat values under the name of a dead site.
+    /// Repeatedly writes old and forged heartbeat TXT records under the name of a dead site.
     pub(crate) fn replay(&mut self, at: usize) {
         let own = self.recorded.iter().filter(|(site, _)| *site == at);
         let own: Vec<&String> = own.map(|(_, text)| text).collect();
@@ -235,7 +236,8 @@ impl Simulator {
 
     fn check_peace(&mut self) {
         let whole = (0..self.sites.len()).all(|at| self.quorum(at) == Quorum::Whole);
-        // Only values that a site wrote itself must be gone; an attacker's values do not count.
+        // Once all voters are back, each site must have removed its own heartbeat. Texts that the simulated attacker
+        // wrote do not count.
         let left = self.provider.own_writes.iter().enumerate();
         let left = left.filter(|(at, (_, texts))| {
             let stands = self.provider.values[*at].now();

@@ -7,14 +7,14 @@ use super::setup::{INTERVAL, Setup};
 use super::simulator::{Link, Site};
 use crate::Quorum;
 
-/// How long a line may still point elsewhere after its home site has recovered.
+/// How long a line may still point elsewhere after its regular site has recovered.
 pub(crate) const GRACE: u64 = 14 * INTERVAL;
 
 pub(crate) struct InvariantChecker {
     failure: Option<String>,
-    /// The site that held each line at the last check.
+    /// The site that had the exclusive right to serve each line at the last check.
     holder: Vec<Option<usize>>,
-    /// When each line was last held by a site.
+    /// When any site last had the exclusive right to serve each line.
     held: Vec<Option<u64>>,
     /// For each site, since when it has been continuously well: up, serving and able to reach the provider, while no
     /// member has a quorum.
@@ -63,7 +63,7 @@ impl InvariantChecker {
         self.failure.clone().map_or(Ok(()), Err)
     }
 
-    /// Checks that a member writes heartbeat values only under its own site's name.
+    /// Checks that a member writes heartbeat TXT records only under its own site's name.
     pub(crate) fn own_name(&mut self, setup: &Setup, at: usize, name: &DomainName) {
         let own = format!("_portolan.{}.example.com", setup.sites[at]);
         if name.as_str() != own {
@@ -112,8 +112,8 @@ impl InvariantChecker {
         }
     }
 
-    /// Checks that a line has at most one holder, and that no site takes it from a home site that renews its heartbeat
-    /// value.
+    /// Checks that at most one site believes it has the right to serve a line, and that no site takes a line from its
+    /// regular site while that site renews its heartbeat.
     fn watch_holder(
         &mut self,
         now: u64,
@@ -146,8 +146,8 @@ impl InvariantChecker {
         }
     }
 
-    /// Checks that a site does not take a line whose home site had renewed its heartbeat value before the deciding
-    /// read.
+    /// Checks that a site does not take over a line whose regular site had renewed its heartbeat before the read that
+    /// led to the takeover.
     #[allow(clippy::too_many_arguments, reason = "a snapshot of the world")]
     fn check_taking(
         &mut self,
@@ -159,14 +159,15 @@ impl InvariantChecker {
         line: usize,
         site: &Site,
     ) {
-        // Checks may lag behind by up to an interval.
+        // A site must not take over from a site that it sees serving. Allow one interval, by which its health checks
+        // may lag.
         if now > self.unseen[taker][home] + INTERVAL {
             self.fail(format!("{now}: {taker} takes line {line} although it sees {home} serve"));
         }
         let (written, texts) = &provider.own_writes[home];
         let stands = provider.values[home].now() == texts && !texts.is_empty();
-        // The takeover is wrong if the home's value was visible to the deciding read, and younger than three intervals
-        // of the fastest clock.
+        // The takeover is wrong if the line's regular site had a heartbeat that the taking site's last read could see,
+        // and that was younger than three intervals of the fastest clock.
         let readable = written + setup.settle < site.asked;
         let young = written + INTERVAL * 5 / 2 > site.asked;
         if stands && readable && young {

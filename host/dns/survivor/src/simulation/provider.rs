@@ -1,5 +1,5 @@
-//! A simulated DNS provider that only just meets the protocol's assumptions. Calls take up to the flight time and may
-//! be lost, repeated or reordered. Reads lag behind by up to the settle time.
+//! A simulated DNS provider that only just meets the protocol's assumptions. Calls take up to the longest allowed time,
+//! and may be lost, repeated or reordered. Reads lag behind by up to the longest allowed delay.
 
 use std::collections::BTreeMap;
 
@@ -45,7 +45,7 @@ impl<T: Clone + PartialEq> Past<T> {
 pub(crate) struct Provider {
     pub(crate) values: Vec<Past<Vec<String>>>,
     pub(crate) records: Vec<Past<usize>>,
-    /// For each site, when it last changed its own heartbeat value, and to what.
+    /// For each site, when it last changed its own heartbeat TXT record, and to what.
     pub(crate) own_writes: Vec<(u64, Vec<String>)>,
 }
 

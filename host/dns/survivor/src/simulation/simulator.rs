@@ -29,7 +29,8 @@ pub(crate) enum Link {
 pub(crate) struct Site {
     pub(crate) machine: Option<Survivor>,
     memory: Memory,
-    /// Counts the member's restarts. An order from before a restart that was not sent yet is lost.
+    /// Counts the member's restarts, so that a provider call that was requested before a restart and not yet sent can
+    /// be dropped.
     life: u32,
     rate: f64,
     offset: u64,
@@ -83,10 +84,10 @@ pub(crate) struct Simulator {
     /// The factor by which calls and reads may exceed the times that the protocol assumes.
     pub(crate) overdue: u64,
     pub(crate) history: BTreeSet<SurvivorAction>,
-    /// How long an attempt to merge actions takes.
+    /// How long an attempt takes to add a site's actions without a quorum to the group's history.
     pub(crate) merge_time: u64,
     group_floor: u64,
-    /// The heartbeat values that were written earlier, for replay attacks.
+    /// The heartbeat TXT records that were written earlier, for replay attacks.
     pub(crate) recorded: Vec<(usize, String)>,
     pub(crate) memory_lost: bool,
     pub(crate) traced: bool,
@@ -201,7 +202,7 @@ impl Simulator {
         }
     }
 
-    /// Passes one input to a member, and carries out its orders.
+    /// Passes one input to a member's state machine, and carries out the actions that it returns.
     pub(crate) fn step(&mut self, at: usize, input: Input) {
         let clock = self.sites[at].clock(self.now);
         if matches!(input, Input::Read(_, Some(_))) {

@@ -1,5 +1,5 @@
-//! Rules for changing how a provider connects to its API: which fields need the right to grant, and when they can be
-//! set.
+//! Rules for the settings with which a provider connects to its API: which of them need an extra permission to change,
+//! and when they can be set.
 
 use portolan_consensus::Member;
 use portolan_sandbox::Access;
@@ -11,13 +11,14 @@ use serde_json::{Value, json};
 use super::BindingView;
 use crate::catalogue::{check_level, input};
 
-/// The binding fields that, like `hosts`, need the right to grant. They control who can see the credentials in transit,
-/// which file the members read, and how many resources a plugin may use.
+/// The provider fields that, like `hosts`, can be changed only with the permission to grant plugins access. They
+/// control who can see the credentials in transit, which file the members read, and how many resources a plugin may
+/// use.
 pub const GRANT_FIELDS: [&str; 4] = ["proxy", "ca", "rotating_credentials", "limits"];
 
-/// Returns the first changed field, apart from `hosts`, that needs the right to grant. Both arguments are whole binding
-/// documents; `before` is null for a new binding. Removing a field counts too: without its proxy or CA, a binding
-/// reaches or trusts more.
+/// Returns the first changed provider field, apart from `hosts`, that needs the permission to grant plugins access.
+/// `before` and `after` are whole provider documents; `before` is null for a new provider. Removing a field counts too,
+/// because a provider without its proxy or CA reaches or trusts more hosts.
 pub fn changed_grant(before: &Value, after: &Value) -> Option<&'static str> {
     let normal = |document: &Value| match Access::deserialize(document) {
         Ok(access) => json!(access),
@@ -25,8 +26,8 @@ pub fn changed_grant(before: &Value, after: &Value) -> Option<&'static str> {
     };
     let (old, new) = (normal(before), normal(after));
     let changed = GRANT_FIELDS.into_iter().find(|it| old[it] != new[it]);
-    // Handing the credentials file to another plugin is a grant too, just as stored credentials do not pass to another
-    // plugin.
+    // Changing the plugin of a provider that has a credentials file needs the same permission, because it hands the
+    // credentials to another plugin.
     let inherits = !new["rotating_credentials"].is_null() && before["plugin"] != after["plugin"];
     changed.or(inherits.then_some("plugin"))
 }

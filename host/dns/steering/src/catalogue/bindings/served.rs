@@ -95,11 +95,12 @@ async fn why_not_beside(
     Ok(None)
 }
 
-/// Chooses the zone copy (slot) for a provider that joins a zone. `None` if all slots are taken.
+/// Chooses the slot for a provider that is added to a zone: the number under which the provider's state for the zone is
+/// stored. `None` if all slots are taken.
 ///
-/// A free slot keeps the ownership data of its last provider. A provider that returns gets its old slot. The successor
-/// of a zone's last provider, often the same account under a new name, gets the slot that was written last. A provider
-/// that joins others gets an empty slot, if there is one.
+/// A free slot still records which record sets Portolan owned at its last provider. So a provider that returns gets its
+/// old slot. A provider that replaces the zone's only provider, often the same account under a new name, gets the most
+/// recently written slot. An additional provider gets an empty slot, if there is one.
 async fn free_copy(
     store: &SteeringStore,
     name: &BindingName,

@@ -1,6 +1,6 @@
-//! DNSSEC validators reject unsigned answers for a signed zone. So a signed zone may have no secondaries, and another
-//! provider only if the zone has the keys of another signer. This is checked when signing is enabled and when a binding
-//! is set.
+//! Keeps a DNSSEC-signed zone from being served unsigned, which validating resolvers would reject. A signed zone may
+//! have no secondary servers, and may have a second provider only if it publishes another signer's DNSKEY records. This
+//! is checked when signing is enabled and when a provider is stored.
 
 use portolan_consensus::Consistency::Linearizable;
 use portolan_consensus::{Scan, Space};
@@ -12,7 +12,8 @@ use serde_json::{Map, Value};
 
 use super::Bindings;
 
-/// Describes the servers other than the members that would answer for a binding's zones, if there are any.
+/// Describes the name servers that would answer for a provider's zones and that are not Portolan members, if there are
+/// any.
 fn others(binding: &Binding) -> Option<Message> {
     let keys = binding.settings.get("tsig").and_then(Value::as_object);
     match binding.plugin.as_str() {

@@ -148,8 +148,8 @@ impl Records {
         zone: &ZoneName,
         scope: &Scope,
     ) -> Result<ZoneReading, SteeringError> {
-        // Read the zone's own document first. Any later change of a name rewrites it, so its revision guards all that
-        // is read below.
+        // Read the zone-level document before the per-name documents. Every change of a name rewrites it, so a guard on
+        // its revision detects any change to what is read afterwards.
         let head: Option<Stored<ZoneRecords>> =
             self.store.load(&keys::zone(zone), Linearizable).await?;
         let (provider, serves) = self.store.served_by(zone, Stale).await?;
@@ -188,8 +188,8 @@ impl Records {
             true => Vec::new(),
             false => read.transactions(&names, attempt.beside),
         };
-        // Write the zone's document even if no set changes: a replacement always gets a new revision, and a zone is
-        // reconciled only once it has that document.
+        // Write the zone-level document even if no record set changes. Replacing all records must always yield a new
+        // revision, and the reconciler ignores a zone until that document exists.
         if txns.is_empty() && !options.dry_run && (read.is_whole || read.head.is_none()) {
             txns.push(Txn::new());
         }
@@ -214,7 +214,8 @@ impl Records {
         Ok(Edited { changes, revision, provider: read.provider.clone() })
     }
 
-    /// Checks the sets that are written at a name against the feature level, and against the services there.
+    /// Checks that all members can read the record sets that are written at a name, and that the sets do not conflict
+    /// with the services at that name.
     async fn check_change(
         &self,
         read: &ZoneReading,
@@ -308,8 +309,8 @@ impl ZoneReading {
         txns
     }
 
-    /// The zone's own document after the changes. Concurrent edits can make its count inexact; only members of older
-    /// releases use the count.
+    /// The zone-level document after the changes. Concurrent edits can make its count of record sets inexact; only
+    /// members of older releases use that count.
     fn head_after(&self, changes: &[SetChange]) -> ZoneRecords {
         let before = match self.is_whole {
             true => self.desired.iter().map(|(_, it)| it.records.len()).sum(),

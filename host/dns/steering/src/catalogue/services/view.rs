@@ -33,13 +33,14 @@ pub struct ServiceView {
     pub health: BTreeMap<SiteCode, BTreeMap<Family, FamilyHealth>>,
     /// Which clients get no healthy address, why, and what to do.
     pub trouble: Option<Message>,
-    /// Why the service is not served at the site of the database masters that it follows.
+    /// For a service that follows a database cluster: why it is served from a different site than the one with the
+    /// cluster's masters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub away_from_data: Option<Message>,
     /// The failure or the warnings of the service's steering policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy_status: Option<PolicyStatus>,
-    /// The reported figures (demand of lines, load of sites) that are currently in effect.
+    /// The externally reported traffic demand of lines and load of sites that are currently in effect.
     #[serde(default, skip_serializing_if = "Figures::is_empty")]
     pub figures: Figures,
     /// The document's revision, for `ETag` and `If-Match`.

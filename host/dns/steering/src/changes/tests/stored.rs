@@ -62,7 +62,7 @@ async fn transactions_of_one_request_form_one_entry_of_committed_changes() {
         Vec::from_iter(all.iter().map(|it| (it.id, it.counts.total, it.complete)))
     });
     assert_eq!(state().await, [(between.0, 1, true), (id, 400, false)]);
-    // This transaction already contains a history entry, as the drafted writes of `apply` do.
+    // The transaction passed here already carries a history entry, like those that `portolan apply` builds.
     recorder.commit(record(&store, hosts(400..500)), true).await.unwrap();
     assert_eq!(state().await, [(between.0, 1, true), (id, 500, true)]);
 

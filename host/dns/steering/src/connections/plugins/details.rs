@@ -1,5 +1,5 @@
-//! Converts record attributes and facts to and from the plugin types. The two WIT interfaces for providers define the
-//! same types under different names.
+//! Converts record attributes and read-only details of records to and from the plugin types. The two WIT interfaces for
+//! providers define the same types under different names.
 
 macro_rules! translations {
     ($module:ident, $($wit:ident)::+) => {

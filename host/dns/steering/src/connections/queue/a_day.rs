@@ -62,7 +62,7 @@ impl Leader {
         if changes == 0 {
             return read;
         }
-        // This turn stands for the `normalize` call.
+        // Wait for the rate limit once more, to simulate the `normalize` call that precedes the writes.
         self.queue.turn_for(priority).await.unwrap();
         let (mut left, mut sent) = (changes, read);
         while left > 0 {
@@ -91,7 +91,8 @@ impl Leader {
                 }
             });
         }
-        // Concurrently, plan all zones and import 200 records into each of eight zones.
+        // Meanwhile, also simulate operators who preview the changes of all zones and import 200 records into each of
+        // eight zones.
         for (priority, changes, rounds) in [(Plan, 0, ZONES), (Change, 50, 32)] {
             for _ in 0..rounds {
                 let leader = Rc::clone(&self);
@@ -175,8 +176,8 @@ async fn a_day_at(plugin: &str, per_read: u32, interval: Duration) {
     assert!(regular.len() > 60 * ZONES * per_read as usize, "{}", regular.len());
     for rate in &vendor.rates {
         assert!(!is_throttled(&all, *rate), "{rate:?}");
-        // Check at least ten seconds at a time: within one second, calls of several requests cannot be held to half of
-        // the quota.
+        // Check that periodic reads use at most half of the quota over about ten seconds or more. One call can make
+        // several requests, so a single second may exceed that.
         let windows = (10 / rate.seconds.get()).max(1);
         let most = most_within(&regular, rate.window() * windows);
         assert!(most <= (rate.requests.get() * windows / 2) as usize, "{most} of {rate:?}");

@@ -13,15 +13,15 @@ use tokio::time::sleep;
 /// How often a waiting call checks the quota again. Room can appear early, when reserved requests are not sent.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The most requests that are reserved for one write. A provider that accepts larger batches sends each batch in a
-/// single request.
+/// The most requests that are reserved in the quota for one write. A provider that accepts more changes than this per
+/// write is assumed to send them in a single request.
 const MOST_EXPECTED: u32 = 100;
 
 /// Keeps the routine calls to one provider within their share of the vendor's quota.
 #[derive(Default)]
 pub struct Pacer {
-    /// The count of requests against the vendor's quotas. Like the vendor's own count, it survives a change of the
-    /// binding or its plugin.
+    /// Counts the requests sent against the vendor's quotas. Like the vendor's own count, it is not reset when the
+    /// provider's configuration or plugin changes.
     pub quotas: Arc<Quotas>,
     /// One lock for each routine priority, held by the call at the head of that priority's queue.
     first: [Mutex<()>; 3],
@@ -29,8 +29,9 @@ pub struct Pacer {
 }
 
 impl Pacer {
-    /// How many changes go into one write, up to the provider's preferred batch size `suits`. The requests within a
-    /// write are not paced, so a routine write must fit into its quota share, at two requests per change.
+    /// How many changes go into one write, up to the provider's preferred batch size `suits`. A write sends its
+    /// requests without pauses, so a non-failover write must fit into its share of the quota, assuming two requests per
+    /// change.
     pub fn batch(&self, priority: Priority, suits: u32) -> u32 {
         let burst = self.quotas.routine_burst();
         let burst = burst.filter(|_| priority < Priority::Failover && suits <= MOST_EXPECTED);

@@ -19,8 +19,9 @@ impl AddressClaims {
         Self(Mutex::new(known))
     }
 
-    /// Claims detected addresses for a site, or fails if another site has one of them. A site that detects another
-    /// address gives up its old claim, so two sites can swap addresses. A failed detection keeps the claim.
+    /// Reserves detected addresses for a site, or fails if one of them is reserved for another site. A site that
+    /// detects a different address gives up its old one, so two sites can swap addresses. After a failed detection, the
+    /// site keeps its reservation.
     pub(super) fn claim(
         &self,
         code: &SiteCode,

@@ -1,4 +1,4 @@
-//! The addresses that the router of a site pushes.
+//! Accepts the DynDNS updates with which a site's router reports its public addresses.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -15,17 +15,18 @@ use portolan_types::{age_ms, now_ms};
 
 use super::{AddressTracker, change_events};
 
-/// How old the stored time of the last push may get while a router repeats the same addresses. Milliseconds.
+/// How often the stored time of a router's last DynDNS update is refreshed while the router repeats the same addresses.
+/// Milliseconds.
 const PUSH_NOTED_MS: u64 = 3_600_000;
 
-/// The result of a router's address push.
+/// The result of a DynDNS update from a site's router.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PushOutcome {
-    /// The host names in the push that refer to the site. If there are none, nothing was changed.
+    /// The host names in the DynDNS update that refer to the site. If there are none, nothing was changed.
     pub hostnames: Vec<DomainName>,
-    /// The site's addresses before the push, in the pushed families.
+    /// The site's addresses before the DynDNS update, in the address families that the update covers.
     pub before: BTreeMap<Family, Vec<IpAddr>>,
-    /// The site's addresses after the push, in the pushed families.
+    /// The site's addresses after the DynDNS update, in the address families that the update covers.
     pub after: BTreeMap<Family, Vec<IpAddr>>,
 }
 
@@ -67,7 +68,7 @@ impl AddressTracker {
         .await
     }
 
-    /// The host names in a push that begin with the site's code, or belong to a service that runs at the site.
+    /// The host names in a DynDNS update that begin with the site's code, or belong to a service that runs at the site.
     async fn names_of(
         &self,
         code: &SiteCode,

@@ -116,7 +116,8 @@ impl Round<'_> {
             self.reconciler.store.yield_if_restored(zone).await?;
         }
         let mut sorted = if self.reconciler.store.is_watched(zone) {
-            // Work on a copy, so that the next round reports the events again if they cannot be stored.
+            // Update a copy of the state of the watched zone, and keep it only once its events are stored. If storing
+            // fails, the next pass then reports the events again.
             let mut what_if = memory.what_if.clone();
             self.record_what_if(what_if.compare(scope, &survey.plan, &survey.observed, now))
                 .await?;
@@ -209,8 +210,8 @@ impl Round<'_> {
         let made = made.map(|(action, _)| action);
         inboxes.round_ended(scope, began, &survey, made.clone());
         match is_whole {
-            // Side effects of the write need no tracking if nothing was sent, or if the provider is the local store,
-            // which has no other writer.
+            // Do not watch for unrequested changes of other record sets if nothing was sent, or if the provider is the
+            // embedded DNS server, which has no other writer.
             true if asked.is_empty() || !survey.provider.is_remote() => {}
             true => {
                 let before = std::mem::take(&mut survey.observed);

@@ -23,8 +23,9 @@ pub(super) struct SentChanges {
 }
 
 impl Round<'_> {
-    /// Stores the attributes of records before any of them is deleted, and the effective TTLs. Returns the names whose
-    /// TTLs a round at another provider stored first; they need another round, but their changes do not wait for it.
+    /// Stores the records' provider attributes, before any record is deleted, and the effective TTLs. Returns the names
+    /// whose TTL write lost a race with the reconciliation of another provider. Those names must be reconciled again,
+    /// but their current changes go ahead.
     pub(super) async fn write_learnt(
         &self,
         survey: &Survey,
@@ -50,8 +51,8 @@ impl Round<'_> {
         Ok(again)
     }
 
-    /// Stores the intent to own the record sets in `due`, and the plan's findings about sets that are already owned.
-    /// Returns the names whose plan is outdated because their documents changed meanwhile; they must not be changed.
+    /// Records in the store that the changes in `due` are about to be sent, and updates which record sets Portolan
+    /// owns. Returns the names whose documents have changed since they were planned; their changes must not be sent.
     pub(super) async fn write_intent(
         &self,
         survey: &Survey,
@@ -156,7 +157,8 @@ impl Round<'_> {
             let changes: Vec<Change> = batch.iter().map(|it| it.to_change()).collect();
             match survey.provider.apply(&self.copy.zone, &changes).await {
                 Ok(results) => sent.results.extend(batch.into_iter().cloned().zip(results)),
-                // Either no change was made, or nobody knows which. The intents stay until the next round.
+                // The whole call failed, so its changes were not made or their outcome is unknown. They stay recorded
+                // as pending until the zone is reconciled again.
                 Err(error) => sent.stopped = Some(survey.provider.failed("apply", error)),
             }
         }

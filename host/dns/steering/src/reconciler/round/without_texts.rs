@@ -1,8 +1,8 @@
 //! Retries changes that a vendor has rejected, without their comments and tags. Pure.
 //!
-//! Only the vendor knows what an account may store: Cloudflare's free plan has no tags, for example. That must not keep
-//! a name at a dead server. A later round tries the comments and tags alone, and reports their rejection as a trouble
-//! of the zone.
+//! Only the vendor knows what an account may store: Cloudflare's free plan has no tags, for example. A rejected comment
+//! or tag must not block a failover. So comments and tags are retried later on their own, and their rejection is
+//! reported as a trouble of the zone.
 
 use std::collections::{BTreeMap, BTreeSet};
 

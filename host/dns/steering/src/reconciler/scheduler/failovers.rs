@@ -37,9 +37,9 @@ impl FailoverDetector {
         recent.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Returns the priority for a change of a service's line owners. It is a failover if a served line moves while a
-    /// check fails or a site is out of service in the snapshot `now`. New services, new lines and moves among healthy
-    /// sites are routine changes.
+    /// Returns the priority for a change of which sites serve a service's lines. It is a failover if a served line
+    /// moves while a check fails or a site is out of service in the snapshot `now`. New services, new lines and moves
+    /// among healthy sites are routine changes.
     pub(super) fn owners_changed(
         &mut self,
         service: &str,
@@ -60,15 +60,16 @@ impl FailoverDetector {
         });
         // A service that follows a cluster can move because its masters failed over, which no health check here shows.
         let follows = now.services.get(service).is_some_and(|it| it.document.followed().is_some());
-        // If this change was already in the loaded snapshot, the earlier owners are unknown, so assume that a line
-        // moved.
+        // If the snapshot already included this change when it was loaded, it is unknown which sites served the lines
+        // before, so assume that a line moved.
         match (follows || !is_calm) && (has_moved || before.modified >= event.revision) {
             true => Priority::Failover,
             false => Priority::Change,
         }
     }
 
-    /// Whether the event only drains, resumes or forces a site. Its effects arrive later, as changed line owners.
+    /// Whether the store event only drains, resumes or forces a site. Such an event changes no records itself; the
+    /// resulting line moves arrive as later events.
     pub(super) fn is_order(&self, event: &Event) -> bool {
         let before =
             event.key.strip_prefix(keys::SITES).and_then(|code| self.snapshot.sites.get(code));

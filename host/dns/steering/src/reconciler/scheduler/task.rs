@@ -16,7 +16,7 @@ use crate::reconciler::round::NextRound;
 use crate::reconciler::zone_memory::ZoneMemory;
 
 /// How many times a failover is retried with failover priority. After that it is a routine change, so that a failover
-/// which the provider keeps rejecting does not use up the quota reserve.
+/// which the provider keeps rejecting does not use up the vendor quota that is reserved for failovers.
 const FAILOVER_RETRIES: u32 = 3;
 
 pub(super) struct ZoneTask {
@@ -30,7 +30,7 @@ pub(super) struct ZoneTask {
     /// The names that must fail over. They get their own round before any other work.
     failover: BTreeSet<DomainName>,
     failover_retries: u32,
-    /// The zone's memory. `None` while a running round holds it.
+    /// The state that is kept between reconciliations of the zone. `None` while a running reconciliation has taken it.
     memory: Option<Box<ZoneMemory>>,
     running: Option<RunningRound>,
 }
@@ -100,7 +100,8 @@ impl ZoneTask {
         }
     }
 
-    /// Starts a round, and returns its memory, scope and ticket. `None` if a round is already running.
+    /// Starts a reconciliation of the zone, and returns its inputs: the state kept from earlier ones, the names to
+    /// cover, and the priority. `None` if one is already running.
     pub(super) fn start(
         &mut self,
         interval: Duration,

@@ -22,7 +22,8 @@ async fn contested_record_is_reported_and_only_urgent_repairs_stay_fast() {
     tokio::time::sleep(Duration::from_millis(300)).await;
     assert_eq!(stage.at("CT"), ["203.0.113.66"]);
 
-    // These repairs end an outage, so they must not be delayed. Otherwise the last ones would wait five minutes each.
+    // Here the other writer leaves clients without a working server, so the repairs must not be delayed. With the usual
+    // backoff, the last repairs would wait five minutes each.
     for _ in 0..12 {
         stage.rig.twin.remove(&set("www A CT", &[SH]).key);
         stage.line_is("CT", SH).await;

@@ -1,8 +1,8 @@
 //! A simulation of random failures that differ from line to line, for services with random settings. Pure.
 //!
-//! After each event, every line is served by sites that its clients can reach, or else no site could serve it and the
-//! trouble names the line. A line does not leave a working site while its fail-back is closed. Once everything is
-//! repaired, each line is where it would be if nothing had happened.
+//! After each event, every line must be served by sites that its clients can reach, or else no site can serve it and a
+//! reported trouble names the line. A line must not leave a working site while fail-back is not allowed. Once
+//! everything is repaired, each line must be where it would be without any failure.
 
 use std::collections::BTreeMap;
 
