@@ -18,8 +18,8 @@ use portolan_consensus::{KeyId, MemberId};
 use portolan_types::Message;
 use serde::{Deserialize, Serialize};
 
-/// The store key of the [`KeyPlan`], which lists the cluster keys that members must have, in the space `system`. If it
-/// does not exist, the group still has the key that it was founded with.
+/// The store key, in the space `system`, of the list of cluster keys that members must have. If it does not exist, the
+/// group still has the key that it was founded with.
 pub(crate) const KEY: &str = "cluster-key";
 
 /// The stored plan of which cluster keys all members must hold, with the state of a rotation.

@@ -73,7 +73,7 @@ pub(crate) struct StoredChange {
     pub(crate) counts: ChangeCounts,
     /// Whether the request's last transaction was committed.
     pub(crate) complete: bool,
-    /// A summary of each chunk ([`Part`]) of the entry's changes, including chunks that are not stored.
+    /// A summary of each chunk of the entry's changes, including chunks that are not stored.
     pub(crate) parts: Vec<PartRange>,
 }
 
