@@ -1,5 +1,5 @@
-//! A day of latencies and outages between a line and a site, as a chart to draw. Its width is 1,440 minutes, and its
-//! height 100.
+//! Computes the chart of one day's latencies and outages between a line and a site. The chart is 1,440 units wide, one
+//! for each minute, and 100 units high.
 
 use minijinja::{Error, Value};
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,7 @@ const MINUTE_MS: u64 = 60_000;
 const DAY_MINUTES: u64 = 1_440;
 /// The interval that each latency value of the API covers.
 const STEP_MS: u64 = 10 * MINUTE_MS;
-/// The highest latency is drawn this high, which leaves room for the stroke.
+/// The height at which the chart draws the highest latency. It is below the full height, to leave room for the stroke.
 const TOP: u64 = 85;
 const BOTTOM: u64 = 95;
 

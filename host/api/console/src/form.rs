@@ -11,8 +11,8 @@
 //! | `secret:NAME` | the field `NAME` is a password: see [`secrets`] |
 //! | `case`, `end-of-case` | the fields between them count only for some options: `[SELECT, STORED_OPTION, OPTION…]` |
 //!
-//! Empty fields are left out of the request, except for `body`. Forging a form gains nothing, because its sender could
-//! call the API directly with the same rights.
+//! Empty form fields are left out of the API request, except for `body`. Forging a form gains nothing, because its
+//! sender could call the API directly with the same rights.
 
 mod document;
 mod draft;
@@ -44,8 +44,8 @@ use crate::visitor::Visitor;
 const MOST_FIELDS: usize = 8192;
 /// The maximum length of a field's name, in bytes.
 const LONGEST_NAME: usize = 512;
-/// The nesting limit for JSON members and for cases in a form. No form of the console is this deep. The limit protects
-/// the stack, because writing and dropping JSON recurses.
+/// The nesting limit for a form's JSON members and for its conditional groups of fields (`Case`). No form of the
+/// console is this deep. The limit protects the stack, because writing and dropping JSON recurses.
 const DEEPEST: usize = 12;
 
 /// The request headers that a form may set. None of them affects authentication or authorization.
@@ -67,17 +67,18 @@ pub(crate) struct Form {
 
 struct Input {
     name: String,
-    /// The index of the innermost `Case` that contains this field.
+    /// The index of the innermost conditional group of fields (`Case`) that contains this field.
     case: Option<usize>,
 }
 
-/// Fields that count only for some options of a select.
+/// A conditional group of form fields: they are used only if a `<select>` has one of certain options chosen.
 struct Case {
     select: String,
     is_chosen: bool,
-    /// Whether the stored document had one of this case's options before the edit.
+    /// Whether this conditional group of fields was active before the edit: the stored document had one of the options
+    /// that enable the group.
     was_chosen: bool,
-    /// The index of the enclosing case.
+    /// The index of the `Case` that this one is nested in.
     within: Option<usize>,
 }
 
@@ -185,7 +186,7 @@ impl Form {
         Some(self.text(name)).filter(|value| !value.is_empty())
     }
 
-    /// The cases that a field is in, the innermost first.
+    /// The conditional groups (`Case`) that contain a field, the innermost first.
     fn cases_of(&self, input: &Input) -> impl Iterator<Item = &Case> {
         let case = |index: Option<usize>| self.cases.get(index?);
         std::iter::successors(case(input.case), move |inner| case(inner.within))
@@ -195,7 +196,8 @@ impl Form {
         self.cases_of(input).all(|case| case.is_chosen)
     }
 
-    /// The path and value of each non-empty field of this kind, except for fields in a case that is not selected.
+    /// The path and value of each non-empty field whose name starts with `kind:`. Skips fields that the chosen option
+    /// of a `<select>` disables.
     pub(crate) fn filled(&self, kind: &str) -> Vec<(&str, &str)> {
         let inputs = self.inputs.iter();
         let inputs = inputs.filter(|input| input.parts().0 == kind && self.counts(input));

@@ -1,4 +1,4 @@
-//! The samples of the last hour, as a chart to draw. Its width is the seconds that it shows, and its height 100.
+//! Computes the chart of the last hour's samples. The chart is one unit wide for each second shown, and 100 units high.
 
 use minijinja::{Error, Value, context};
 use portolan_types::Sample;

@@ -1,4 +1,5 @@
-//! Long lists: their filters, their pages, and their form on a phone. `parts/lists.html` has the macros.
+//! Template helpers that filter and paginate long lists, and lay them out for a phone. `parts/lists.html` has the
+//! macros.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -66,7 +67,8 @@ fn has(value: &Value, word: &str, filter: &TextFilter) -> bool {
     }
 }
 
-/// `shards|unfolded("nodes")` in a template: like `flat`, but each `item` comes with the index of its `parent`.
+/// `shards|unfolded("nodes")` in a template: concatenates the lists that the items have in the given attribute. Each
+/// result has the list element as `item`, and the index of the item that it came from as `parent`.
 pub(crate) fn unfolded(items: &Value, member: &str) -> Result<Vec<Value>, Error> {
     let mut all = Vec::new();
     for (parent, whole) in items.try_iter()?.enumerate() {

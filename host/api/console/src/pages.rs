@@ -1,4 +1,5 @@
-//! The table of pages, and the requests that each is made from. Each area has its rows in a file of its own.
+//! The table of the console's pages, with the API requests that each page is built from. Each area of the console
+//! defines its pages in a file of its own.
 //!
 //! Pages take their arguments from the query, never from the path. axum keeps the parameters of a path in the
 //! request's extensions, which go on to the API, whose handlers would take them for their own.
@@ -20,7 +21,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-/// The name of an answer in the template, and its path with placeholders from the page's query.
+/// An API request that a page is built from: the name under which the template gets the response, and the API path,
+/// with placeholders for the page's query parameters.
 type Source = (&'static str, &'static str);
 /// Derives the names and paths of follow-up requests from a page's first responses. Templates get the results in
 /// `details`.
@@ -29,14 +31,14 @@ type Details = fn(&Value) -> Vec<(String, String)>;
 pub(crate) struct Page {
     pub(crate) path: &'static str,
     pub(crate) template: &'static str,
-    /// The API requests that the page is built from. The first is its subject; the page is still shown if any other
-    /// fails.
+    /// The API requests that the page is built from. The page fails if the first request fails, but is still shown if
+    /// any other does.
     pub(crate) sources: &'static [Source],
     /// Sources that are fetched only if the query names them, as in `plan=1`. Used for requests that contact a provider
     /// or name servers.
     pub(crate) on_request: &'static [Source],
     pub(crate) details: Details,
-    /// How long each source may take.
+    /// The timeout for each API request that the page is built from.
     pub(crate) patience: Duration,
     /// Whether the page is shown without signing in.
     pub(crate) is_public: bool,
@@ -49,7 +51,7 @@ const fn page(path: &'static str, template: &'static str, sources: &'static [Sou
         sources,
         on_request: &[],
         details: |_| Vec::new(),
-        // The status of a group without a leader takes up to five seconds.
+        // The timeout allows for the status request, which takes up to five seconds if the group has no leader.
         patience: Duration::from_secs(8),
         is_public: false,
     }

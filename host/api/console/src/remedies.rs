@@ -4,8 +4,8 @@
 use portolan_types::messages::{Argument, Meaning, WORD};
 use portolan_types::{Joined as _, Message, message};
 
-/// The console's wording of a message, if it has one. Names from the enclosing messages are kept as a prefix, because
-/// they identify the subject.
+/// The console's own wording of a daemon message, if there is one. If that message is nested in others, the names that
+/// the outer messages give (such as a zone's) are kept as a prefix.
 pub(crate) fn reworded(message: &Message) -> Option<Message> {
     let (mut meaning, mut parts) = (message.meaning()?, Vec::new());
     loop {

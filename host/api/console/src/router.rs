@@ -23,7 +23,7 @@ const HEADERS: [(&str, &str); 6] = [
          form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
     ),
     ("x-content-type-options", "nosniff"),
-    // With `no-referrer`, browsers would send forms with `Origin: null`.
+    // Do not use `no-referrer`: it makes browsers send forms with `Origin: null`, which fails the origin check.
     ("referrer-policy", "same-origin"),
     ("cross-origin-opener-policy", "same-origin"),
     ("cross-origin-resource-policy", "same-origin"),

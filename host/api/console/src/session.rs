@@ -116,7 +116,8 @@ fn secure(origin: &str) -> &'static str {
 fn set(response: &mut Response, origin: &str, name: &str, value: &str, lifetime: &str) {
     let secure = secure(origin);
     let value = url::encode(value);
-    // With the path `/`, each request to another program on this host would carry the token.
+    // Limit the cookie to the console's paths. With the path `/`, the browser would also send the token to other
+    // programs on this host.
     for path in ["/ui", "/docs"] {
         let cookie =
             format!("{name}={value}; Path={path}; HttpOnly; SameSite=Strict{secure}{lifetime}");

@@ -1,4 +1,5 @@
-//! Which shard has which slots, as bars to draw: now, or before and after the moves of a plan.
+//! Computes the bars that show which shard owns which slots, either at present or before and after a plan's slot
+//! migrations.
 
 use std::ops::RangeInclusive;
 

@@ -30,7 +30,8 @@ pub(crate) fn fill(pattern: &str, value_of: impl Fn(&str) -> String) -> String {
             (_, "") if optional.is_some() => {
                 filled.truncate(filled.rfind(['?', '&']).map_or(filled.len(), |at| at + 1));
             }
-            // Percent-encode the keys `txn` and `watch`: unencoded, they would match the API routes of the same names.
+            // Percent-encode the KV keys `txn` and `watch`, so that their paths do not match the API routes of the same
+            // names.
             ("key", key @ ("txn" | "watch")) => filled.extend(key.bytes().map(percent_encode_byte)),
             (_, value) => filled.push_str(&encode(value)),
         }

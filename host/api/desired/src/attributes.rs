@@ -1,5 +1,5 @@
-//! Adds the attributes that record sets have at their providers to an export or a diff, beside those that an operator
-//! has set.
+//! Adds the provider-side attributes of record sets to an export or a diff, beside the attributes that an operator has
+//! set.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,8 @@ use serde_json::Value;
 use crate::section::{Entries, SectionEntry};
 use crate::wanted::WantedEntry;
 
-/// The stored attributes of each record set that is shown with different attributes, such as those of its provider.
+/// The original stored attributes of each record set whose attributes were replaced for display, such as by those at
+/// its provider.
 pub(crate) type OwnAttributes = BTreeMap<RecordKey, Attributes>;
 
 /// Adds the providers' attributes to stored record sets, for display. Returns the original attributes of the sets that
@@ -38,8 +39,8 @@ pub(crate) async fn show(
     Ok(replaced)
 }
 
-/// Removes from stored services each attribute that only the provider has set and that the request leaves unmanaged
-/// with `null`. Otherwise such attributes would show as a difference after every apply.
+/// Before a comparison, removes from the stored services each attribute that only the provider has set and that the
+/// request leaves unmanaged with `null`. This keeps such attributes from showing as a difference after every apply.
 pub(crate) async fn hide_unmanaged(
     store: &SteeringStore,
     wanted: &BTreeMap<String, WantedEntry>,

@@ -1,4 +1,4 @@
-//! Commits the rehearsed steps of a plan to the store.
+//! Commits the steps of a plan to the store, after a dry run has validated them.
 
 use portolan_consensus::documents::until_settled;
 use portolan_dns::ZoneName;

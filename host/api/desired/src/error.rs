@@ -23,7 +23,7 @@ pub enum DesiredError {
     /// The client lacks a right.
     #[error("{0}")]
     Denied(InvalidField),
-    /// The diff is not the one that the request expects.
+    /// The diff has changed since the client reviewed it, so the apply is refused.
     #[error(
         "the group or the files have changed since that diff; nothing was changed: look at a new diff"
     )]

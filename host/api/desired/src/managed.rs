@@ -22,8 +22,9 @@ pub trait Managed: Resource {
     /// The scope in which roles grant rights on this resource.
     const SCOPE: Scope;
 
-    /// Extracts the operator's settings from a view, for the audit log. `None` if the audit can use the stored document
-    /// itself, because it has no secrets and no fields that the daemon maintains.
+    /// A function that extracts the operator's settings from the resource's API representation, for the audit log.
+    /// `None` if the audit can use the stored document itself, because it has no secrets and no fields that the daemon
+    /// maintains.
     const AUDITED: Option<fn(&Self::View) -> Value> = None;
 
     /// A valid `PUT` body, as an example for the API's description.

@@ -38,7 +38,8 @@ pub(crate) struct Plan {
     pub(crate) zones: Vec<ZoneChanges>,
     /// The names of the record sets and services that the request leaves out, and that `prune` would delete.
     pub(crate) unpruned: HashSet<DomainName>,
-    /// The zones of provider entries that are invalid.
+    /// The zones that are listed by invalid provider entries of the request. They are not also reported as having no
+    /// provider.
     pub(crate) zones_in_doubt: BTreeSet<ZoneName>,
     pub(crate) diff: StateDiff,
 }
@@ -79,8 +80,8 @@ pub(crate) fn plan(
     };
     planner.plan.diff.problems = wanted.problems;
     planner.plan.zones_in_doubt = wanted.zones_in_doubt;
-    // Compare the sections in reverse order, so that an entry's users are known to be deleted before the entry is
-    // considered for pruning.
+    // Compare the sections in reverse dependency order. An entry can be pruned only if all entries that refer to it are
+    // deleted too, so those must be compared first.
     for section in SECTIONS.iter().copied().rev() {
         let key = section.info().key;
         if let Some(entries) = wanted.sections.remove(key) {
@@ -103,7 +104,7 @@ struct Planner<'a> {
     prune: bool,
     denial: Denial<'a>,
     named_zones: BTreeSet<String>,
-    /// The entries that the plan deletes, named as in [`SectionEntry::users`].
+    /// The entries that the plan deletes, each described like `the provider ali`, as in [`SectionEntry::users`].
     leaving: HashSet<String>,
     outcome: Sha256,
     /// A hash of the revisions of entries that have secrets, because a changed secret does not show in an entry's
@@ -152,8 +153,8 @@ impl Planner<'_> {
             let Some(mut after) = entry else { continue };
             if let Some(before) = &before {
                 section.inherit(&mut after.fields, &before.fields);
-                // An implied entry, which exists even if it was never written, keeps each setting that the file leaves
-                // out.
+                // In a section whose entries exist even if they were never written, keep each stored setting that the
+                // file leaves out.
                 for (field, value) in before.fields.iter().filter(|_| info.is_implied) {
                     if after.written.get(field).is_none_or(serde_json::Value::is_null) {
                         after.fields.insert(field.clone(), value.clone());
@@ -205,8 +206,8 @@ impl Planner<'_> {
         changes
     }
 
-    /// Whether `prune` may delete an entry. Settings and entries in use are kept. So are services in zones that the
-    /// files do not name, which may belong to another team.
+    /// Whether `prune` may delete an entry. It keeps entries that only hold the settings of something else, and entries
+    /// that are in use. It also keeps services in zones that the files do not name, which may belong to another team.
     fn is_prunable(&self, section: &dyn Section, entry: &SectionEntry) -> bool {
         let info = section.info();
         let is_named = |zone: &str| self.named_zones.contains(zone);

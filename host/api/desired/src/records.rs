@@ -14,7 +14,7 @@ use crate::state::MOST_PROBLEMS;
 
 pub(crate) const RECORD_SET: &str = "record set";
 
-/// The list of records that a request has for a zone.
+/// The record sets that a desired-state request lists for one zone.
 pub(crate) struct WantedRecords {
     /// The path of the list of records in the request.
     pub(crate) path: Vec<String>,

@@ -34,8 +34,8 @@ pub(crate) async fn rehearse<'a>(
         zones_in_doubt: plan.zones_in_doubt.clone(),
     };
     let (mut taken, mut waiting) = (Vec::new(), steps(plan));
-    // Retry refused steps until none makes progress: the default order cannot suit every rule, and a step may succeed
-    // after a later one.
+    // Retry refused steps until no more of them succeed: the default order cannot satisfy every validation rule, and a
+    // step may succeed after a later one.
     loop {
         let before = taken.len();
         rehearsal.problems.clear();
@@ -64,12 +64,13 @@ struct Rehearsal<'a> {
     context: &'a Context<'a>,
     plan: &'a Plan,
     problems: Vec<StateProblem>,
-    /// The zones of provider entries that are invalid. These zones are not also reported as having no provider.
+    /// The zones that are listed by invalid provider entries of the request. They are not also reported as having no
+    /// provider.
     zones_in_doubt: BTreeSet<ZoneName>,
 }
 
 impl Rehearsal<'_> {
-    /// Runs a step on the draft, and returns whether it succeeded.
+    /// Runs a step of the plan on the scratch copy of the store, and returns whether it succeeded.
     async fn take(&mut self, step: &ActionGroup<'_>) -> Result<bool, DesiredError> {
         let mut works = true;
         for action in &step.0 {
@@ -166,8 +167,8 @@ impl Rehearsal<'_> {
         Ok(())
     }
 
-    /// Whether the refusal says that no provider serves the zone. If so, reports the problem with a remedy that refers
-    /// to the files.
+    /// Whether a validation error says that no provider serves the zone. If so, reports a problem that tells the user
+    /// to add the zone to a provider's `zones`.
     fn is_unserved(
         &mut self,
         zone: &ZoneName,

@@ -17,7 +17,7 @@ use crate::state::Context;
 /// The placeholder that is shown instead of a secret. In a request, it means "keep the stored secret".
 pub(crate) const SET: &str = "set";
 
-/// Dummy values that a rehearsal uses for a secret that was not given: an unresolvable URL for `url`, otherwise a text
+/// Dummy values that a dry run uses for a secret that was not given: an unresolvable URL for `url`, otherwise a text
 /// that is valid base64.
 const STAND_IN_URL: &str = "https://secret.invalid/unknown";
 const STAND_IN: &str = "dGhpcyBzZWNyZXQgd2FzIG5vdCBnaXZlbiB5ZXQu";
@@ -73,7 +73,7 @@ impl SectionInfo {
         }
     }
 
-    /// The target that a role must cover to see any entry of the section.
+    /// What a role needs rights on to see any entry of the section: either the whole scope, or at least one name in it.
     pub(crate) fn any_target(&self) -> Target<'static> {
         match self.rights {
             Rights::Whole => Target::All,
@@ -81,7 +81,7 @@ impl SectionInfo {
         }
     }
 
-    /// The target that a role must cover to access this entry.
+    /// What a role needs rights on to access this entry: the entry's name, its zone, or the whole scope.
     pub(crate) fn target<'a>(&self, name: &'a str, entry: &'a SectionEntry) -> Target<'a> {
         match self.rights {
             Rights::Whole => Target::All,
@@ -134,12 +134,12 @@ pub(crate) struct SectionEntry {
     /// [`SET`] for secrets.
     pub(crate) fields: Fields,
     pub(crate) secrets: Secrets,
-    /// The fields that a write sends. For a requested entry, they are spelled as in the request, so that indexes in
-    /// errors match. For a stored entry, they are the fields outside the desired state that a write must preserve, such
-    /// as a drain.
+    /// The fields that are sent when the entry is written. For an entry from the request, they are spelled as in the
+    /// request, so that list indexes in errors match. For an entry from the store, they are the fields that `apply`
+    /// does not manage but must preserve, such as a site's drain.
     pub(crate) written: Fields,
-    /// The revision of the stored document. `None` if the daemon also writes to the document, so that the revision
-    /// cannot guard an apply.
+    /// The revision of the stored document, which an apply uses for compare-and-swap. `None` if the daemon also writes
+    /// to the document, because the revision then changes on its own.
     pub(crate) revision: Option<Revision>,
     /// The entries that depend on this one and keep it from being pruned, such as `the provider ali`.
     pub(crate) users: Vec<Message>,
@@ -207,8 +207,8 @@ impl EntryChange {
         stored.filter(|_| self.section.info().keeps_secrets)
     }
 
-    /// The paths of the secrets that are neither given nor stored. A change with missing secrets can be rehearsed but
-    /// not applied.
+    /// The paths of the secrets that are neither given nor stored. A change with missing secrets can be validated in a
+    /// dry run, but not applied.
     pub(crate) fn missing_secrets(&self) -> Vec<String> {
         let Some(after) = &self.after else {
             return Vec::new();
@@ -221,19 +221,20 @@ impl EntryChange {
             .collect()
     }
 
-    /// The revision that the document must still have when it is written. `None` in a rehearsal, which has no
-    /// concurrent writers.
+    /// The revision that the document must still have when it is written. `None` in a dry run, which has no concurrent
+    /// writers.
     pub(crate) fn expected(&self, context: &Context<'_>) -> Option<Revision> {
         let revision = self.before.as_ref().map_or(Some(Revision::ZERO), |it| it.revision);
         revision.filter(|_| !context.is_rehearsal)
     }
 }
 
-/// The boxed future that a section's methods return. `async_trait` is avoided because it gives each method its own
-/// bounds, under which the compiler proves again that [`Context`] is `Sync`. That takes minutes.
+/// The boxed future that a section's methods return. It replaces `async_trait`, which makes the compiler prove for each
+/// method again that [`Context`] is `Sync`, and so adds minutes to the build.
 pub(crate) type SectionFuture<'a, T> = BoxFuture<'a, Result<T, DesiredError>>;
 
-/// How the entries of one kind are read and written. Writes go through the domain's own methods, which validate them.
+/// How the desired state's entries of one kind are read and written. Writes go through the subsystem that owns the
+/// entries, which validates them.
 pub(crate) trait Section: Sync {
     fn info(&self) -> &'static SectionInfo;
 
@@ -245,8 +246,8 @@ pub(crate) trait Section: Sync {
         Ok(written.to_owned())
     }
 
-    /// Validates an entry in isolation, and returns its canonical [`SectionEntry::fields`]. `given` becomes its
-    /// [`SectionEntry::written`].
+    /// Validates an entry in isolation, and returns its fields in the canonical form that is compared and exported.
+    /// `given` is kept as the fields to write ([`SectionEntry::written`]).
     fn normalize(&self, name: &str, given: &mut Fields) -> Result<Fields, InvalidField>;
 
     /// Adds to the wanted [`SectionEntry::fields`] the stored fields that keep their value when a request omits them.
@@ -266,8 +267,8 @@ pub(crate) trait Section: Sync {
         change: &'a EntryChange,
     ) -> SectionFuture<'a, ()>;
 
-    /// Validates this section's changes again after all steps are rehearsed. Returns each problem with the index of its
-    /// change.
+    /// Validates this section's changes again, after the dry run has made all changes of the plan. Returns each problem
+    /// with the index of its change.
     fn recheck<'a>(
         &'a self,
         _context: &'a Context<'a>,

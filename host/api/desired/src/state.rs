@@ -31,7 +31,7 @@ use crate::wanted::Wanted;
 
 pub(crate) const MOST_PROBLEMS: usize = 1_000;
 
-/// Exports, compares and applies the whole desired state, through the domains that store its parts.
+/// Exports, compares and applies the whole desired state, through the subsystems that store its parts.
 #[derive(Clone)]
 pub struct DesiredState {
     pub access: Arc<Access>,
@@ -44,10 +44,10 @@ pub struct DesiredState {
     pub webhooks: Webhooks,
 }
 
-/// The context of one pass over the sections: an export, a rehearsal or a commit.
+/// The context of one pass over the sections of the desired state: an export, a dry run or a commit.
 pub(crate) struct Context<'a> {
-    /// The domains. Their `steering` has its own provider connections, so that the running reconciliation never sees
-    /// data of a draft.
+    /// The subsystems that store the parts of the desired state. DNS steering gets separate provider connections here,
+    /// so that the running reconciliation never sees the data of a dry run.
     pub(crate) state: DesiredState,
     pub(crate) who: &'a Identity,
     pub(crate) providers: Arc<TrialProviders>,
@@ -57,7 +57,7 @@ pub(crate) struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// A copy of this context that reads and writes a draft of the store.
+    /// A copy of this context that reads and writes a scratch copy of the store, for a dry run.
     pub(crate) fn on(&self, draft: &StoreDraft) -> Self {
         let state = self.state.through(&draft.member());
         Self {
@@ -107,7 +107,7 @@ impl Context<'_> {
 }
 
 impl DesiredState {
-    /// A copy whose domains read and write the store through `member`.
+    /// A copy whose subsystems all read and write the store through `member`.
     #[must_use]
     pub fn through(&self, member: &Member) -> Self {
         Self {
@@ -148,7 +148,8 @@ impl DesiredState {
         self.run(who, request, false).await
     }
 
-    /// Applies the requested state and returns the diff. Nothing changes if the diff has a problem or an obstacle.
+    /// Applies the requested state and returns the diff. Nothing changes if the request is invalid or something
+    /// prevents the apply.
     pub async fn apply(
         &self,
         who: &Identity,

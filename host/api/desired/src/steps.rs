@@ -14,7 +14,7 @@ use crate::sections::{SECTIONS, SERVICES, domain_of, is_watching};
 /// The approximate number of bytes that one step of record sets writes, including their history.
 const STEP_BYTES: usize = 256 << 10;
 
-/// One write through a domain: either one entry, or some record sets of one zone.
+/// One write of an apply: either one entry of the desired state, or some record sets of one zone.
 pub(crate) enum Action<'a> {
     SectionEntry(&'a EntryChange),
     Sets(&'a ZoneChanges, Vec<&'a SetDiff>),

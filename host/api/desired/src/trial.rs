@@ -1,4 +1,4 @@
-//! How the catalogue reaches providers during a diff or an apply.
+//! How validation reaches DNS providers during a diff or an apply.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -21,7 +21,8 @@ pub(crate) struct Wanted {
     /// The desired record sets of each zone for which the request has a list of records.
     pub(crate) records: BTreeMap<ZoneName, WantedRecords>,
     pub(crate) problems: Vec<StateProblem>,
-    /// The zones of provider entries that are invalid.
+    /// The zones that are listed by invalid provider entries of the request. They are not also reported as having no
+    /// provider.
     pub(crate) zones_in_doubt: BTreeSet<ZoneName>,
 }
 

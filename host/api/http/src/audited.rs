@@ -62,8 +62,8 @@ const PAGING: [&str; 2] = ["revision", "start"];
 /// The pending audit entry of a request, recorded once the response is known.
 pub(crate) struct Audited {
     pub(crate) entry: AuditEntry,
-    /// Whether the request is a bulk read of keys or records. Programs repeat such reads all day, so the audit treats
-    /// them separately.
+    /// Whether the request is a bulk read of keys or records. Programs repeat such reads all day, so the audit log
+    /// treats these reads separately from changes.
     pub(crate) is_export: bool,
     /// Whether the request changed a row of the store, or may have an effect outside of the store.
     pub(crate) has_effect: bool,
@@ -134,7 +134,8 @@ pub(crate) fn summarise(entry: &mut AuditEntry, txn: &Txn, member: &Member) {
     }
 }
 
-/// Extracts a stored document for the audit, without its version envelope and its message ids.
+/// Extracts a stored document for the audit log, without its version envelope and without the translation ids of its
+/// messages.
 fn document(text: &[u8]) -> Value {
     let plain = without_ids(text);
     let text = plain.as_deref().unwrap_or(text);

@@ -1,4 +1,4 @@
-//! The KV contract's membership calls: `/add-learner` and `/change-membership`.
+//! The membership routes of the KV compatibility API: `/add-learner` and `/change-membership`.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +24,7 @@ const BODY_LIMIT: usize = 64 << 10;
 pub(crate) struct Learner(MemberId, String, #[serde(default)] Option<String>);
 
 /// `POST /add-learner` with a body such as `[2, "127.0.0.1:21002"]`. Unless the address is loopback, a third item must
-/// give the code that the standby member shows.
+/// give the pairing code that the new member displays while it waits to be added.
 pub(crate) async fn add_learner(
     State(state): Shared,
     client: Client,

@@ -1,5 +1,5 @@
-//! The whole desired state: `/api/v1/desired-state`. Its sections belong to several scopes, so the guard admits any
-//! authenticated client, and each entry is authorized separately.
+//! The routes of the whole desired state: `/api/v1/desired-state`. Its sections need different rights, so any
+//! authenticated client may call these routes, and each entry is authorized separately.
 
 use axum::extract::{Request, State};
 use portolan_access::{Scope, Target, Verb};

@@ -222,7 +222,8 @@ pub(crate) async fn line_health(State(state): Shared) -> Result<Json<LineMatrix>
     Ok(Json(state.steering.health.lines().await?.into()))
 }
 
-/// `GET /api/v1/dns/survivor`: the state of survivor mode on the answering member. Works without a quorum.
+/// `GET /api/v1/dns/survivor`: the answering member's state of survivor mode, which keeps DNS failover working while
+/// the group has no quorum. This route needs no quorum either.
 pub(crate) async fn survivor(State(state): Shared) -> Json<SurvivorZones> {
     Json(state.steering.survivor.views().into())
 }

@@ -16,7 +16,8 @@ pub(crate) enum Form {
     Write,
     /// The error format of `/read` and `/read-all`: `{"err":"<reason>"}`.
     Read,
-    /// The error format of the KV contract's membership and metrics routes: `{"Err":{"code","message","at"?}}`.
+    /// The error format of the KV compatibility API's membership and metrics routes:
+    /// `{"Err":{"code","message","at"?}}`.
     Cluster,
     /// The error format of the DNS nodes' `/v1` routes: HTTP 200, with a status code in the body.
     Nodes,

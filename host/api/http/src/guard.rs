@@ -1,7 +1,7 @@
 //! The guard of a route: authenticates a request, authorizes it, and limits the client's concurrent requests.
 //!
-//! What a role allows is decided in one place, [`portolan_access::decide`]. The guard only finds out what a
-//! request is about: its route's scope, its method's verb, and the zone or cluster in its path.
+//! What a role allows is decided in one place, [`portolan_access::decide`]. The guard only collects the inputs for that
+//! decision: the route's scope, whether the request reads or writes, and the zone or cluster in its path.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -27,7 +27,8 @@ pub(crate) struct Guard {
     pub(crate) scope: Scope,
     verbs: Vec<(Method, Verb)>,
     item: Item,
-    /// The verbs for which the handler, not the guard, finds and checks the zone that a request is about.
+    /// The kinds of access (read, write) for which the handler, not the guard, determines the request's zone and checks
+    /// the client's rights on it.
     handler_decides: &'static [Verb],
     download: Option<Download>,
     member: Member,
@@ -46,8 +47,8 @@ enum Item {
     ZoneQuery,
     /// The cluster is named by the path parameters `{namespace}` and, optionally, `{cluster}`.
     Cluster,
-    /// The guard does not read the target: keys in the path or body, or a router's site. The handler checks access
-    /// again.
+    /// The guard does not parse the item's name, which is a key in the path or body, or the site whose addresses a
+    /// router reports. The handler must check the client's rights on that item.
     Unread,
 }
 
@@ -167,8 +168,9 @@ impl Guard {
         Ok(Admitted { permit: Some(permit), identity, is_change: verb == Verb::Write, supervisor })
     }
 
-    /// Creates the request's supervisor, if it needs one. For changes and backups the leader confirms the client's
-    /// rights; other reads rely on this member's copy of the tokens.
+    /// Creates the `Supervisor` that audits a request and rechecks its client's rights, if the request needs one. For
+    /// changes and backups, the leader confirms the client's rights; other reads rely on this member's copy of the
+    /// tokens.
     fn supervisor(
         &self,
         verb: Verb,
@@ -251,7 +253,7 @@ impl Guard {
         address: Option<IpAddr>,
         error: LoginError,
     ) -> Box<Refused> {
-        // A router's push without a token is not notable: many routers send credentials only after a 401 challenge.
+        // Do not audit a dyndns update that has no token: many routers send credentials only after a 401 challenge.
         let is_change = verb == Verb::Write && self.scope != Scope::Push;
         let is_notable = error != LoginError::NotReady && (error.is_guess() || is_change);
         let record = is_notable && self.access.is_news(address);
@@ -262,8 +264,8 @@ impl Guard {
         })
     }
 
-    /// Starts an audit entry if the request needs one. The audit records downloads, and all changes except those of
-    /// users' keys.
+    /// Starts an audit entry if the request needs one. The audit log records backups, bulk exports, and all changes
+    /// except writes to users' KV keys.
     fn record(
         &self,
         request: &Request,

@@ -1,10 +1,10 @@
 //! Refuses requests from pages of other sites, by `Host` and `Origin`.
 //!
-//! A browser on an operator's machine sends requests to the listener for any page that it shows, and names
-//! the page in `Origin` and `Sec-Fetch-Site`. With DNS rebinding, a site points its own host name at this
-//! member's address. Its pages then look like pages of this member in both headers, and only `Host` still
-//! names the foreign site. So a request must name an address or a host name of this member, and must come
-//! either from no page or from a page that was served under that name.
+//! A request must name an address or a host name of this member in `Host`, and must come either from no web page or
+//! from a page that was served under that name. The reason is that an operator's browser sends requests to the listener
+//! for any page that it shows. `Origin` and `Sec-Fetch-Site` normally reveal a foreign page, but not with DNS
+//! rebinding, where a website points its own host name at this member's address. Then only `Host` names the foreign
+//! website.
 
 use std::borrow::Cow;
 use std::fmt;

@@ -124,8 +124,9 @@ pub(crate) fn identify(access: &Access, request: &Request) -> Result<Identity, L
     }
 }
 
-/// Identifies a router that pushes a site's addresses. It sends its token as the password of Basic authentication (RFC
-/// 7617), with any user name. A token is required even on loopback, because it identifies the site.
+/// Identifies a router that reports a site's public addresses with dyndns2. The router sends its token as the password
+/// of Basic authentication (RFC 7617), with any user name. A token is required even on loopback, because it identifies
+/// the site.
 pub(crate) fn identify_router(access: &Access, request: &Request) -> Result<Identity, LoginError> {
     let header = request.headers().get(header::AUTHORIZATION);
     let words = header.and_then(|it| it.to_str().ok()?.trim().split_once(' '));

@@ -1,4 +1,5 @@
-//! How new members join the group: with an invitation, or as a standby that the group contacts.
+//! The routes through which a new member joins the group: either it presents an invitation, or it waits in standby mode
+//! until the group contacts it.
 //!
 //! The two routes for new members need no token: the secret in the request authorizes them. They are served only over
 //! TLS, because the exchange contains the group's keys.
@@ -58,7 +59,8 @@ pub(crate) async fn join(
     Ok(Json(admission))
 }
 
-/// `POST /api/v1/members/welcome`: a group calls this on a standby member to add it.
+/// `POST /api/v1/members/welcome`: a group calls this on a daemon that waits in standby mode, to make that daemon a
+/// member.
 pub(crate) async fn welcome(State(state): Shared, request: Request) -> Result<Json<()>, ApiError> {
     let remote = over_tls(&request)?;
     let body = json::read(request, BODY_LIMIT).await?;

@@ -91,8 +91,8 @@ pub(crate) fn read(
     read_collections(request, limit, &[])
 }
 
-/// The paths in a JSON body that may hold any number of documents. The memory limit applies to each document
-/// separately.
+/// The paths in a JSON body that may hold any number of items, such as record sets. The limit on memory for parsing
+/// applies to each item separately.
 type Collections = &'static [&'static [&'static str]];
 
 /// Like [`read`], for a body that may hold any number of documents at the paths in `collections`.
@@ -186,9 +186,8 @@ pub(crate) fn parse_naming_field<T: DeserializeOwned>(body: &[u8]) -> Result<T, 
 }
 
 fn refusal(body: &[u8], expected: &str, unexpected: &serde_json::Error) -> ApiError {
-    // The error does not say whether the JSON is malformed or only unexpected: a wrong type is found
-    // before the rest is read, and a wrong start of an enum is reported as bad syntax. So the body is
-    // parsed once more.
+    // Parse the body again to tell malformed JSON from JSON of the wrong shape. The first error cannot tell: serde
+    // reports a wrong type before it has read the rest, and reports a wrong start of an enum as bad syntax.
     if let Err(malformed) = serde_json::from_slice::<IgnoredAny>(body) {
         let (reason, place) = reason_and_place(&malformed);
         let text = message!("api-malformed-json", "malformed JSON: {reason}");

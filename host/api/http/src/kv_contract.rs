@@ -1,4 +1,5 @@
-//! The KV contract's data calls: `/write`, `/read`, `/read-all`. They only access [`Space::User`].
+//! The data routes of the KV compatibility API: `/write`, `/read` and `/read-all`. They only access users' keys
+//! ([`Space::User`]).
 
 use std::borrow::Cow;
 use std::io::Write as _;
@@ -151,7 +152,8 @@ fn reads(operation: &mut Operation<'_>, found: serde_json::Value) {
     answers(operation, schema);
 }
 
-/// Describes a 200 response with a hand-written schema, because the KV contract's responses have no serde type.
+/// Describes a 200 response with a hand-written schema, because the responses of the KV compatibility API have no serde
+/// type.
 fn answers(operation: &mut Operation<'_>, schema: serde_json::Value) {
     operation.response(200)["content"]["application/json"]["schema"] = schema;
 }

@@ -1,9 +1,9 @@
-//! Portolan's HTTP interface: the KV contract, the contract of DNS nodes under `/v1`, the native API under
-//! `/api/v1`, health, metrics, and the endpoint where members connect to one another.
+//! Portolan's HTTP interface. It serves the native API under `/api/v1`, a KV compatibility API (the "KV contract"), the
+//! CocoaSyncer-compatible routes under `/v1`, health, metrics, and the endpoint where members connect to one another.
 //!
-//! A request passes the server ([`serve`]), the table of routes ([`router`]) and its route's middleware,
-//! which decides whether it may pass ([`portolan_access`]), bounds and counts it; a handler parses it and calls
-//! a domain crate; every error becomes an answer in one place ([`ApiError`]).
+//! A request passes the server ([`serve`]), the table of routes ([`router`]) and its route's middleware. The middleware
+//! authorizes the request ([`portolan_access`]), limits it and records its metrics. A handler then parses the request
+//! and calls a domain crate. All errors are converted to responses in one place ([`ApiError`]).
 
 #![forbid(unsafe_code)]
 

@@ -19,7 +19,7 @@ pub(crate) async fn list(State(state): Shared) -> Json<Members> {
     Json(Members { leader: group.leader, features: group.features, members: group.members })
 }
 
-/// `POST /api/v1/members`: adds a standby as a learner.
+/// `POST /api/v1/members`: adds a daemon that waits in standby mode to the group, as a Raft learner.
 pub(crate) async fn add(
     State(state): Shared,
     client: Client,
@@ -31,8 +31,8 @@ pub(crate) async fn add(
     Ok(Created(added.0))
 }
 
-/// Adds a standby as a learner. A standby that is reached over TLS needs its `code`; `at` is the code's position in the
-/// request, for errors.
+/// Adds a daemon that waits in standby mode as a Raft learner. If it is reached over TLS, the request must give the
+/// daemon's pairing `code`. `at` is the code's position in the request, for errors.
 pub(crate) async fn add_standby(
     member: &Member,
     client: &Client,

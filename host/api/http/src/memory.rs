@@ -37,8 +37,8 @@ pub(crate) async fn take(
             ),
         ));
     }
-    // Wait longer for `Built` memory, which a large import can hold for its whole duration. Bodies and responses hold
-    // their memory only briefly.
+    // Wait longer for the memory in which handlers build data (`Built`), because a large import can hold it for its
+    // whole duration. The memory for bodies and responses is held only briefly.
     let within = Duration::from_secs(if usage == MemoryUse::Built { 60 } else { 10 });
     if memory.try_take(usage, bytes) {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Metrics: the KV contract's JSON and the text format of Prometheus.
+//! Serves metrics, as JSON for the KV compatibility API and in the text format of Prometheus.
 
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
@@ -19,12 +19,12 @@ const JSON: &str = "application/json";
 const TEXT: &str = "text/plain";
 const OPEN_METRICS: &str = "application/openmetrics-text";
 
-/// The most bytes read from the body of `GET /metrics`. KV contract clients send `null` there, so a longer body is not
-/// from one of them.
+/// The most bytes read from the body of `GET /metrics`. Clients of the KV compatibility API send the body `null` and
+/// expect JSON, so a longer body is not from such a client.
 const HINT_LIMIT: usize = 4 << 10;
 
-/// `GET /metrics`, which both the KV contract and Prometheus use. A request that prefers JSON in `Accept`, or has a
-/// JSON body, gets JSON. Any other gets the Prometheus text format.
+/// `GET /metrics`, which serves both Prometheus and clients of the KV compatibility API. A request that prefers JSON in
+/// `Accept`, or has a JSON body, gets JSON. Any other gets the Prometheus text format.
 pub(crate) async fn by_accept(
     State(state): Shared,
     request: Request,
@@ -61,8 +61,8 @@ async fn carries_json(request: Request) -> bool {
     body.is_ok_and(|body| serde_json::from_slice::<IgnoredAny>(&body).is_ok())
 }
 
-/// The Raft metrics in the KV contract's format. `heartbeat` and `replication` appear twice: beside `Ok`, as in the
-/// contract's example, and inside `Ok`, as in the implementation that the contract comes from.
+/// The Raft metrics in the JSON format of the KV compatibility API. `heartbeat` and `replication` appear twice: beside
+/// `Ok`, as in the example of that API's specification, and inside `Ok`, as in its original implementation.
 fn raft_json(member: &Member) -> Response {
     #[derive(Serialize)]
     struct Answer<'a, Heartbeat, Replication> {

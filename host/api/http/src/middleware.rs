@@ -175,8 +175,8 @@ impl Handler<Middleware, Arc<ApiState>> for Middleware {
     }
 }
 
-/// Replaces the response by its more detailed error, if it carries one and the client may read the cluster that it
-/// names.
+/// Replaces an error response by its attached, more detailed version, if there is one and the client may read the
+/// cluster that the details name.
 fn told_to(client: &Identity, mut answer: Response) -> Result<Response, ApiError> {
     let may_read =
         |it: &FullerError| client.may(Scope::Shards, Verb::Read, Target::One(&it.cluster)).is_ok();

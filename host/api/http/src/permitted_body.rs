@@ -18,8 +18,8 @@ use crate::ApiError;
 use crate::memory::{self, UNCOUNTED};
 use crate::sse::KEEP_ALIVE;
 
-/// Holds a request's permit until its streamed response is complete. An event stream counts against the limit on
-/// streams instead, and ends soon after `is_admitted` turns false.
+/// Keeps a request counted against its client's concurrency limit until the streamed response is complete. An event
+/// stream counts against the limit on streams instead, and ends soon after `is_admitted` turns false.
 pub(crate) fn hold(
     response: Response,
     mut permit: Option<Permit>,
@@ -46,8 +46,9 @@ pub(crate) fn counted_length(response: &Response) -> Option<usize> {
     (length > UNCOUNTED).then_some(length)
 }
 
-/// Counts a large response against the memory budget until its last byte is sent. If the budget is full, the response
-/// waits if it reports a change or had memory reserved, and is otherwise replaced by an error.
+/// Counts a large response against the memory budget until its last byte is sent. If the budget is full, a response to
+/// a write, or one for which the handler had reserved memory, waits for room. Any other response is replaced by an
+/// error.
 pub(crate) async fn count(
     response: Response,
     length: usize,
@@ -77,8 +78,8 @@ fn unsent(status: StatusCode) -> ApiError {
     ApiError::new(StatusCode::GATEWAY_TIMEOUT, "unknown_outcome", text)
 }
 
-/// A response's memory reservation, together with the request's permit, which keeps the client's budget from being
-/// forgotten.
+/// A response's memory reservation, together with the request's concurrency permit. Holding the permit keeps the record
+/// of the client's memory use from being dropped.
 type Held = Arc<(RequestMemory, Option<Permit>)>;
 
 struct CountedBody {

@@ -107,7 +107,8 @@ async fn view(
             previous: trusted.previous,
         }),
         elsewhere: match held {
-            // A held version lists no differences between members: the running version has its own entry, which does.
+            // For a plugin version that waits to be accepted, do not list how other members differ. The separate entry
+            // of the running version lists that.
             Some(_) => Vec::new(),
             None => differing_from(&status, reports),
         },
@@ -129,8 +130,8 @@ pub(crate) async fn install(
     state.plugins.check_mode()?;
     let signature = signature(request.headers())?;
     let received = json::read_exactly(request, state.plugins.component_bytes()).await?;
-    // Move the upload from the budget for bodies to the budget for built data, so that other bodies can be received
-    // while it is compiled.
+    // Account for the upload as data that the handler builds, and no longer as a request body, so that other bodies can
+    // be received while the plugin is compiled.
     client.reserve(received.len()).await?;
     client.memory.iter().for_each(|it| it.release(MemoryUse::Body));
     let package = Package { component: received.into(), signature };
@@ -163,7 +164,8 @@ pub(crate) async fn accept(
     Params(Choice { digest, force }): Params<Choice>,
 ) -> Result<AcceptedReply, ApiError> {
     state.plugins.check_mode()?;
-    // The digest may also name the running version. Accepting it declines the version that is included in the program.
+    // The digest may also name the version that is already running. Accepting that version again declines an update to
+    // the version that is bundled with the program.
     let running = state.plugins.record(&name).map(|it| it.digest);
     let running =
         running.filter(|it| digest.len() >= SHORT_DIGEST && it.to_string().starts_with(&digest));
@@ -226,7 +228,8 @@ async fn held_versions(state: &ApiState, name: &str) -> BTreeSet<String> {
     all.filter_map(|plugin| plugin.held_as(name)).collect()
 }
 
-/// Picks the one held version whose digest starts with `beginning`. Fails if none or several match.
+/// Among the plugin versions that wait to be accepted, picks the one whose digest starts with `beginning`. Fails if
+/// none or several match.
 fn chosen(name: &str, held: &BTreeSet<String>, beginning: &str) -> Result<Digest, ApiError> {
     let fitting = held.iter().filter(|digest| digest.starts_with(beginning));
     match fitting.collect::<Vec<_>>()[..] {

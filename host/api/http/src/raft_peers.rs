@@ -47,7 +47,7 @@ pub(crate) async fn list(State(state): Shared) -> Data<Peers> {
     })
 }
 
-/// `POST /api/v1/raft/peers`: adds a standby to the group, or removes a member.
+/// `POST /api/v1/raft/peers`: adds a daemon that waits in standby mode to the group, or removes a member.
 pub(crate) async fn change(
     State(state): Shared,
     client: Client,

@@ -47,7 +47,8 @@ pub(crate) struct ByScope;
 
 impl<R: Managed> Rights<R> for ByScope {}
 
-/// Requires write access to plugins for granting a resource's plugin new hosts, or for changing how they are reached.
+/// An access check that requires write access to plugins if a change allows the resource's plugin to contact new hosts,
+/// or changes how hosts are reached.
 pub(crate) struct ByGrants;
 
 impl<R: Managed> Rights<R> for ByGrants {

@@ -1,4 +1,5 @@
-//! A builder for routes, similar to axum's. It also records each method's access verb and its OpenAPI description.
+//! A builder for routes, similar to axum's. For each method, it also records whether the method needs read or write
+//! access, and its OpenAPI description.
 
 use std::sync::Arc;
 
@@ -75,13 +76,14 @@ impl Route {
         self.with_last(|last| last.example = Some(body))
     }
 
-    /// The option `access.public_status` opens the route to everybody.
+    /// Marks the route as one that the option `access.public_status` opens to everybody.
     pub(crate) fn that_can_be_public(mut self) -> Self {
         self.can_be_public = true;
         self
     }
 
-    /// The query selects a zone: `?zone=example.com`. Without it, the request is about all zones.
+    /// Declares that the route's query selects a zone, as in `?zone=example.com`. Without that parameter, a request
+    /// needs rights on all zones.
     pub(crate) fn of_one_zone(mut self) -> Self {
         self.has_zone_query = true;
         self

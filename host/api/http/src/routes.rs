@@ -1,9 +1,9 @@
 //! The table of routes: each route's path, scope and handlers, and the OpenAPI details that the handlers' types do not
 //! show.
 //!
-//! A handler is compiled in the crate that compiles the function which lists it. This crate is optimized for speed,
-//! which only the key routes need. The functions that list the other routes are `#[inline]`, so their handlers are
-//! compiled in the binary's crate, which is optimized for size.
+//! Only the KV routes need to be optimized for speed, as this crate is. The functions that list all other routes are
+//! `#[inline]`, which moves the compilation of their handlers into the binary's crate, where they are optimized for
+//! size.
 
 mod clusters;
 mod dns;
@@ -48,7 +48,7 @@ pub(crate) fn table() -> [(&'static str, Vec<Route>); 14] {
     ]
 }
 
-/// The routes in the `keys` scope, from both the native API and the KV contract.
+/// The routes in the `keys` scope, from both the native API and the KV compatibility API.
 pub(crate) fn of_keys() -> impl Iterator<Item = Route> {
     let routes = keys::native().into_iter().chain(keys::contract());
     routes.filter(|route| route.scope == Scope::Keys)

@@ -1,8 +1,8 @@
 //! The server: accepts connections, speaks TLS or plain HTTP with them, and on shutdown finishes running
 //! requests.
 //!
-//! The first bytes of a connection tell TLS, HTTP/1 and HTTP/2 apart. Plain HTTP is served only on an open listener,
-//! where nobody can eavesdrop.
+//! The first bytes of a connection tell TLS, HTTP/1 and HTTP/2 apart. Plain HTTP is served only if the listener is on
+//! loopback, where nobody can eavesdrop, or if the option `insecure` is set.
 
 mod exchange;
 mod gate;
@@ -69,7 +69,7 @@ pub struct Security {
     is_open: bool,
     certificates: Arc<Certificates>,
     waiting: NetworkLimiter,
-    /// Limits the connections per client address. Not enforced on an open listener.
+    /// Limits the connections per client address. Not enforced on a listener that allows plain HTTP (`is_open`).
     connected: NetworkLimiter,
     strangers: Arc<RefusalLog>,
 }
@@ -143,7 +143,8 @@ async fn accept(
                         gate: gate.clone(),
                         pacer: pacer.clone(),
                         security: security.clone(),
-                        // Each connection gets its own child token, because every poll takes the token's lock.
+                        // Give each connection its own child of the `CancellationToken`. Every poll takes the token's
+                        // lock, so connections would contend for a shared one.
                         stop: stop.child_token(),
                     };
                     connections.spawn(server.until_evicted(stream));

@@ -1,5 +1,5 @@
-//! Sharded clusters: the contract's `/api/v1/namespaces/…`. Success is `{"data":…}`, failure
-//! `{"error":{"message",…}}`. After a change of the topology, `pushed` says which nodes have received it.
+//! The kvrocks-controller-compatible routes of sharded clusters: `/api/v1/namespaces/…`. Success is `{"data":…}`,
+//! failure `{"error":{"message",…}}`. After a change of the topology, `pushed` says which nodes have received it.
 
 mod clusters;
 mod envelope;

@@ -1,4 +1,5 @@
-//! The routes of sites: forecasts of a site's loss, and the plans that evacuate a site and return it.
+//! The routes of sites: forecasts of what a site's outage would cause, and the plans that evacuate a site and bring it
+//! back into service.
 
 use axum::extract::{Request, State};
 use portolan_api_types::sites::{
@@ -91,8 +92,8 @@ pub(crate) async fn act(
     Params(ExpectedStep { mut step }): Params<ExpectedStep>,
 ) -> Result<Json<PlanView>, ApiError> {
     let plans = &state.sites.plans;
-    // Pin the action to the current step: the audit names the step that was decided on, so the action must not apply to
-    // a later one.
+    // If the request names no step, fix the action to the plan's current step. The audit entry names that step, so the
+    // action must not apply to a later one if the plan advances meanwhile.
     if step.is_none()
         && matches!(action, PlanAction::Skip | PlanAction::Approve | PlanAction::Reject)
     {

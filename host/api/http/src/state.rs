@@ -24,8 +24,8 @@ use crate::{ContractSecret, Hosts};
 /// The argument in which a handler gets the state.
 pub(crate) type Shared = State<Arc<ApiState>>;
 
-/// The daemon's components as the API sees them: one immutable value behind an `Arc`. A handler that writes gets a copy
-/// whose writes are conditional on its client's rights.
+/// The daemon's components that handlers use, as one immutable value behind an `Arc`. A handler that writes gets its
+/// own copy, whose writes succeed only while the request's client still has its rights.
 #[derive(Clone)]
 pub struct ApiState {
     /// This daemon's member of the Raft group.
@@ -71,11 +71,12 @@ pub struct ApiState {
 }
 
 impl ApiState {
-    /// A copy of the state that writes through one request's `member` handle. Only the domains that `scope` can reach
-    /// are rebuilt.
+    /// A copy of the state whose components write through `member`, the store handle of one request. Only the
+    /// components that routes of `scope` use are rebuilt.
     pub(crate) fn through(&self, member: Member, scope: Scope) -> Self {
         let kv = Arc::new(self.kv.through(&member));
-        // Key routes use no other domain, so skip rebuilding the rest: the allocations would slow them down.
+        // KV routes use only `kv`, so skip rebuilding the other components: the allocations would slow these routes
+        // down.
         if scope == Scope::Keys {
             return Self { member, kv, ..self.clone() };
         }
@@ -98,7 +99,7 @@ impl ApiState {
         }
     }
 
-    /// The domains that store the desired state.
+    /// The components that store the desired state.
     pub(crate) fn desired(&self) -> DesiredState {
         DesiredState {
             access: Arc::clone(&self.access),

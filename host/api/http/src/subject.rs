@@ -1,5 +1,5 @@
-//! Finds the key or zone of a request that the guard refuses before a handler has read it, so that the refusal can
-//! suggest the exact right. It affects only the wording, never the decision.
+//! Finds the key or zone that a request accesses when the request is refused before its handler runs, so that the error
+//! can name exactly the right that the client lacks. This affects only the error's wording, never the access decision.
 
 use axum::extract::Request;
 use percent_encoding::percent_decode_str;
@@ -8,7 +8,8 @@ use portolan_api_types::SUBJECT_HEADER;
 
 use crate::audited::pairs;
 
-/// The refusal worded for the key, prefix or zone in the request's URL or subject header, if it names one.
+/// The access error worded for the specific key, prefix or zone that the request names in its URL or in
+/// `SUBJECT_HEADER`. `None` if it names none.
 pub(crate) fn refusal(
     identity: &Identity,
     scope: Scope,

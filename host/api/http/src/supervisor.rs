@@ -1,5 +1,5 @@
-//! Supervises a change or a download from the guard to the response: makes its writes conditional on the client's
-//! rights, and records them for the audit.
+//! Follows a change or a download from its authorization to its response. Each write succeeds only if the client still
+//! has its rights, and is recorded for the audit log.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -25,9 +25,9 @@ pub(crate) struct Supervisor {
     /// The client's token and role, as conditions for each write. `None` if the client's rights do not come from the
     /// store.
     clearance: Option<Clearance>,
-    /// The member through which the leader confirms the client's rights before the handler runs. `None` for key writes,
-    /// which consist only of guarded transactions; other requests may also change the membership or call nodes and
-    /// providers.
+    /// The member through which the leader is asked to confirm the client's rights before the handler runs. This is
+    /// needed because a handler may change the membership or call nodes and providers. `None` for KV writes, whose
+    /// transactions check the rights themselves.
     confirms: Option<Member>,
     record: Mutex<Option<Audited>>,
 }
@@ -47,7 +47,7 @@ impl Supervisor {
         })
     }
 
-    /// A handle to the member whose writes pass through this supervisor.
+    /// Returns a handle to `member` on which each write rechecks the client's rights and is recorded for the audit log.
     pub(crate) fn handle(self: &Arc<Self>, member: &Member) -> Member {
         member.with_hook(Arc::<Self>::clone(self))
     }
@@ -76,15 +76,16 @@ impl Supervisor {
         .await
     }
 
-    /// Has the leader check the client's token and role now, with an empty transaction that has only their guards.
+    /// Has the leader confirm that the client's token and role are still valid, by committing an empty transaction that
+    /// is conditional on both.
     pub(crate) async fn confirm(self: &Arc<Self>) -> Result<(), ApiError> {
         let Some(member) = &self.confirms else {
             return Ok(());
         };
         let began = Instant::now();
         match self.handle(member).txn(Txn::new()).await {
-            // The check wrote nothing, so its unknown outcome is reported as "no leader": the request has certainly
-            // changed nothing.
+            // If the outcome of the rights check is unknown, report "no leader" instead: the check writes nothing, so
+            // the request has certainly changed nothing.
             Err(StoreError::UnknownOutcome { .. } | StoreError::Interrupted { .. }) => {
                 let waited_ms = began.elapsed().as_millis() as u64;
                 Err(StoreError::NoLeader { waited_ms }.into())

@@ -115,8 +115,8 @@ async fn availability(
 ) -> Result<Json<AvailabilityPage>, ApiError> {
     check_int64("offset", query.offset)?;
     let (name, find) = (given("name", query.name)?, given("find", query.find)?);
-    // Read the monitor before the timeline, so that an observation gap that is just being stored appears in at least
-    // one of them.
+    // Read the monitor before the timeline. A period in which no leader recorded the timeline is reported by the
+    // monitor until it is stored in the timeline, so in this order at least one of them shows it.
     let unobserved_ms = state.monitor.unobserved_ms();
     let (limit, timeline) = (checked_limit(query.limit)?, Timeline::of(&state.member).await?);
     let page = computed(move || {

@@ -28,8 +28,8 @@ use crate::{ApiError, ApiState, Shared, json};
 const BODY_LIMIT: usize = 4 << 20;
 const EXPECTED: &str = r#"{"cocoaSecret":"<secret>","cocoaBasic":{...}}"#;
 
-/// Converts an error for which the `/v1` contract has no code. `statusCode` is the error's HTTP status, and
-/// `statusString` is Portolan's message.
+/// Converts an error for which the CocoaSyncer-compatible `/v1` API has no code. `statusCode` is the error's HTTP
+/// status, and `statusString` is Portolan's message.
 pub(crate) fn failed(error: ApiError) -> Response {
     respond(NodeAnswer {
         status_string: error.sentence().into_owned(),
@@ -157,7 +157,7 @@ pub(crate) async fn badge(State(state): Shared) -> Result<Response, ApiError> {
     let image = badge::draw(&overview.name, overview.live(), overview.sites.len());
     let headers = [
         (header::CONTENT_TYPE, "image/svg+xml;charset=utf-8"),
-        // So that pages never show an old badge.
+        // Disable caching, so that pages never show an outdated badge.
         (header::CACHE_CONTROL, "no-cache"),
     ];
     Ok((headers, image).into_response())

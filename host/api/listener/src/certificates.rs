@@ -1,4 +1,5 @@
-//! The certificates of the listener: the operator's if there are any, otherwise the group's.
+//! The listener's TLS certificates: those that the operator has configured, or else those issued by the group's own
+//! certificate authority.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -91,8 +92,8 @@ impl Certificates {
         if pem == loaded.pem {
             return Ok(false);
         }
-        // Update both sets independently, so that invalid files for clients do not block new files for members, or the
-        // reverse.
+        // Update the certificates for clients and for members independently, so that invalid files for one do not block
+        // new files for the other.
         let clients = loaded.set_clients(&self.group, pem.clients);
         let members = loaded.set_members(&self.group, pem.members);
         clients.and(members).map(|()| true)
@@ -134,8 +135,8 @@ struct SniResolver {
 
 impl ResolvesServerCert for SniResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        // A joining member, or a group that adds this standby, trusts only the group's certificates, so it must not get
-        // the operator's.
+        // A member that joins, or a group that adds this daemon, trusts only the group's own certificate authority. So
+        // show such callers the group's certificate, not the one that the operator has configured.
         let by_member = hello.server_name().is_some_and(is_between_members);
         match &self.operator {
             Some(operator) if !by_member => Some(Arc::clone(operator)),

@@ -104,10 +104,11 @@ pub fn is_http2(stream: &TlsStream<TcpStream>) -> bool {
     connection.alpn_protocol() == Some(b"h2".as_slice())
 }
 
-/// How many connections an address may still open after other addresses have used up its network's limit.
+/// How many connections each IPv6 address may still open after other addresses in its /64 have used up that network's
+/// connection limit.
 const RESERVED: usize = 4;
-/// With reserved connections, a network may reach this multiple of its limit. The cap is needed because one host can
-/// use any number of its network's addresses.
+/// The hard cap on a network's connections, as a multiple of its normal limit. It bounds the extra connections that
+/// each address gets (`RESERVED`), because one host can use any number of addresses in its IPv6 /64.
 const CROWDED: usize = 4;
 
 /// Limits connections, such as those still in their handshake, per network (an IPv4 address or an IPv6 /64). One
@@ -214,7 +215,8 @@ mod tests {
         assert_eq!(permits.len(), LIMIT);
         permits.extend(admitted(2));
         assert_eq!(permits.len(), LIMIT + RESERVED);
-        // The reserved connections of all addresses in one /64 are capped too.
+        // Each further address gets a few connections beyond the limit, but only until the whole /64 reaches its hard
+        // cap.
         permits.extend((3..99).flat_map(admitted));
         assert_eq!(permits.len(), LIMIT * CROWDED);
     }

@@ -12,7 +12,8 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-/// One in `SPARE` connection slots is reserved from client requests, and a further one in `SPARE` from client streams.
+/// The fraction of connection slots that is kept free. Client requests may not use the last 1/`SPARE` of the slots, and
+/// client streams may not use the last 2/`SPARE`.
 const SPARE: usize = 8;
 /// How long a new connection waits for an evicted one to close, before it evicts another.
 const CLOSES_WITHIN: Duration = Duration::from_millis(100);

@@ -1,5 +1,5 @@
-//! The state that the follower task shares with all connections: the index of replica sets, its expiry time, and its
-//! events.
+//! The state that all Sentinel connections share, and that a background task keeps up to date: the table of replica
+//! sets by name, its expiry time, and its events.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -24,9 +24,10 @@ pub(crate) enum Broadcast {
 }
 
 pub(crate) struct MasterDirectory {
-    /// The index that the quorum has confirmed, and the time at which it expires.
+    /// The table of replica sets as last confirmed by the Raft quorum, and the time at which it expires.
     current: RwLock<(Arc<NameIndex>, Instant)>,
-    /// The index of the replica sets that can be served without a quorum, and the time at which it expires.
+    /// The fallback table that is served without a Raft quorum, and the time at which it expires. It has only the
+    /// replica sets whose nodes confirm their master themselves.
     undisputed: RwLock<(Arc<NameIndex>, Instant)>,
     /// The replication offset of each node. Offsets change with every write, so they are kept outside the index.
     offsets: RwLock<HashMap<NodeId, u64>>,
@@ -43,8 +44,8 @@ impl MasterDirectory {
         }
     }
 
-    /// The index to answer from, or `None` without recent contact with the quorum or the nodes. Expiry is checked on
-    /// each call, because after a process pause a command may run before any timer.
+    /// The table of replica sets to answer from, or `None` without recent contact with the Raft quorum or the nodes.
+    /// Expiry is checked on each call, because after a process pause a command may run before any timer.
     pub(crate) fn index(&self) -> Option<Arc<NameIndex>> {
         [&self.current, &self.undisputed].into_iter().find_map(|it| {
             let (index, expires) = &*it.read();
@@ -56,7 +57,7 @@ impl MasterDirectory {
         Instant::now() < self.current.read().1
     }
 
-    /// The last index that the quorum confirmed, even if it has expired.
+    /// The last table of replica sets that the Raft quorum confirmed, even if it has expired.
     pub(crate) fn last_index(&self) -> Arc<NameIndex> {
         Arc::clone(&self.current.read().0)
     }
@@ -76,8 +77,8 @@ impl MasterDirectory {
 
     pub(crate) fn set(&self, index: Arc<NameIndex>, expires: Instant) {
         if Instant::now() < expires {
-            // Expire the index for use without a quorum: the quorum may have confirmed a failover since the nodes were
-            // asked.
+            // The quorum is available, so expire the fallback table that was built by asking the nodes: a failover may
+            // have been committed since they were asked.
             self.undisputed.write().1 = Instant::now();
         }
         *self.current.write() = (index, expires);

@@ -1,5 +1,5 @@
-//! Derives Sentinel events from the difference between two indexes. Clients match events by master name, so each name
-//! of a replica set gets its own events.
+//! Derives Sentinel events from the difference between two successive states of the replica sets. Clients match events
+//! by master name, so each name of a replica set gets its own events.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Keeps the directory equal to the store, for as long as the quorum confirms this member's copy.
+//! Keeps the Sentinel port's table of replica sets in sync with the store, for as long as the Raft quorum confirms that
+//! this member's copy of the store is current.
 //!
 //! The quorum confirms this member's copy by a linearizable read. The read fails on a partitioned leader, on a follower
 //! of such a leader, and on a member that has not applied all committed entries. So no answer is older than
@@ -23,7 +24,8 @@ use crate::replica_set::ReplicaSet;
 use crate::server::SentinelServer;
 use crate::undisputed;
 
-/// How many confirmations are attempted per quorum timeout, so that one election does not let the index expire.
+/// How many linearizable reads are attempted per quorum timeout to confirm that this member is current. With several,
+/// one election does not make the Sentinel port stop answering.
 const CONFIRMATIONS: u32 = 10;
 /// The longest interval between two quorum confirmations, and the interval at which other members are asked for their
 /// Sentinel addresses.
@@ -35,7 +37,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// The latest report of each node, with its replication offset cleared.
 type Reports = HashMap<NodeId, InstanceReport>;
 
-/// The background work of a [`SentinelServer`]. Without it, the server names no master.
+/// The background task that keeps a [`SentinelServer`] in sync with the store. Without it, the server reports no
+/// master.
 pub struct Follower {
     server: Arc<SentinelServer>,
     shards: Arc<Shards>,
@@ -47,7 +50,8 @@ pub struct Follower {
 }
 
 impl Follower {
-    /// Creates the follower. `defaults` apply to clusters without settings of their own.
+    /// Creates the task that keeps the Sentinel server in sync with the store. `defaults` apply to clusters without
+    /// settings of their own.
     pub fn new(server: Arc<SentinelServer>, shards: Arc<Shards>, defaults: ShardsOptions) -> Self {
         Self {
             server,
@@ -97,8 +101,8 @@ impl Follower {
                 _ = sentinels.changed() => {}
             }
             let expires = *expiry.borrow_and_update();
-            // Refresh only while the quorum confirms this copy. A member that catches up replays old failovers, and
-            // subscribers must see only the result.
+            // Refresh only while the quorum confirms that this member's copy of the store is current. A member that
+            // catches up replays old failovers, and subscribers must see only the result.
             if Instant::now() < expires {
                 let sentinels = sentinels.borrow_and_update().clone();
                 let is_news = reports.has_changed().unwrap_or(false);
@@ -112,8 +116,8 @@ impl Follower {
         }
     }
 
-    /// Updates the directory from this member's copy of the store, and returns the events for the changes. `reports` is
-    /// `Some` only if there are new reports.
+    /// Updates the Sentinel port's table of replica sets from this member's copy of the store, and returns the events
+    /// for the changes. `reports` is `Some` only if the leader has sent new states of the nodes.
     async fn refresh(
         &mut self,
         expires: Instant,
@@ -165,7 +169,8 @@ impl Follower {
     }
 }
 
-/// Extends the index's expiry time whenever the quorum confirms this member's copy of the store.
+/// Extends the time for which the Sentinel port may answer, whenever a linearizable read confirms that this member's
+/// copy of the store is current.
 async fn confirm(server: &SentinelServer, expiry: &watch::Sender<Instant>) {
     let timeout = server.quorum_timeout;
     loop {
@@ -180,8 +185,8 @@ async fn confirm(server: &SentinelServer, expiry: &watch::Sender<Instant>) {
 
 /// Reports the loss of the quorum to the log, the metric and the subscribers.
 ///
-/// Without a quorum, clients can still subscribe, because libraries treat an error from `SUBSCRIBE` as final. Instead,
-/// subscribers are disconnected once per timeout.
+/// Without a quorum, subscribers are disconnected once per quorum timeout, so that they try another member. `SUBSCRIBE`
+/// itself still succeeds, because client libraries treat an error from it as final.
 async fn report_expiry(server: &SentinelServer, mut expiry: watch::Receiver<Instant>) {
     let mut had_quorum = false;
     let mut due = Instant::now() + server.quorum_timeout;

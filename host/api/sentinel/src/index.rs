@@ -15,7 +15,8 @@ use crate::reply::{Reply, RespVersion};
 /// An immutable index of replica sets by name, from which commands are answered. Every change builds a new index.
 #[derive(Default)]
 pub(crate) struct NameIndex {
-    /// Each replica set under its path, and also under its short name unless another set has claimed that name.
+    /// Each replica set under its `namespace/cluster` path, and also under its short name unless another set already
+    /// has that name.
     pub(crate) names: BTreeMap<String, Arc<ReplicaSet>>,
     pub(crate) sentinels: Sentinels,
     resp2: OnceLock<EncodedMasters>,
@@ -32,8 +33,8 @@ impl NameIndex {
     pub(crate) fn new(mut sets: Vec<Arc<ReplicaSet>>, sentinels: Sentinels) -> Self {
         let paths = sets.iter().map(|set| (set.path.clone(), Arc::clone(set)));
         let mut names: BTreeMap<_, _> = paths.collect();
-        // Explicit names come first, and then the oldest cluster wins, so that a new cluster does not take over
-        // another's clients.
+        // If several replica sets want the same short name, one with an explicit `sentinel_name` wins, and then the
+        // oldest. This keeps a new cluster from taking over another's clients.
         sets.sort_by_key(|set| (set.sentinel_name.is_none(), set.created));
         for set in sets {
             names.entry(set.short_name().to_owned()).or_insert(set);

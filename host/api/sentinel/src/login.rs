@@ -15,8 +15,8 @@ pub(crate) fn without_token(
 ) -> Option<Identity> {
     let shown = Credentials { token: None, certificate };
     let who = server.security.access.identify(shown).ok()?;
-    // Accept anonymous clients only if this port is open: the API may admit everybody on loopback while this port is
-    // exposed.
+    // Accept anonymous clients only if the Sentinel port itself allows that (`is_open`). The HTTP API may admit
+    // everybody on loopback while this port is exposed to the network.
     let is_known = who.kind() != IdentityKind::Anonymous || server.security.is_open;
     (is_known && may_read_clusters(&who).is_ok()).then_some(who)
 }

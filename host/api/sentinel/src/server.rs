@@ -51,13 +51,14 @@ pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
 pub struct PortSecurity {
     /// Whether all clients may connect without TLS and, if `access` admits everybody, without a token.
     pub is_open: bool,
-    /// The clients that may connect without TLS although the port is not open.
+    /// The clients that may connect without TLS although the port requires it from others.
     pub clear_text: Option<ClearText>,
     /// The tokens and roles.
     pub access: Arc<Access>,
     /// The TLS certificates that the port presents.
     pub certificates: Arc<Certificates>,
-    /// How many connections of one address may wait for their login, unless the port is open.
+    /// How many connections of one address may wait for their login. Not enforced if the port allows clear text for
+    /// everybody (`is_open`).
     pub handshakes: usize,
 }
 

@@ -33,7 +33,8 @@ pub(crate) struct Session {
     pub(crate) remote: IpAddr,
     pub(crate) reply: Reply,
     pub(crate) subscriptions: Subscriptions,
-    /// Whether API tokens are accepted as passwords. False on a clear-text connection to a port that is not open.
+    /// Whether API tokens are accepted as passwords. False on a clear-text connection to a port that normally requires
+    /// TLS.
     pub(crate) takes_tokens: bool,
     id: u64,
     name: Option<Box<[u8]>>,

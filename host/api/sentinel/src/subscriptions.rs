@@ -85,7 +85,7 @@ impl Subscriptions {
         Ok(())
     }
 
-    /// Starts receiving the directory's events, if that has not happened yet.
+    /// Starts receiving the Sentinel events that are broadcast to all subscribers, if that has not happened yet.
     pub(crate) fn listen(&mut self, directory: &MasterDirectory, subscribers: &IntGauge) {
         self.feed.get_or_insert_with(|| (directory.subscribe(), GaugeGuard::new(subscribers)));
     }

@@ -19,8 +19,8 @@ const VALID: Duration = Duration::from_secs(3);
 /// How many replica sets are checked concurrently.
 const AT_ONCE: usize = 256;
 
-/// Checks the nodes whenever the quorum's confirmation is overdue, until it is dropped. Checks begin before the
-/// confirmation expires, so that clients notice no gap.
+/// Asks the nodes who their master is whenever the Raft quorum is late in confirming this member's state. Runs until it
+/// is dropped. It begins to ask before the last confirmation expires, so that Sentinel clients notice no gap.
 pub(crate) async fn watch(
     server: &SentinelServer,
     shards: &Shards,

@@ -43,7 +43,7 @@ pub fn release(zone: &ZoneName, spec: &ReleaseSpec, dry_run: bool) -> Call<Relea
     post(zone, "/release", dry_run).with(spec)
 }
 
-/// Lists the names of a zone that have different addresses per line.
+/// Lists the DNS names in a zone that have different addresses per ISP line, as candidates for becoming services.
 pub fn proposals(zone: &ZoneName, filter: &ProposalFilter) -> Call<Proposals> {
     Call::new(Method::GET, with_query(&(zone_path(zone) + "/proposals"), filter))
 }

@@ -1,4 +1,4 @@
-//! One request, and the type of its answer.
+//! Defines `Call`: one API request, together with the type of its response.
 
 use std::marker::PhantomData;
 
@@ -22,8 +22,8 @@ pub struct Call<A> {
     pub body: Option<Value>,
     /// The precondition of a change, sent as `If-Match` or `If-None-Match`.
     pub precondition: Option<Precondition>,
-    /// The key or zone that the request is about, if its path does not name it. A refusal then suggests the right for
-    /// exactly that key or zone.
+    /// The key or zone that the request accesses, if its path does not name it. The server uses it only to name the
+    /// exact missing right when it denies access.
     pub subject: Option<String>,
     /// How the change is labelled in a zone's history, such as an import or an apply.
     pub via: Option<Via>,
@@ -78,7 +78,7 @@ impl<A> Call<A> {
         Self { body, ..self }
     }
 
-    /// Sets [`Self::subject`], the key or zone that the request is about.
+    /// Sets [`Self::subject`]: the key or zone that the request accesses, which the server names if it denies access.
     pub fn about(self, subject: &str) -> Self {
         let subject = Some(subject.to_owned());
         Self { subject, ..self }

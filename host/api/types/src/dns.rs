@@ -57,7 +57,7 @@ list! {
 }
 
 list! {
-    /// The plan of each zone, at each of its providers.
+    /// The pending record changes of each zone, at each of its providers.
     ZonePlans as "Plans" { zones: [PlanView] }
 }
 
@@ -77,7 +77,7 @@ list! {
 }
 
 list! {
-    /// The state of survivor mode in each zone.
+    /// For each zone, the state of survivor mode, which keeps DNS failover working while the group has no quorum.
     SurvivorZones as "SurvivorZones" { zones: [SurvivorView] }
 }
 
@@ -87,7 +87,8 @@ list! {
 }
 
 list! {
-    /// The ISP lines that have observers or records, each with the health of every site.
+    /// The health of every site as seen from each ISP line. Lists the lines that have records or from which health
+    /// checks are run.
     LineMatrix as "LineMatrix" { lines: [LineHealthView] }
 }
 
@@ -95,7 +96,8 @@ list! {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Checks")]
 pub struct CheckList {
-    /// The health checks, each with its current result at every voter and every observer.
+    /// The health checks, each with its current result at every Raft voter, and at every member that checks from within
+    /// an ISP line.
     pub checks: Vec<CheckView>,
     /// The number of matching checks. Present only if the request has a `limit`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -107,7 +109,7 @@ pub struct CheckList {
 #[serde(default, deny_unknown_fields)]
 pub struct KeepRecords {
     /// `?keep_records=true` leaves the service's records at the provider, unmanaged. Otherwise they are deleted,
-    /// including those that it adopted.
+    /// including records that existed before the service took them over.
     pub keep_records: bool,
 }
 
@@ -225,7 +227,7 @@ pub fn force_site(code: &SiteCode, to: ForcedTo) -> Call<SiteView> {
     Call::new(Method::POST, with_query(&path, &ForceOptions { to }))
 }
 
-/// Fails back now: moves a service's waiting lines back to their preferred sites.
+/// Moves a service's lines back to their preferred sites at once, instead of letting them wait for fail-back.
 pub fn fail_back(service: &str, only: &OneLine) -> Call<ReleasedLines> {
     let path = ServiceResource::path(service) + "/fail-back";
     Call::new(Method::POST, with_query(&path, only))
@@ -241,7 +243,7 @@ pub fn zones() -> Call<ZoneList> {
     Call::new(Method::GET, format!("{ROOT}/zones"))
 }
 
-/// Takes a zone over, or goes back to watching it.
+/// Makes Portolan manage a zone, or only watch it.
 pub fn put_mode(zone: &ZoneName, mode: Mode) -> Call<()> {
     Call::new(Method::PUT, zone_path(zone) + "/mode").with(&ModeChange { mode })
 }
@@ -309,7 +311,7 @@ pub fn health() -> Call<LineMatrix> {
     Call::new(Method::GET, format!("{ROOT}/health"))
 }
 
-/// Reads the state of survivor mode at the member that answers.
+/// Reads the answering member's state of survivor mode, which keeps DNS failover working while the group has no quorum.
 pub fn survivor() -> Call<SurvivorZones> {
     Call::new(Method::GET, format!("{ROOT}/survivor"))
 }

@@ -20,7 +20,7 @@ const MEMBERS: &str = "/api/v1/members";
 pub struct Members {
     /// The leader's id, or null while no leader is known.
     pub leader: Option<MemberId>,
-    /// The group's feature level.
+    /// The group's feature level: the version of the stored formats that all members can read.
     pub features: u32,
     /// The members, sorted by id.
     pub members: Vec<MemberStatus>,
@@ -44,7 +44,7 @@ pub struct Leader {
     pub leader: MemberId,
 }
 
-/// A standby to add as a learner.
+/// A daemon that was started with `--standby`, and is to be added to the group as a Raft learner.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewMember {
@@ -109,7 +109,7 @@ pub fn members() -> Call<Members> {
     Call::new(Method::GET, MEMBERS)
 }
 
-/// Adds a standby as a learner.
+/// Adds a daemon that was started with `--standby` to the group, as a Raft learner.
 pub fn add_member(member: &NewMember) -> Call<ChangedMember> {
     Call::new(Method::POST, MEMBERS).with(member)
 }

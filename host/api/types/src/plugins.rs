@@ -21,7 +21,7 @@ pub struct PluginList {
     pub plugins: Vec<PluginView>,
 }
 
-/// A plugin on the answering member, or a file in its directory.
+/// A plugin on the answering member, or a file in that member's plugin directory.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Plugin")]
 pub struct PluginView {

@@ -1,7 +1,7 @@
 //! Resources: named documents that a client lists, reads, replaces and deletes, such as sites and webhooks.
 //!
-//! One declaration gives a resource its calls. The server derives its routes from the same declaration, and the
-//! command line its commands.
+//! Each resource is declared once. The client's calls, the server's routes and the command line's commands are all
+//! derived from that declaration.
 
 use std::borrow::Cow;
 use std::marker::PhantomData;

@@ -1,5 +1,5 @@
-//! Sites as a whole: forecasts of a site's loss, the plans that evacuate and return a site, and their hooks and
-//! maintenance windows.
+//! API calls for whole sites: forecasts of a site's outage, the plans that evacuate a site and bring it back into
+//! service, and the hooks and maintenance windows of those plans.
 
 use http::Method;
 pub use portolan_site_model::{
@@ -57,7 +57,7 @@ list! {
 }
 
 list! {
-    /// What the loss of each site would do.
+    /// For each site, a forecast of what its outage would cause.
     ForecastList as "SiteForecasts" { forecasts: [Forecast] }
 }
 
@@ -118,7 +118,8 @@ pub fn plan(id: u64) -> Call<PlanView> {
     Call::new(Method::GET, format!("{PLANS}/{id}"))
 }
 
-/// Acts on a plan. The answer to a rollback is the plan that undoes it.
+/// Runs an action, such as pause or rollback, on a site's evacuation or return plan. For a rollback, the response is
+/// the new plan that undoes this one.
 pub fn act(id: u64, action: PlanAction, step: Option<usize>) -> Call<PlanView> {
     let path = format!("{PLANS}/{id}/{action}");
     Call::new(Method::POST, with_query(&path, &ExpectedStep { step }))

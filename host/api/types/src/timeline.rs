@@ -64,15 +64,15 @@ pub struct IncidentQuery {
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AvailabilityQuery {
-    /// Lists only subjects of this kind.
+    /// Lists only the availability of this kind of item, such as services or sites.
     pub kind: Option<SubjectKind>,
-    /// Lists only subjects with this name.
+    /// Lists only services, sites, lines and shards with this name.
     pub name: Option<String>,
-    /// Lists only subjects whose names contain this text, ignoring case.
+    /// Lists only services, sites, lines and shards whose names contain this text, ignoring case.
     pub find: Option<String>,
-    /// The number of subjects to skip.
+    /// The number of list items to skip.
     pub offset: Option<usize>,
-    /// The maximum number of subjects, from 1 to 1,000. The default is 100.
+    /// The maximum number of list items, from 1 to 1,000. The default is 100.
     #[schemars(range(min = 1, max = MOST))]
     pub limit: Option<usize>,
 }

@@ -6,7 +6,7 @@ pub use portolan_alerts::{WebhookSpec, WebhookView};
 use crate::Call;
 use crate::resource::{NoOptions, Resource as _, resource};
 
-// Clients use the path below `dns`, because release 0.1.0 has no `/api/v1/webhooks`.
+// Clients use `/api/v1/dns/webhooks`, because servers of release 0.1.0 have no `/api/v1/webhooks`.
 resource! {
     /// The webhooks.
     WebhookResource: "webhook" at "/api/v1/dns/webhooks" by "name",

@@ -17,11 +17,11 @@ use crate::{KindRate, Rate};
 pub enum Priority {
     /// A periodic read of a zone in which nothing is known to have changed.
     Regular,
-    /// A read that somebody waits for, such as that of a plan.
+    /// A read that a user waits for, such as the zone read for a preview of changes.
     Plan,
     /// A change that an operator asked for.
     Change,
-    /// A change without which clients get a dead address.
+    /// A failover's change of records. Until it is made, DNS answers point to an address that is down.
     Failover,
 }
 
@@ -30,8 +30,9 @@ pub enum Priority {
 #[derive(Default)]
 pub struct Quotas {
     limits: Mutex<Vec<Limit>>,
-    /// The quotas that apply only to certain kinds of requests. A call's kinds are not known in advance, so of whole
-    /// calls these quotas pace only regular reads.
+    /// The quotas that apply only to certain kinds of HTTP requests. They are enforced for each request. Only periodic
+    /// zone reads also wait for them before they begin, because the kinds of requests that other calls will send are
+    /// not known in advance.
     kinds: Mutex<Vec<(KindRate, Limit)>>,
     requests: AtomicU32,
 }
@@ -58,7 +59,7 @@ impl Quotas {
         self.longest(Limit::wait_for_regular).max(of_kinds.unwrap_or_default())
     }
 
-    /// How long until a routine call of about this many requests may begin.
+    /// How long until a provider call that is not a failover may begin, if it will send about this many requests.
     pub fn wait_for_routine(&self, requests: u32) -> Duration {
         self.longest(|limit, now| limit.wait_for_routine(now, requests))
     }
@@ -68,7 +69,8 @@ impl Quotas {
         self.longest(|limit, now| limit.wait_for_failover(now, requests))
     }
 
-    /// The maximum number of requests that a routine call should send, or `None` if no quota limits that.
+    /// The maximum number of requests that one provider call should send unless it is a failover. `None` if no quota
+    /// limits that.
     pub fn routine_burst(&self) -> Option<u32> {
         self.limits.lock().iter().filter_map(Limit::routine_burst).min()
     }
@@ -78,7 +80,7 @@ impl Quotas {
         self.requests.swap(0, Relaxed)
     }
 
-    /// Charges the quotas for requests that another member has sent to compute plans.
+    /// Charges the quotas for read requests that another member has sent to the provider, to preview changes.
     pub fn count_elsewhere(&self, requests: u32) {
         let now = Instant::now();
         let (mut limits, mut kinds) = (self.limits.lock(), self.kinds.lock());
@@ -89,8 +91,8 @@ impl Quotas {
         }
     }
 
-    /// Opens the account for one provider call. `prepaid` requests are charged at once, so that the next call cannot
-    /// claim the same headroom. Prepaid requests that are not sent are refunded.
+    /// Creates the `QuotaAccount` that meters one provider call. `prepaid` requests are charged at once, so that the
+    /// next call cannot count on the same free quota. Prepaid requests that are not sent are refunded.
     pub fn account(self: &Arc<Self>, priority: Priority, prepaid: u32) -> Arc<QuotaAccount> {
         let (mut limits, now) = (self.limits.lock(), Instant::now());
         for limit in limits.iter_mut() {

@@ -1,9 +1,9 @@
 //! Keeps a provider account's requests within the vendor's published quotas, with a reserve for failovers. The host
 //! enforces this, so that no plugin has to and none can exceed the quotas.
 //!
-//! Quotas are enforced at two levels. Each request waits until the quota has room for it ([`QuotaAccount::take`]).
-//! Before a routine call begins, its caller also waits for the routine share ([`Quotas::wait_for_routine`]), because a
-//! call that waits between its requests would miss its deadline.
+//! Quotas are enforced at two levels. Each HTTP request waits until the quota has room for it ([`QuotaAccount::take`]).
+//! In addition, a provider call that is not a failover begins only once there is room for all its requests
+//! ([`Quotas::wait_for_routine`]), so that it does not miss its deadline by waiting between them.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,5 @@
-//! Tracks one quota: its usage as the vendor counts it, and the shares of it that routine work may use.
+//! Tracks one API quota: its usage as the vendor counts it, and the shares of it that routine work (everything but
+//! failovers) may use.
 //!
 //! | Who | In the long run | At once |
 //! |---|---|---|
@@ -6,8 +7,8 @@
 //! | all routine work, regular reads included | 60 % | 10 % |
 //! | failovers | all | all |
 //!
-//! Routine work spends its share of a quota evenly. A new leader does not know what the previous one has spent, and
-//! even spending limits its overshoot to the "At once" column.
+//! Work other than failovers spreads its requests evenly over time. A new leader does not know how much of the quota
+//! the previous one has used, and even spreading limits the excess to one small burst ("At once" in the table).
 
 use std::{collections::VecDeque, iter::repeat_n, time::Duration};
 
@@ -16,17 +17,18 @@ use tokio::time::Instant;
 use super::Priority;
 use crate::Rate;
 
-/// The shares of regular reads and of all routine work, each as percent of the quota's rate and percent of its burst
-/// capacity.
+/// The shares of a quota that periodic zone reads (`REGULAR`) and all work except failovers (`ROUTINE`) may use. Each
+/// is a percentage of the quota's rate, and a percentage of its burst capacity.
 const REGULAR: (u32, u32) = (40, 5);
 const ROUTINE: (u32, u32) = (60, 10);
 /// The percentage of a quota's capacity that is reserved for failovers. No routine request may use it.
 const RESERVE: u32 = 20;
-/// The percentage of a quota's capacity that must be free, in addition to a routine call's own requests, before the
-/// call begins. It exceeds the reserve, so that a call seldom has to pause halfway.
+/// The percentage of a quota's capacity that must be free before a provider call other than a failover begins, in
+/// addition to the call's own requests. It exceeds the reserve for failovers, so that a call seldom has to pause
+/// halfway.
 const HEADROOM: u32 = 30;
-/// The highest percentage of free capacity that a routine call waits for, however large the call is. Regular reads
-/// alone never use enough to block it.
+/// The highest percentage of a quota's capacity that a provider call waits to be free, however large the call is.
+/// Periodic zone reads alone never use so much of the quota that a call keeps waiting.
 const MOST_HEADROOM: u32 = 50;
 
 pub(crate) struct Limit {
@@ -102,8 +104,8 @@ impl Limit {
         }
     }
 
-    /// How many routine requests may be sent in one burst. `None` if the quota's window is only a second, so that
-    /// bursts do not matter.
+    /// How many requests other than those of failovers may be sent in one burst. `None` if the quota's window is only a
+    /// second, so that bursts do not matter.
     pub(crate) fn routine_burst(&self) -> Option<u32> {
         (self.rate.seconds.get() > 1).then(|| self.part(ROUTINE.1))
     }
@@ -122,7 +124,8 @@ impl Limit {
         }
     }
 
-    /// Counts requests against the shares of their priority.
+    /// Charges requests to the parts of the quota that their priority may use. Failovers may use the whole quota, so
+    /// they are charged to no part.
     pub(crate) fn charge(&mut self, now: Instant, priority: Priority, requests: u32) {
         self.each_share(priority, |share| share.take(now, requests));
     }

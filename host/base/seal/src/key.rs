@@ -25,7 +25,8 @@ const NONCE_BYTES: usize = 24;
 const VERSION: u8 = 2;
 /// The version of the older sealed format, in which a value does not name its key.
 const NAMELESS: u8 = 1;
-/// The label of the key that is derived for signatures, so that no key serves two algorithms.
+/// The HMAC label from which the signing key is derived. A separate key is derived so that the same key is not used for
+/// both encryption and signing.
 const SIGNING: &[u8] = b"portolan signatures, version 1";
 /// The HMAC label from which a key's id is derived.
 const NAMING: &[u8] = b"portolan key ids, version 1";

@@ -1,4 +1,5 @@
-//! The certificates that are in force on a member: the group's, and the operator's.
+//! The TLS certificates that a member currently uses: those issued by the group's own authority, and those that the
+//! operator has configured.
 
 use std::sync::Arc;
 
@@ -13,8 +14,9 @@ use crate::{
 
 /// The certificates that are in force at one moment.
 ///
-/// If the operator provides a member certificate, it replaces the group's between members. Only the operator's
-/// authorities are then trusted, because the key of the group's authority is in every data directory.
+/// If the operator configures a member certificate, connections between members use it instead of the one from the
+/// group's own authority. Only the operator's authorities are then trusted, because the private key of the group's
+/// authority is in every data directory.
 #[derive(Default)]
 pub struct Credentials {
     /// The group's certificates. Until the group has certified this member, there is only a self-signed certificate and

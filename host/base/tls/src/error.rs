@@ -18,7 +18,8 @@ pub enum TlsError {
     /// rustls refuses the configuration.
     #[error("cannot set up TLS: {0}")]
     Setup(String),
-    /// Other members with the same authorities would refuse this member's certificate from the operator.
+    /// The member certificate that the operator has configured would be refused by other members that trust the same
+    /// authorities.
     #[error(
         "other members would refuse tls.member_certificate ({reason}). An authority in tls.member_ca must \
          issue it for servers and clients, with the DNS names {member} and {group}"

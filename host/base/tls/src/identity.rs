@@ -14,7 +14,7 @@ use zeroize::{Zeroize as _, Zeroizing};
 use crate::authority::params;
 use crate::{Fingerprint, TlsError, pem_text, provider, read_certificates};
 
-/// The lifetime of a self-signed certificate. It is replaced when a group adds its member.
+/// The lifetime of a self-signed certificate. A daemon uses such a certificate only until a group adds it as a member.
 const SELF_SIGNED_LIFETIME: Duration = Duration::from_secs(10 * 365 * 86_400);
 
 /// A certificate with its private key. `Debug` does not show the key.

@@ -1,4 +1,5 @@
-//! Certificates are judged by the group's time, so that one wrong clock cuts no member off.
+//! Checks the validity of certificates against the time that the members agree on, not the system clock, so that a
+//! wrong system clock does not cut a member off.
 
 use std::sync::Arc;
 
@@ -18,12 +19,13 @@ impl TimeProvider for GroupTime {
     }
 }
 
-/// The group's current time, against which the validity of certificates is checked.
+/// The current time that the members agree on, against which the validity of certificates is checked.
 pub fn now() -> UnixTime {
     UnixTime::since_unix_epoch(group_clock::since_epoch())
 }
 
-/// A builder for a TLS client configuration that uses the group's time.
+/// A builder for a TLS client configuration that checks certificates against the time that the members agree on, not
+/// the system clock.
 pub fn client_builder() -> ConfigBuilder<ClientConfig, WantsVersions> {
     ClientConfig::builder_with_details(provider(), Arc::new(GroupTime))
 }

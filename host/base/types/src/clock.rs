@@ -13,7 +13,7 @@ thread_local! {
     static VIRTUAL: OnceCell<Arc<VirtualClock>> = const { OnceCell::new() };
 }
 
-/// The time of day, by the [group's clock](crate::group_clock).
+/// The time of day, by the [clock that the members agree on](crate::group_clock), or by a test's virtual clock.
 pub fn time_of_day() -> SystemTime {
     VIRTUAL.with(|clock| match clock.get() {
         Some(clock) => UNIX_EPOCH + Duration::from_millis(clock.now_ms.load(Ordering::Relaxed)),
@@ -35,7 +35,7 @@ pub fn unix_ms(time: SystemTime) -> u64 {
 /// How long ago a stored time was. A time more than a minute in the future means that the clock was set back; its age
 /// counts as infinite, so that nothing waits for the clock to catch up.
 pub fn age_ms(since_ms: u64, now_ms: u64) -> u64 {
-    // Another member may have stored the time, with a clock that is a little ahead.
+    // Tolerate a time slightly in the future: another member may have stored it, with a clock that is a little ahead.
     const SKEW_MS: u64 = 60_000;
     match since_ms > now_ms.saturating_add(SKEW_MS) {
         true => u64::MAX,

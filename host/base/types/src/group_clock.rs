@@ -1,7 +1,8 @@
-//! The group's clock, which a member uses for signatures, expiry times and records.
+//! The group's clock: the time of day that the members agree on. A member uses it for signatures, expiry times and
+//! records.
 //!
 //! The group's clock advances with the machine's monotonic clock, so a step of the system clock does not move it. A
-//! member adjusts it after comparing clocks with the other members. In a process that never starts it, it equals the
+//! member adjusts the group's clock after comparing it with the other members. Until `start` is called, it equals the
 //! system clock.
 
 #![expect(clippy::disallowed_methods, reason = "this is the clock")]
@@ -14,7 +15,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 static ORIGIN: OnceLock<(Instant, AtomicI64)> = OnceLock::new();
 static IS_SETTLED: AtomicBool = AtomicBool::new(true);
 
-/// Detaches the time of this process from steps of the system clock.
+/// Starts the group's clock at the current system time. From then on it advances with the monotonic clock, and ignores
+/// steps of the system clock.
 pub fn start() {
     ORIGIN.get_or_init(|| (Instant::now(), micros(SystemTime::now()).into()));
     set_settled(false);
@@ -24,8 +26,8 @@ pub fn is_started() -> bool {
     ORIGIN.get().is_some()
 }
 
-/// The group's current time, for exchanges with other programs. Unlike [`time_of_day`](crate::time_of_day), it is never
-/// virtual.
+/// The current time that the members agree on, for exchanges with other programs. Unlike
+/// [`time_of_day`](crate::time_of_day), it never comes from a test's virtual clock.
 pub fn now() -> SystemTime {
     let Some((instant, at_us)) = ORIGIN.get() else { return SystemTime::now() };
     let now_us = at_us.load(Ordering::Relaxed).saturating_add(instant.elapsed().as_micros() as i64);

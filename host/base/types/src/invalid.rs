@@ -9,7 +9,8 @@ use crate::{Message, ToMessage};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InvalidValue(pub Message);
 
-/// Also records the message for the thread, because serde keeps only this text and the message's id would be lost.
+/// Writes the error's text, and also saves its message in a thread-local. serde keeps only the text of an error, so the
+/// message's translation id is recovered from there.
 impl fmt::Display for InvalidValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         note_refusal(&self.0);

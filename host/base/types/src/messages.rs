@@ -146,7 +146,8 @@ impl Message {
         self.meaning()?.datum(name)
     }
 
-    /// Finds the meaning with this id, in this message or in one nested within it.
+    /// Finds the message with this id, which may be this message or one nested within it, and returns its id and
+    /// arguments.
     pub fn find(&self, id: &str) -> Option<&Meaning> {
         self.meaning()?.find(id)
     }
@@ -238,8 +239,8 @@ impl<T: ToMessage + ?Sized> ToMessage for Box<T> {
     }
 }
 
-/// There is deliberately no `From<String>`, which would silently drop a message's id. Use [`ToMessage`] or
-/// [`Message::verbatim`].
+/// Converts a string literal into an untranslated message. There is deliberately no `From<String>`, which would
+/// silently drop the translation id of a formatted message. Use [`ToMessage`] or [`Message::verbatim`].
 impl From<&'static str> for Message {
     fn from(text: &'static str) -> Self {
         Self::verbatim(text)

@@ -4,8 +4,8 @@
 //! an array is a mistake by the sender, and adding a field to the struct would change its meaning. [`Objects`] refuses
 //! such arrays at any depth of a document.
 //!
-//! serde reads untagged and internally tagged enums from a buffer of its own, which no deserializer sees.
-//! Their variants need `#[serde(deserialize_with = "portolan_types::object")]`.
+//! `Objects` cannot refuse arrays inside untagged and internally tagged enums, because serde reads those from a buffer
+//! of its own. Their variants need `#[serde(deserialize_with = "portolan_types::object")]` instead.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -41,8 +41,8 @@ pub fn object<'de, D: Deserializer<'de>, T: Deserialize<'de>>(json: D) -> Result
 
 /// Deserializes a `T` from a JSON value with the strictness of [`Objects`]. The error includes the path of the field.
 ///
-/// Prefer this to other deserializers: each additional one makes the compiler generate the code of `T`, and of all
-/// types within it, again.
+/// Prefer `from_json` to other ways of deserializing: for each additional deserializer type, the compiler generates the
+/// code of `T`, and of all types within it, again.
 pub fn from_json<T: DeserializeOwned>(
     json: &Value,
 ) -> Result<T, serde_path_to_error::Error<serde_json::Error>> {

@@ -13,7 +13,7 @@ use crate::TroubleKind;
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// Something was planned or chosen, and nothing fails.
+    /// The event was planned or requested by an operator, and nothing has failed.
     #[default]
     Info,
     /// Something has failed, but clients are still served.

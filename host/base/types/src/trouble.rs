@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use crate::Message;
 use crate::messages::json::message_with_id;
 
-/// A problem that needs an operator's attention. A state that an operator asked for is at most a notice, and work in
-/// progress is not a trouble.
+/// A problem that needs an operator's attention. A state that an operator asked for, such as a drained node, is
+/// reported at most as a notice. Work in progress is not reported.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Trouble {
     /// The kind of the problem.
@@ -106,7 +106,7 @@ kinds! {
     WorkerFailing = "worker-failing",
     /// The automatic backups of a member fail.
     BackupFailed = "backup-failed",
-    /// The last message to a webhook, or the last call of a heartbeat, has failed.
+    /// The last message to a webhook has failed, or the last periodic call to a heartbeat URL has.
     WebhookFailing = "webhook-failing",
     /// The current version of a plugin fails to load or run.
     PluginFailed = "plugin-failed",
@@ -114,7 +114,7 @@ kinds! {
     PluginsDiffer = "plugins-differ",
     /// A new version of a plugin waits for an operator to accept it. The previous version keeps running.
     PluginHeld = "plugin-held",
-    /// A majority of members, or the observers of an ISP line, cannot reach a site.
+    /// A site cannot be reached by a majority of members, or by the members that check it from within one ISP line.
     SiteDown = "site-down",
     /// The state of a site is not known yet.
     SiteUnknown = "site-unknown",
@@ -128,9 +128,10 @@ kinds! {
     AddressUnconfirmed = "address-unconfirmed",
     /// The embedded DNS server answers for a zone that no provider has any more.
     ZoneAbandoned = "zone-abandoned",
-    /// A member's lines file is missing, empty or wrong.
+    /// A member's file that maps networks to ISP lines is missing, empty or invalid.
     LinesFile = "lines-file",
-    /// A line source cannot be downloaded, or its download is held for an operator's review.
+    /// A source of data that maps networks to ISP lines cannot be downloaded, or its download waits for an operator's
+    /// review.
     LineData = "line-data",
     /// Validating resolvers reject answers of a signed zone.
     DnssecBroken = "dnssec-broken",
@@ -140,7 +141,7 @@ kinds! {
     ZoneFailing = "zone-failing",
     /// A change to a record set is refused until an operator acts.
     RecordRefused = "record-refused",
-    /// The provider rejects a change of a record set, or the change does not last.
+    /// The provider rejects a change of a record set, or accepts the change but does not keep it.
     ChangeFailed = "change-failed",
     /// A name server does not answer with the desired addresses for a name, or no name server has the zone.
     WrongAnswer = "wrong-answer",
@@ -156,7 +157,7 @@ kinds! {
     WritesLost = "writes-lost",
     /// A shard takes no writes although its master answers.
     ShardUnwritable = "shard-unwritable",
-    /// A node could not take part in a failover.
+    /// Something about a node would keep a failover from working, if one were needed.
     FailoverBlocked = "failover-blocked",
     /// A node has a newer topology than the one that is stored.
     VersionConflict = "version-conflict",

@@ -53,8 +53,8 @@ pub struct Credentials<'a> {
 impl Access {
     /// Creates the access control for a member. It knows no tokens until [`Access::run`] runs.
     ///
-    /// With `lets_all_in`, clients without credentials are administrators. The daemon decides this, because its
-    /// listener follows the same rule.
+    /// With `lets_all_in`, clients without credentials are administrators. The daemon passes this flag in, because the
+    /// same setting also decides how its listener accepts connections.
     ///
     /// # Errors
     /// If an option is wrong.

@@ -24,7 +24,7 @@ pub(crate) const REFUSED: &str = "-refused";
 pub(crate) const EXPORT: &str = "-export";
 /// The id suffix of audit entries for downloads of backups and passwords, which have their own retention quota.
 pub(crate) const DOWNLOAD: &str = "-download";
-/// The id suffix of audit entries for addresses that routers push, which have their own retention quota.
+/// The id suffix of audit entries for dyndns updates from routers, which have their own retention quota.
 pub(crate) const PUSH: &str = "-push";
 /// The id suffix of audit entries for requests that succeeded without changing anything, which have their own retention
 /// quota.

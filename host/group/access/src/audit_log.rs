@@ -32,7 +32,8 @@ const MAX_PATH: usize = 512;
 /// that.
 const REPEATED_AFTER: Duration = Duration::from_secs(60);
 const REMEMBERED: usize = 1_024;
-/// The feature level from which audit entries have the fields `query` and `changes`.
+/// The group's feature level (the version of the stored formats that all members can read) from which audit entries
+/// have the fields `query` and `changes`.
 const DETAILS_LEVEL: u32 = 2;
 
 /// The queue of audit entries that have not been stored yet.

@@ -32,7 +32,8 @@ pub(crate) struct AccessCache {
     holders: BTreeMap<Arc<str>, Arc<CachedHolder>>,
     tokens: HashMap<TokenHash, Arc<CachedHolder>>,
     certificates: HashMap<String, Arc<CachedHolder>>,
-    /// The custom roles by name, each with its shared name and the revision of its document.
+    /// The custom roles by name. Each entry has the name as a shared string, the role, and the revision of the role's
+    /// document.
     roles: BTreeMap<String, (Arc<str>, Arc<Role>, Revision)>,
 }
 
@@ -41,7 +42,7 @@ pub(crate) struct AccessCache {
 pub(crate) struct CachedHolder {
     pub(crate) name: Arc<str>,
     pub(crate) holder: Holder,
-    /// The revision of the holder's document.
+    /// The revision of the stored document of the token or certificate.
     pub(crate) modified: Revision,
     /// When the credential was last used, in milliseconds since 1970. Zero means never.
     pub(crate) used_ms: AtomicU64,

@@ -217,8 +217,8 @@ impl Access {
                 );
                 AccessError::NotFound(message)
             })?;
-            // Delete the token first: the cache reports a transaction's revision as soon as it has applied the first
-            // change.
+            // Put the token's deletion first in the transaction. The cache reports a transaction's revision as soon as
+            // it has applied the first change, and the token must be gone by then.
             let txn = Txn::new()
                 .guard(Space::System, key.as_str(), stored.modified)
                 .delete(Space::System, key.as_str())

@@ -1,9 +1,9 @@
 //! Checks a change against the group's tokens and roles, not against one member's copy of them.
 //!
 //! A member that the leader cannot reach has a stale copy of the tokens, but can still forward writes. So each
-//! transaction of a request is guarded on the documents of its token and its role, at the revisions in that copy.
-//! Guards are evaluated in log order when the transaction is applied, so nothing is written after a revocation, and a
-//! write needs no extra round trip.
+//! transaction of a request succeeds only if the client's token and role still have the revisions in that copy. These
+//! conditions are evaluated in log order when the transaction is applied, so nothing is written after a revocation, and
+//! a write needs no extra round trip.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,8 +54,8 @@ pub enum ClearanceError {
     NoLeader(u64),
 }
 
-/// The right that this member's cache has granted to one request. The request's writes are made conditional on that
-/// right still holding.
+/// The authorization of one request, based on this member's cached tokens and roles. The request's writes succeed only
+/// if that authorization is still valid in the store.
 pub struct Clearance {
     access: Arc<Access>,
     scope: Scope,
@@ -66,15 +66,15 @@ pub struct Clearance {
 enum Status {
     /// The request has not written anything yet.
     Granted(Identity),
-    /// The request made a write while its right held. Its further writes are not checked, so that it is not left half
-    /// done.
+    /// The request has made a write while it was still authorized. Its further writes are not checked, so that it is
+    /// not left half done.
     Used,
     Lost(ClearanceError),
 }
 
 impl Clearance {
-    /// Creates the clearance for a request. Returns `None` if the client's right comes from this member's configuration
-    /// and not from the store.
+    /// Creates the check that makes a request's writes conditional on its client's token and role. Returns `None` if
+    /// the client's rights come from this member's configuration and not from the store.
     pub fn new(access: &Arc<Access>, who: &Identity, scope: Scope, verb: Verb) -> Option<Self> {
         matches!(who.kind(), IdentityKind::Token | IdentityKind::Certificate).then(|| Self {
             access: Arc::clone(access),
@@ -125,7 +125,8 @@ impl Clearance {
         let Some(mut who) = who else {
             return next.commit(Arc::new(txn)).await;
         };
-        // Put the access guards first, because only the first guard that fails is reported.
+        // Put the conditions on the token and the role first, because a transaction reports only the first condition
+        // that fails.
         let own = txn.guards.len();
         txn.guards.splice(..0, guards(&who));
         let added = txn.guards.len() - own;
@@ -171,7 +172,8 @@ impl Clearance {
         let known = known.filter(|known| known.modified == who.since);
         let now = cache.admit(known.ok_or(LoginError::Unknown)?, now_ms())?;
         now.may(self.scope, self.verb, Target::Unread)?;
-        // Require all of the old rules, because only the handler knows which keys or zones the request is about.
+        // Require the new role to have all rules of the old one. A narrower check is not possible here, because only
+        // the handler knows which keys or zones the request accesses.
         let mut rules = who.role().rules.iter();
         let has_them_all = rules.all(|rule| now.role().rules.contains(rule));
         match has_them_all && now.role_since > who.role_since {
@@ -181,7 +183,8 @@ impl Clearance {
     }
 }
 
-/// The transaction guards on the client's token and, unless its role is built in, on the role.
+/// The transaction conditions that require the client's token to be unchanged, and its role too unless that is built
+/// in.
 fn guards(who: &Identity) -> impl Iterator<Item = Guard> {
     let guard = |prefix: &str, name: &str, expected| Guard {
         space: Space::System,

@@ -3,7 +3,7 @@
 use crate::role::Role;
 use crate::scope::{Scope, Verb};
 
-/// What a request is about, within its scope.
+/// The keys, zones or clusters that a request accesses, which are matched against the patterns of a role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target<'a> {
     /// Everything in the scope, as in a list request. Only a rule without patterns covers this target.
@@ -12,7 +12,8 @@ pub enum Target<'a> {
     One(&'a str),
     /// All keys with this prefix.
     Prefix(&'a str),
-    /// A target that only the request body names. The handler that reads the body must check access again.
+    /// The key, zone or cluster is named only in the request body, which has not been read yet. The handler that reads
+    /// the body must check access again.
     Unread,
 }
 

@@ -72,8 +72,9 @@ impl Limits {
         })
     }
 
-    /// Counts a request until the permit is dropped. A public request (`is_known` is false) is never refused, because a
-    /// health check must not fail just because its host is busy.
+    /// Counts a request against its client's concurrency limit until the permit is dropped. A public request
+    /// (`is_known` is false) is never refused, so that a health probe does not fail because of other requests from its
+    /// address.
     pub(crate) fn enter(
         self: &Arc<Self>,
         name: Option<&Arc<str>>,

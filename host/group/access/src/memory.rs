@@ -9,8 +9,8 @@ use tokio::sync::Semaphore;
 
 const MIB: usize = 1 << 20;
 
-/// What a request uses memory for. Each use has its own share of a budget. A request takes them in this order, so that
-/// no two requests can deadlock.
+/// What a request uses memory for. Each use has its own share of a memory budget. A request reserves memory in the
+/// order of these variants, so that no two requests can deadlock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemoryUse {
     /// A short request body. It has its own share, so that it does not wait behind long bodies.

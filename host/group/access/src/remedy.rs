@@ -1,5 +1,5 @@
-//! Builds the command that a refusal suggests. The command adds only the refused right to those that the client already
-//! has.
+//! Builds the command that a "permission denied" error suggests. The command adds only the missing right to those that
+//! the client already has.
 
 use portolan_types::{Message, message};
 use sha2::{Digest as _, Sha256};
@@ -29,7 +29,8 @@ pub(crate) fn remedy(identity: &Identity, scope: Scope, verb: Verb, target: Targ
         (Scope::Push, _) => {
             return new_token(&format!("portolan token create NAME --role {SITE_ROLE}CODE"));
         }
-        // Only routers lack the scope `Own`, so suggest the least privileged other role.
+        // Every role has the scope `Own` except those of routers that report addresses. So suggest `metrics`, the least
+        // privileged role that has it.
         (Scope::Own, _) => return new_token("portolan token create NAME --role metrics"),
         _ => {}
     }
@@ -61,8 +62,8 @@ pub(crate) fn remedy(identity: &Identity, scope: Scope, verb: Verb, target: Targ
     ))
 }
 
-/// Builds a descriptive name for a suggested role or token. If the parts must be shortened or stripped, the name ends
-/// in a digest, so that `role set` cannot replace a role made for another key.
+/// Builds a descriptive name for a suggested role or token. If the name must be shortened or stripped of characters, it
+/// ends in a hash, so that suggestions for different keys never share a name and overwrite each other's role.
 fn name(parts: &[&str]) -> String {
     let whole = Vec::from_iter(parts.iter().copied().filter(|it| !it.is_empty())).join("-");
     let is_plain = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_' | '.');

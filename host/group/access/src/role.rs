@@ -76,7 +76,7 @@ impl fmt::Display for Pattern {
 }
 
 impl Role {
-    /// The site's code, if this is the role of a site's router.
+    /// The site's code, if this is the role with which a router reports that site's public addresses.
     pub fn site(&self) -> Option<&str> {
         let rule = self.rules.first().filter(|it| it.scope == Scope::Push)?;
         rule.only.first().map(|Pattern(code)| code.as_str())
@@ -194,7 +194,8 @@ impl FromStr for Rule {
 /// The names of the built-in roles, least privileged first. They cannot be changed.
 pub const BUILT_IN: [&str; 4] = ["metrics", "reader", "operator", "admin"];
 
-/// The prefix of a router's role name, which the site's code follows. No other role has a colon in its name.
+/// The prefix of the role name for a router that reports a site's public addresses. The site's code follows it. No
+/// other role has a colon in its name.
 pub const SITE_ROLE: &str = "site:";
 
 /// The built-in role with this name: one of [`BUILT_IN`], or the role of a site's router.

@@ -24,7 +24,8 @@ pub enum Scope {
     /// name this scope.
     #[serde(skip)]
     Own,
-    /// The addresses that a site's router pushes. Only that site's role has this scope.
+    /// The dyndns routes through which a router reports its site's public addresses. Only the role of that site's
+    /// router has this scope.
     #[serde(skip)]
     Push,
     /// The status of the whole system, and which member is the leader.
@@ -37,7 +38,8 @@ pub enum Scope {
     Dns,
     /// Sharded clusters and their nodes.
     Shards,
-    /// Whole sites: forecasts, evacuations, hooks and windows. It spans all zones and clusters.
+    /// Operations on whole sites: outage forecasts, evacuations, hooks and maintenance windows. This scope is not
+    /// limited to particular zones or clusters.
     Sites,
     /// Plugins, and the hosts that they may reach.
     Plugins,

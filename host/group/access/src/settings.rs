@@ -117,7 +117,8 @@ impl GroupSettings {
 #[derive(Clone)]
 pub struct Settings {
     member: Member,
-    /// The option `access.group_settings`.
+    /// The option `access.group_settings`: whether this member applies the group-wide settings. `None` if it is not
+    /// set.
     is_permitted: Option<bool>,
 }
 
@@ -133,8 +134,9 @@ impl Settings {
         Self::new(member.clone(), self.is_permitted)
     }
 
-    /// Whether this member applies the group's settings. By default it does not in a group from an older release, which
-    /// relied on its configuration files to keep clients out of private networks.
+    /// Whether this member applies the group-wide settings. In a group that an older release founded, the default is
+    /// not to: such a group relies on its configuration files to keep clients out of private networks, and the settings
+    /// could open them.
     fn follows(&self) -> bool {
         self.is_permitted.unwrap_or_else(|| self.member.was_founded_with(Feature::GroupSettings))
     }
@@ -233,7 +235,8 @@ mod tests {
 
     use super::*;
 
-    /// The document is what feature level 3 stores. Every later release must read it without losing a field.
+    /// The test's JSON is the settings document as release 0.3.0 (feature level 3) stores it. Every later release must
+    /// read it without losing a field.
     #[test]
     fn every_field_of_level_3_is_read_and_written_again() {
         let document =

@@ -30,7 +30,8 @@ impl PendingUses {
         if now_ms.saturating_sub(last) < WRITTEN_EVERY_MS {
             return;
         }
-        // Of several concurrent requests, only the one that wins the exchange queues the use.
+        // If several requests use the token concurrently, only the one whose compare-and-swap succeeds queues the time
+        // of use.
         let noted =
             known.used_ms.compare_exchange(last, now_ms, Ordering::Relaxed, Ordering::Relaxed);
         if noted.is_ok() {

@@ -14,9 +14,9 @@
 //! | `map:a/b` | has a member for each row, from the row's `key` and `value` |
 //! | `item:a/b/0` | has this row, which was made from the JSON in the field. Its fields are below `a/b/0` |
 //!
-//! A form's fields are added to the JSON in its field `base`, or they edit the JSON in its field `original`. In an edit
-//! and in a row, an empty field removes its JSON member, and so does a field whose case was deselected. Members without
-//! a field are kept.
+//! The values of a form's fields are added to the JSON in its field `base`, or they edit the JSON in its field
+//! `original`. When `original` or a row of an array or map is edited, a JSON member is removed if its field is empty or
+//! a `<select>` has just disabled it. JSON members without a field are kept.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ use super::read::LARGEST_FILE;
 use super::{Form, Input, LONGEST_NAME, Places};
 use crate::failure::Failure;
 
-/// The kinds of fields that give a member its value, and that visitors fill in.
+/// The kinds of form fields that visitors fill in and that set the value of a JSON member.
 const TYPED: [&str; 7] = ["text", "number", "numbers", "duration", "list", "rows", "json"];
 /// The kinds of hidden fields that give a JSON member its value or structure.
 const STRUCTURAL: [&str; 4] = ["fixed", "object", "array", "map"];
@@ -51,7 +51,7 @@ struct Builder<'a> {
 struct Part<'a> {
     /// The common prefix of the paths of this part's fields.
     row: &'a str,
-    /// This part's position in the request, as the API's errors write it.
+    /// The path of this part of the form in the request's JSON, in the notation of the API's errors.
     place: String,
     is_edit: bool,
     /// Whether this part is a map entry, with the fields `key` and `value`.
@@ -128,7 +128,8 @@ impl<'a> Builder<'a> {
                 None => {}
             }
         }
-        // Values are set only after all removals, so that one case can set a member that another case removes.
+        // Set values only after all removals: the fields of a newly chosen `<select>` option may set a JSON member that
+        // the fields of the previous option remove.
         for member in objects {
             let object = reach(&mut document, member)?;
             if !object.is_object() {
@@ -142,8 +143,8 @@ impl<'a> Builder<'a> {
             }
         }
         for member in cleared {
-            // Keep the parent object even if it becomes empty: a provider that is saved without `credentials` would
-            // keep its stored credentials.
+            // Keep the parent object even if it becomes empty. For example, an empty `credentials` clears a provider's
+            // stored credentials, while a missing one keeps them.
             let (above, name) = member.rsplit_once('/').unwrap_or(("", member));
             if let Value::Object(members) = reach(&mut document, above)? {
                 members.remove(name);

@@ -21,7 +21,7 @@ pub(crate) struct Draft<'a> {
     rows: BTreeMap<&'a str, Vec<(String, Value)>>,
     /// The field to focus: the first field of an added row, or the array or map from which a row was removed.
     focus: Option<String>,
-    /// The hosts that were just added to a provider's form as proposed grants.
+    /// The hosts that the provider's form has just proposed to add to the hosts that the provider's plugin may contact.
     offers: BTreeSet<String>,
     pub(crate) keeps_file: bool,
 }
@@ -86,7 +86,8 @@ impl<'a> Draft<'a> {
         row
     }
 
-    /// Shows hosts as new rows of a provider's grants, in place of blank ones.
+    /// Adds proposed hosts as new rows to the form's list of hosts that the provider's plugin may contact, and drops
+    /// blank rows.
     pub(crate) fn offer(&mut self, hosts: BTreeSet<String>) {
         let form = self.form;
         for host in &hosts {
@@ -106,7 +107,8 @@ impl<'a> Draft<'a> {
             return;
         };
         let (mut changed, mut selects) = (BTreeMap::new(), BTreeSet::new());
-        // Iterate in reverse: a select comes before its cases, and is kept only if a field in one of them is kept.
+        // Iterate in reverse: a `<select>` comes before the fields that depend on it, and is kept only if one of those
+        // fields is kept.
         for input in form.inputs.iter().rev() {
             let (kind, path) = input.parts();
             let mut above = path.match_indices('/').map(|(end, _)| &path[..end]);

@@ -1,7 +1,8 @@
-//! Finds the hosts in a provider's settings. The provider's form proposes them as new grants before it saves anything.
+//! Finds the hosts in a provider's settings. Before saving, the provider's form proposes to allow the plugin to contact
+//! these hosts.
 //!
-//! A form enables the proposal of grants with the field `grants`, which lists the settings that hold DNS servers rather
-//! than URLs. The field `offered` lists the hosts that were proposed already, and which the visitor may have declined.
+//! A form proposes hosts only if it has the field `grants`, which lists the settings that hold DNS servers rather than
+//! URLs. The field `offered` lists the hosts that were proposed already, so that a declined host is not proposed again.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +12,8 @@ use url::Url;
 use super::Form;
 
 impl Form {
-    /// The hosts that are new in the settings, and neither granted nor shown yet.
+    /// The hosts to propose for the plugin's allowlist: those that are new in the provider's settings, and neither
+    /// allowed nor proposed yet.
     pub(crate) fn hosts_to_offer(&self, provider: &Value) -> BTreeSet<String> {
         let mut hosts = BTreeSet::new();
         if !self.has("grants") {
@@ -51,7 +53,7 @@ fn collect(value: &Value, is_server: bool, servers: &BTreeSet<&str>, hosts: &mut
     }
 }
 
-/// The grant for exactly the scheme, the host and the port of a URL.
+/// Converts a URL to an entry of a plugin's host allowlist, which permits exactly the URL's scheme, host and port.
 fn host(text: &str) -> Option<String> {
     let url = Url::parse(text).ok()?;
     let (scheme, host) = (url.scheme(), url.host_str()?);

@@ -39,8 +39,8 @@ impl Places {
             .or_else(|| is_about_input.then(body)?)
     }
 
-    /// The field for a position in the request. Of several such fields, the last is the most specific: the earlier ones
-    /// select its case or begin its row.
+    /// The form field for a path in the request's JSON. If several fields have that path, returns the last, which is
+    /// the most specific: the earlier ones are only the `<select>` that enables it or the start of its row.
     fn at(&self, place: &str) -> Option<&str> {
         let found = self.0.iter().rfind(|(known, _)| known == place);
         found.map(|(_, field)| field.as_str())
@@ -65,7 +65,8 @@ impl Places {
             let mut typed = below.iter().filter(|field| !field.starts_with("pick:"));
             typed.find(|field| form.get(field) == Some(word)).copied()
         });
-        // If the field only selects a case, prefer another field that the error message names.
+        // If the field at the error's path is only a `<select>` that enables other fields, prefer another field that
+        // the error message names.
         let own = self.at(place).map(|field| match field.starts_with("pick:") {
             true => named("").unwrap_or(field),
             false => field,
@@ -77,7 +78,7 @@ impl Places {
     }
 }
 
-/// Converts `lines[0]` to `lines.0`. The API writes an index in the first way, but in the second for the settings of
+/// Converts `lines[0]` to `lines.0`. The API's errors write an index in brackets, but with a dot inside the settings of
 /// plugins.
 fn dotted(place: &str) -> String {
     place.replace('[', ".").replace(']', "")

@@ -26,7 +26,7 @@ pub(super) const LARGEST_FILE: usize = 8 << 20;
 const WITH_FILE: usize = 20 << 20;
 const ARRIVES_WITHIN: Duration = Duration::from_secs(30);
 
-/// Bounds the memory of all large forms together.
+/// Limits how many large forms are in memory at once.
 static LARGE_FORMS: Semaphore = Semaphore::const_new(8);
 
 impl Form {

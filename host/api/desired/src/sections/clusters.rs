@@ -168,8 +168,8 @@ impl Section for Clusters {
                 let warnings = report.into_iter().flat_map(|it| it.warnings);
                 context.notes.lock().extend(warnings.map(|it| format!("{}: {it}", change.name)));
             };
-            // Switch to watching before the login changes, and to managing after it, so that Portolan steps back with
-            // the old login and takes over with the new one.
+            // Switch to watch mode before the cluster's login changes, but to managed mode after it. This way Portolan
+            // stops managing the nodes with the old login, and starts managing them with the new one.
             let switches = change.before.is_some() && differs("mode") && !context.is_rehearsal;
             if switches && mode == Mode::Watch {
                 note(shards.provisioner.set_mode(namespace, name, mode).await?);
@@ -183,8 +183,8 @@ impl Section for Clusters {
             } else if differs("import") || has_new(import::PASSWORD) {
                 import::set_login(context, (namespace, name), &seeds, [before, after]).await?;
             }
-            // Change TLS before the other settings, because the nodes may refuse it. A rehearsal does not contact the
-            // nodes.
+            // Change TLS before the other settings, because the nodes may refuse the new TLS settings. Skip this in a
+            // dry run, which does not contact the nodes.
             if change.before.is_some() && (differs("tls") || has_new(TLS_KEY)) {
                 let tls = tls::wanted(before, after, context.is_rehearsal)?;
                 let set = shards.configurator.set_tls(namespace, name, tls, context.is_rehearsal);

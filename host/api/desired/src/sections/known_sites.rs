@@ -1,5 +1,5 @@
-//! Checks the site names in hooks and windows against a draft of the store. The sites domain cannot do this, because it
-//! knows only the sites that are in effect.
+//! Checks that the sites named in hooks and maintenance windows exist once the plan is applied. `Sites` cannot check
+//! this, because it knows only the current sites, not those that the plan adds.
 
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::InvalidField;

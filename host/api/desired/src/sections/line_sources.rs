@@ -1,4 +1,5 @@
-//! The settings of line sources. Their networks are data, which is downloaded or imported.
+//! The desired-state section for line sources, which map IP networks to ISP lines. It has only their settings: the
+//! networks themselves are downloaded or imported separately.
 
 use portolan_access::Scope;
 use portolan_api_types::line_sources::LineSourceResource;

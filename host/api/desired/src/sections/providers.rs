@@ -1,4 +1,5 @@
-//! Accounts at DNS providers, with their grants and their zones.
+//! The desired-state section for accounts at DNS providers, with their zones and the hosts that their plugins may
+//! contact.
 
 use portolan_access::Scope;
 use portolan_api_types::dns::ProviderResource;
@@ -41,8 +42,8 @@ fn normal(view: &BindingView) -> Fields {
     fields
 }
 
-/// The body of a provider's write. If a rehearsal lacks the proxy login or the client key, they are left out, because a
-/// dummy value would fail validation.
+/// Builds the request body that stores a provider. If a dry run lacks the proxy login or the client key, that secret is
+/// left out, because a dummy value would fail validation.
 pub(super) fn body(change: &EntryChange) -> Value {
     let mut body = change.body();
     for path in change.missing_secrets() {
@@ -148,7 +149,8 @@ impl Section for ProviderResource {
         Ok(normal(&parse_with(given, &defaults(name))?))
     }
 
-    /// Granting a provider new hosts, or changing how they are reached, also needs write access to plugins.
+    /// A change also needs write access to plugins if it allows the provider's plugin to contact new hosts, or changes
+    /// how hosts are reached.
     fn also_needs(&self, change: &EntryChange) -> Option<(Scope, &'static str)> {
         let granted = change.before.as_ref().map(|it| it.list("hosts"));
         let mut hosts = change.after.as_ref()?.list("hosts").iter();

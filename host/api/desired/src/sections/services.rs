@@ -191,8 +191,8 @@ impl Section for ServiceResource {
         Ok(normal(&service))
     }
 
-    /// Keeps the stored attributes that a file omits, and adds the service's name to its health check as storing it
-    /// would.
+    /// Keeps the stored attributes that a file omits. Also fills the service's domain name into its health check, as
+    /// storing the service does, so that this does not show as a difference.
     fn inherit(&self, wanted: &mut Fields, stored: &Fields) {
         let [own, before] = [&*wanted, stored]
             .map(|it| serde_json::from_value::<Attributes>(it.get("attributes")?.clone()).ok());
@@ -252,8 +252,8 @@ impl Section for ServiceResource {
         })
     }
 
-    /// Checks for loops of host names again. The catalogue's own check sees only the services in effect, not the new
-    /// ones in the draft.
+    /// Checks again that the services' host names form no loop. The check on each write sees only the current services,
+    /// not the new ones that the plan adds.
     fn recheck<'a>(
         &'a self,
         context: &'a Context<'a>,

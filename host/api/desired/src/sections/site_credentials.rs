@@ -19,8 +19,8 @@ use crate::state::Context;
 static INFO: SectionInfo = SectionInfo {
     scope: Scope::Sites,
     secrets: &["value"],
-    // The value must be given again with any change. Otherwise a file could redirect the stored secret to another
-    // server.
+    // Any change of a credential must give its secret `value` again, so that a file cannot redirect the stored secret
+    // to another server.
     keeps_secrets: false,
     is_reported: true,
     ..SectionInfo::new("site_credentials", "credential")

@@ -21,9 +21,9 @@ use crate::schema::entry_schema;
 use crate::section::{Entries, EntryChange, Section, SectionEntry, SectionFuture, SectionInfo};
 use crate::state::{Context, DesiredState};
 
-/// Declares resources that `Sites` stores. `given` extracts the operator's settings from a view. `revision` is the
-/// revision that guards an apply, or `None` if the daemon also writes to the document. A resource with secrets
-/// implements its section in a separate file.
+/// Declares resources that `Sites` stores. `given` extracts the operator's settings from the resource's API
+/// representation. `revision` is the revision that an apply uses for compare-and-swap, or `None` if the daemon also
+/// writes to the document. A resource with secrets implements its desired-state section in a separate file.
 macro_rules! declare {
     ($(
         $resource:ident in $collection:ident {

@@ -24,7 +24,7 @@ const INFO: SectionInfo = SectionInfo { is_batched: true, ..SectionInfo::new("si
 /// The `fallback` value of a site that takes over no lines. The API uses `null`, which TOML cannot express.
 const NEVER: &str = "none";
 
-/// Normalizes the `lines` and `fallback` of a site or of a service's override.
+/// Normalizes the fields `lines` and `fallback`, either of a site or of a service's override of that site's settings.
 pub(super) fn shorten_choice(fields: &mut Fields) {
     let lines = fields.get_mut("lines").and_then(Value::as_array_mut);
     for line in lines.into_iter().flatten() {

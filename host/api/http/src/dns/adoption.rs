@@ -1,5 +1,5 @@
-//! Routes that adopt existing zones and records from a provider. Of these, only a failover changes records at the
-//! provider.
+//! Routes that bring a provider's existing zones and records under Portolan's management. Only the route that sets up
+//! failover for a name changes records at the provider.
 
 use axum::extract::State;
 use http::StatusCode;

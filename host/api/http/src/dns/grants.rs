@@ -1,5 +1,6 @@
-//! Access checks for a provider's grants. Its hosts, its proxy and the other [`GRANT_FIELDS`] decide where its plugin
-//! may send credentials, so changing them needs more than the right to manage DNS.
+//! Access checks for changing the hosts that a provider's plugin may contact. These hosts, the proxy and the other
+//! [`GRANT_FIELDS`] decide where the plugin may send credentials, so changing them needs more than the right to manage
+//! DNS.
 
 use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::dns::ProviderResource;
@@ -26,8 +27,8 @@ impl Rights<ProviderResource> for Grants {
     }
 }
 
-/// Refuses a change that extends a provider's grants, unless the client may write plugins. Returns the revision that
-/// the write must expect, so that the provider cannot change after this check.
+/// Refuses a change that lets a provider's plugin contact more hosts or reach them differently, unless the client may
+/// write plugins. Returns the revision that the write must expect, so that the provider cannot change after this check.
 async fn check(
     write: WriteRequest<'_>,
     change: &Value,

@@ -21,7 +21,7 @@ use crate::resource::Unparsed;
 use crate::route::{Route, route};
 use crate::{ApiError, ApiState, Shared};
 
-/// The zone, the name and the type.
+/// The path parameters that identify a record set: its zone, name and type.
 type SetPath = (String, String, String);
 
 #[inline]

@@ -12,8 +12,8 @@ use crate::params::{Names, Params};
 use crate::resource::{WriteKind, WriteRequest, hidden};
 use crate::{ApiError, Shared};
 
-/// `POST /api/v1/dns/services/{name}/fail-back[?line=]`: moves the service's lines that are waiting to fail back to
-/// their sites now.
+/// `POST /api/v1/dns/services/{name}/fail-back[?line=]`: moves the service's lines back to their recovered sites at
+/// once, instead of letting them wait for fail-back.
 pub(crate) async fn fail_back(
     State(state): Shared,
     client: Client,

@@ -55,8 +55,8 @@ fn may_change_all(client: &Client, scope: Scope) -> bool {
     client.may(scope, Verb::Write, Target::All).is_ok()
 }
 
-/// Redacts a site for a client. A role that is limited to zones sees what its services depend on, but not how the site
-/// is checked or how its addresses are detected.
+/// Redacts a site for a client. A role that is limited to zones sees the site's state and fixed addresses, but not how
+/// the site is health-checked or how its addresses are detected.
 pub(crate) fn site(client: &Client, mut view: SiteView) -> SiteView {
     if client.may(Scope::Dns, Verb::Read, Target::All).is_err() {
         let site = &mut view.site;
@@ -159,8 +159,9 @@ async fn check_reach(
     field.map_or(Ok(()), |it| Err(forbidden(it.message).at(it.at)))
 }
 
-/// Requires write access to the cluster that a service follows, because such a service influences where the cluster's
-/// masters fail over. Applies both to starting and to stopping to follow.
+/// Requires write access to a cluster if the service's DNS answers follow that cluster, because such a service
+/// influences where the cluster's masters fail over. Applies both when a service starts and when it stops following the
+/// cluster.
 fn may_steer(client: &Client, service: Option<&Service>) -> Result<(), ApiError> {
     let Some(it) = service.and_then(|it| it.follow.as_ref()) else {
         return Ok(());

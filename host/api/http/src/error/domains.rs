@@ -78,7 +78,7 @@ impl From<StoreError> for ApiError {
             StoreError::BadAddress { .. } => (StatusCode::UNPROCESSABLE_ENTITY, "bad_address"),
             StoreError::NotMembers { .. } => (StatusCode::UNPROCESSABLE_ENTITY, "not_members"),
             StoreError::EmptyMembership => (StatusCode::UNPROCESSABLE_ENTITY, "empty_membership"),
-            // Errors between members. A client only sees them when members disagree about the group, or are of
+            // These errors occur between members. A client sees them only when members disagree about the group, or run
             // different releases.
             StoreError::WrongMember { .. }
             | StoreError::OtherGroup { .. }

@@ -24,7 +24,7 @@ static PROBER: LazyLock<Option<Client>> = LazyLock::new(|| {
 
 pub(super) async fn is_needed(member: &Member) -> bool {
     let mut others = member.addresses();
-    // A member outside of the group has no records to serve.
+    // A member that is not in the Raft group has no DNS records to serve, so it should get no traffic.
     let (Some(_), Some(prober)) = (others.remove(&member.id()), &*PROBER) else {
         return false;
     };

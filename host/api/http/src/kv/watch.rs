@@ -76,7 +76,7 @@ pub(crate) async fn watch(
     let headers = [
         ("content-type", "text/event-stream"),
         ("cache-control", "no-cache"),
-        // Without this header, nginx would buffer the events.
+        // Keep nginx from buffering the event stream.
         ("x-accel-buffering", "no"),
     ];
     Ok((headers, encoding, body).into_response())

@@ -155,7 +155,8 @@ mod tests {
         let text = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"))
             .replace(";Self::new(status,", ",")
             .replace("TLS_REQUIRED", "\"tls_required\"");
-        // The contract of sharded clusters turns 422 into 400.
+        // The cluster routes answer `unexpected_json` with 400 instead of 422. The scan of the source below does not
+        // find that pair.
         let mut used = BTreeSet::from([(400, "unexpected_json")]);
         for status in 400..600 {
             let reason = StatusCode::from_u16(status).unwrap().canonical_reason();

@@ -50,7 +50,8 @@ const PATH_PARAMETERS: &[(&str, &str, &str)] = &[
 fn pattern(before: &str, parameter: &str) -> Option<&'static str> {
     match before {
         "namespaces" | "clusters" => Some("^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,127}$"),
-        // Only `{code}` is restricted: a site that appears only in the placement of nodes can have any name.
+        // Only the parameter `{code}` is restricted to valid site codes. Other site parameters may name a site of
+        // database nodes, which can have any name.
         "sites" if parameter == "code" => Some("^[A-Za-z0-9]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?$"),
         "nodes" => Some("^[A-Za-z0-9]{40}$"),
         "{id}" => Some("^(cancel|pause|resume)$"),

@@ -17,8 +17,8 @@ pub(super) fn simplify(document: &mut Value) {
     if let Value::Object(schemas) = &mut document["components"]["schemas"] {
         unions::name_variants(schemas);
         schemas.values_mut().for_each(rewrite);
-        // Enums that also appear in requests stay closed. They are settings, which get a new value only when someone
-        // chooses it, and a client must be able to send them back.
+        // Do not mark an enum as extensible if it also appears in requests. Such an enum is a setting: it takes a new
+        // value only when someone chooses that value, and a client must be able to send it back.
         let settings = schemas.keys().filter_map(|name| name.strip_suffix(INPUT));
         let closed = Vec::from_iter(settings.chain(CLOSED).map(str::to_owned));
         for (name, schema) in schemas.iter_mut() {
@@ -153,7 +153,7 @@ fn maps(schema: &mut Keywords) {
     if !schema.get("type").is_some_and(is_object) || schema.contains_key("properties") {
         return;
     }
-    // A map with `patternProperties` has numeric keys, and only this one pattern.
+    // Every map with `patternProperties` has numeric keys and a single pattern, so no pattern is overwritten here.
     if let Some(Value::Object(patterns)) = schema.remove("patternProperties") {
         for (pattern, values) in patterns {
             schema.insert("propertyNames".into(), json!({"pattern": pattern}));

@@ -58,7 +58,8 @@ fn bare(variant: &Value, schemas: &Map<String, Value>) -> Value {
     target
 }
 
-/// Whether the variants differ in their types or, for objects that allow no other fields, in the required ones.
+/// Whether no value can match two variants of a union: the variants differ in their JSON types or, if they are objects
+/// that allow no other fields, in their required fields.
 fn are_exclusive(variants: &Value, schemas: &Map<String, Value>) -> bool {
     let mut shapes = BTreeSet::new();
     let is_distinct = |variant| {

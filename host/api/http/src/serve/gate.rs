@@ -32,7 +32,7 @@ use crate::{ApiError, ApiState, health};
 #[derive(Clone, Default)]
 pub struct StartupGate(Arc<GateState>);
 
-/// The targets of the startup gate, each set once as the daemon starts.
+/// The handlers to which the startup gate passes requests and connections. Each is set once, as the daemon starts.
 #[derive(Default)]
 struct GateState {
     router: OnceLock<(Router, Handle)>,

@@ -1,10 +1,10 @@
-//! Runs the requests of an HTTP/2 connection in batches, called turns.
+//! Runs the requests of an HTTP/2 connection in batches.
 //!
 //! With one task per request, the connection would wake up and write once for each response. So a connection's requests
 //! run in the connection's own task, which collects all ready responses and writes them at once.
 //!
-//! A turn starts only some of the waiting requests, so that their Raft round overlaps with the next turns. Starting all
-//! at once would make the client, this member and the followers work one after the other.
+//! Each batch starts only some of the waiting requests, so that their Raft replication overlaps with the processing of
+//! the next batches. This lets the client, this member and the followers work in parallel.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;

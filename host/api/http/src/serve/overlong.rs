@@ -27,8 +27,9 @@ pub(super) struct GuardedStream<S> {
     /// The stream, and the channel that returns it to the server. `None` once it has been returned.
     lent: Option<(S, oneshot::Sender<S>)>,
     slot: Arc<Slot>,
-    /// The connection's idle period at the last flush. Anything written later in the same idle period must be hyper's
-    /// own response, and not part of a handler's body.
+    /// The id of the period without a running request in which the stream was last flushed; `None` if a request was
+    /// running. Anything written later in that same period must be hyper's own response, and not part of a handler's
+    /// body.
     flushed_in: Option<u64>,
 }
 

@@ -1,4 +1,4 @@
-//! Bodies and answers in the form of the sharded-clusters contract.
+//! Request and response bodies in the format of the kvrocks-controller-compatible cluster routes.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ const OPTIONAL_LIMIT: usize = 64 << 10;
 
 pub(super) type Shared = State<Arc<ApiState>>;
 
-/// A request's JSON body. An invalid one is always 400, as this contract specifies.
+/// A request's JSON body on the kvrocks-controller-compatible routes, which answer any invalid body with 400.
 pub(crate) struct Body<T>(pub(super) T);
 
 impl<S: Sync, T: DeserializeOwned> FromRequest<S> for Body<T> {

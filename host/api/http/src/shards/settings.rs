@@ -98,7 +98,8 @@ pub(crate) async fn change_shard(
     Ok(data(ChangedShard { shard: traits }))
 }
 
-/// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/mode`: previews what taking over the cluster would do.
+/// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/mode`: previews what Portolan would change if it started to
+/// manage a cluster that it only watches.
 pub(crate) async fn preview(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,

@@ -358,7 +358,8 @@ fn routes_that_change_state_are_writes_and_all_others_are_reads() {
         let reads = is_get
             || ["/read", "/api/v1/desired-state/diff", "/v1/getClusterInfo"].contains(&&*template);
         assert_eq!(verb == Verb::Read, reads, "{method} {template}");
-        // New members, and people who sign in, have no token yet: their requests have secrets of their own.
+        // Only the routes for joining and signing in are public. Their callers have no token yet, and authenticate with
+        // a secret in the request.
         let has_secret =
             ["/api/v1/members/join", "/api/v1/members/welcome", "/api/v1/access/sign-in"]
                 .contains(&&*template);

@@ -71,7 +71,8 @@ async fn a_follower_without_a_group_answers_that_it_waits_to_be_added() {
         let (code, word, info) = post(&daemon, GET_INFO, request).await;
         assert_eq!((code, word.as_str()), (201, "Mafu?"));
         assert_eq!(info["workMode"], "follower");
-        // The node that adds this one stores the secret from this answer, and pushes with it.
+        // The answer includes the shared secret, because the DNS node that adds this member stores it and sends it with
+        // later updates.
         assert_eq!(info["cocoaSecret"], SECRET);
     }
     daemon.member.lifecycle().shutdown().await.unwrap();
@@ -157,7 +158,7 @@ async fn invalid_json_is_reported_with_its_position() {
 
 #[tokio::test]
 async fn a_push_that_cannot_be_stored_says_why() {
-    // This member belongs to no group, so it cannot replicate the push.
+    // This member belongs to no group, so it cannot store the update through Raft.
     let daemon = follower().await;
     let (code, word, _) = post(&daemon, UPDATE, RECORDED).await;
     assert!(code >= 500 && !word.is_empty(), "{code} {word}");

@@ -116,7 +116,8 @@ async fn shutdown_cuts_off_requests_after_ten_seconds() {
     server.gate.open(slow(Duration::from_secs(3600)));
     let mut running = server.connect().await;
     running.write_all(GET_SLOW.as_bytes()).await.unwrap();
-    // Real I/O under a paused clock: time stands still only while the server has something to read.
+    // This test does real I/O under Tokio's paused clock. Sleep so that the server reads the request first: the clock
+    // advances only once the server has nothing left to read.
     tokio::time::sleep(Duration::from_millis(100)).await;
 
     let began = tokio::time::Instant::now();

@@ -57,7 +57,7 @@ async fn an_origin_is_accepted_if_it_matches_the_host_or_a_configured_name() {
         &[("host", "localhost:8420"), ("origin", "http://localhost:8420")][..],
         &[("host", "LOCALHOST.")],
         &[("host", "[::1]:9"), ("origin", "http://[::1]:9")],
-        // Behind a TLS proxy that either passes on the original `Host` or rewrites it.
+        // These requests come through a TLS proxy, which either passes on the original `Host` or rewrites it.
         &[("host", "portolan.example"), ("origin", "https://portolan.example")],
         &[("host", "127.0.0.1:8420"), ("origin", "https://portolan.example")],
         &[("host", "127.0.0.1:21001"), ("sec-fetch-site", "same-origin")],

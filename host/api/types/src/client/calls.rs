@@ -22,8 +22,8 @@ use crate::{Call, Precondition, SUBJECT_HEADER, Via};
 const SIGNATURE: &str = "portolan-signature";
 /// The maximum number of server addresses. It exceeds the size of any group.
 const MAX_SERVERS: usize = 32;
-/// The maximum length of a call's subject in bytes. A longer one is not sent, so that it cannot make the headers too
-/// large.
+/// The maximum length in bytes of the key or zone name that is sent in the header `portolan-subject`. A longer name is
+/// not sent, so that it cannot make the headers too large.
 const MAX_SUBJECT: usize = 256;
 
 /// The ending of an error message which says that a member is still preparing something, such as compiling a plugin.

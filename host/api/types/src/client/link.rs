@@ -65,13 +65,13 @@ pub(crate) struct Link {
 
 impl Link {
     pub(crate) fn new(server: &Url, login: &Login) -> Result<Self, SetupError> {
-        // An error means that a default is installed already, which is fine.
+        // Ignore the error: it only means that rustls already has a default crypto provider.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let mut builder = reqwest::Client::builder()
             .redirect(redirects())
             .connect_timeout(UNRESPONSIVE_AFTER)
             .user_agent(concat!("portolan/", env!("CARGO_PKG_VERSION")))
-            // A control plane is in the operator's own network, which a web proxy does not reach.
+            // Ignore proxy settings: the members are in the operator's own network, which a web proxy does not reach.
             .no_proxy();
         if server.scheme() == "http" {
             // Load no root certificates for plain HTTP, so that the client works on a system that has none.

@@ -43,7 +43,7 @@ pub enum TokenSource {
 pub(crate) struct Token(SecretString);
 
 impl Login {
-    /// Reads the token, if there is one, and the name of the authority.
+    /// Reads the token, if there is one, and parses the file name or fingerprint of the certificate authority to trust.
     pub fn read(token: Option<&TokenSource>, authority: Option<&str>) -> Result<Self, SetupError> {
         let token = match token {
             Some(TokenSource::File(file)) => Some(Token::from_file(file)?),
@@ -69,7 +69,7 @@ impl Login {
 impl Token {
     /// Trims the text and wraps it as a token. Returns `None` if it is empty.
     fn new(text: &str) -> Option<Self> {
-        // Strip a byte order mark, which a variable has if it was filled from a file with one.
+        // Strip a byte order mark. An environment variable has one if it was filled from a file that starts with one.
         let text = text.trim_start_matches('\u{feff}').trim();
         (!text.is_empty()).then(|| Self(text.into()))
     }

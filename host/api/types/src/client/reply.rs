@@ -71,8 +71,8 @@ impl<A> From<Value> for Reply<A> {
 }
 
 impl<A: DeserializeOwned> Reply<A> {
-    /// Deserializes the answer. Fields from a later release are ignored, even by types that refuse unknown fields. So a
-    /// document that is to be edited and sent back must be taken from [`Self::json`].
+    /// Deserializes the response. Fields from a later release are dropped, even for types that refuse unknown fields.
+    /// To edit a document and send it back without losing such fields, take it from [`Self::json`] instead.
     pub fn read(&self) -> Result<A, CallError> {
         read(&self.json)
     }

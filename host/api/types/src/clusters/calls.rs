@@ -77,12 +77,12 @@ pub fn sync(cluster: &ClusterRef, force: bool, adopt: bool) -> Call<Envelope> {
     call(Method::POST, cluster, path)
 }
 
-/// Reads the mode of a cluster, and what a takeover would change.
+/// Reads whether Portolan manages a cluster or only watches it, and what it would change on starting to manage it.
 pub fn preview(cluster: &ClusterRef) -> Call<Envelope<TakeoverPreview>> {
     call(Method::GET, cluster, "/mode")
 }
 
-/// Takes a cluster over, or goes back to watching it.
+/// Makes Portolan manage a cluster, or only watch it.
 pub fn put_mode(cluster: &ClusterRef, mode: Mode) -> Call<Envelope> {
     call(Method::PUT, cluster, "/mode").with(&ModeChange { mode })
 }
@@ -219,7 +219,7 @@ pub fn change_migration(
     call(Method::POST, cluster, format!("/migrations/{id}/{action}"))
 }
 
-/// Asks a policy for a plan.
+/// Asks a rebalancing policy for a plan of slot migrations.
 pub fn rebalance(cluster: &ClusterRef, body: &RebalanceBody) -> Call<Planned> {
     call(Method::POST, cluster, "/rebalance").with(body)
 }

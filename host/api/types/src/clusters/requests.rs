@@ -236,7 +236,8 @@ pub struct PasswordBody {
     pub username: Option<String>,
 }
 
-/// A change of a shard's traits. Omitted fields stay the same; `"zone": null` removes the zone.
+/// A change of the shard properties that rebalancing uses, such as its weight. Omitted fields stay the same;
+/// `"zone": null` removes the zone.
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct TraitsBody {
@@ -246,8 +247,8 @@ pub struct TraitsBody {
     pub zone: Option<Option<String>>,
     pub labels: Option<BTreeMap<String, String>>,
     pub draining: Option<bool>,
-    /// Accepts that the shard has lost writes. This clears the trouble, and its replicas copy the master's data as it
-    /// is.
+    /// Accepts that the shard has lost writes. This clears the reported problem, and lets the replicas copy the
+    /// master's data as it is.
     #[serde(skip_serializing_if = "Not::not")]
     #[schemars(!skip_serializing_if)]
     pub accept_loss: bool,

@@ -50,8 +50,8 @@ pub struct StateDiff {
     /// A hash of the changes and of everything that stays unchanged in the given sections and zones. Pass it as
     /// `expect` to apply exactly this diff.
     pub fingerprint: String,
-    /// A hash of the contents of the given sections and zones after the apply. It stays the same while the changes are
-    /// being made.
+    /// A hash of the state that the given sections and zones will have after the apply. Unlike `fingerprint`, it stays
+    /// the same when some of the changes have already been made.
     pub outcome: String,
 }
 

@@ -6,8 +6,9 @@
 //! | [`keeping_ids`]: the store, and answers to other members | `{"$message": text, "id": …, "args": …}` |
 //! | [`for_clients`]: the API | its text, with the id and the arguments beside a field that asks for them |
 //!
-//! Deserializing accepts every form of a message. serde cannot pass an argument to `Serialize`, so the form to write is
-//! kept in a thread-local while a closure runs. The closure is synchronous, so no other task sees that setting.
+//! A message can be serialized as plain text or with its id, and deserializing accepts every form. serde cannot pass an
+//! argument to `Serialize`, so the form to write is kept in a thread-local while a closure runs. The closure is
+//! synchronous, so no other task sees that setting.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -76,8 +77,8 @@ pub fn answer(value: &impl Serialize) -> Vec<u8> {
 pub struct Written(Arc<Mutex<Vec<Message>>>);
 
 impl Written {
-    /// Adds the messages of a further chunk of a streamed response. Does nothing if no clone exists that could take
-    /// them.
+    /// Adds the translatable messages of a further chunk of a streamed response. Does nothing if this value has no
+    /// clone, because then nobody can read them.
     pub fn add(&self, messages: Vec<Message>) {
         if Arc::strong_count(&self.0) > 1 {
             self.0.lock().unwrap_or_else(PoisonError::into_inner).extend(messages);
@@ -196,8 +197,8 @@ impl JsonSchema for Message {
     }
 }
 
-/// Declares a module for `#[serde(flatten, with = …)]`, and its `Fields` for `#[schemars(with = …)]`. In API responses,
-/// they add `message_id` and `message_args` beside the message field of this name.
+/// For each message field, declares a module for `#[serde(flatten, with = …)]` that adds `message_id` and
+/// `message_args` beside that field in API responses. The module's `Fields` is for `#[schemars(with = …)]`.
 macro_rules! with_id {
     ($($module:ident: $field:ident),*) => {$(
         pub mod $module {

@@ -37,7 +37,7 @@ impl SecretText {
         let verbatim = verbatim.map(|text| Zeroizing::new(text.to_owned()));
         let text = match (to_unicode(bytes, Kind::Secret), &verbatim) {
             (Ok(text), _) => Zeroizing::new(text),
-            // The content looked like UTF-16 at its start, but is valid UTF-8.
+            // Decoding guessed UTF-16 from the first bytes and failed. The content is valid UTF-8, so use it as it is.
             (Err(_), Some(verbatim)) => verbatim.clone(),
             (Err(error), None) => return Err(error),
         };
@@ -58,9 +58,9 @@ impl SecretText {
         self.expose() != self.expose().trim()
     }
 
-    /// The distinct variants of the secret to try where a wrong attempt is harmless: the secret, the secret without
-    /// surrounding white space, and the file's exact content with its byte order mark, with which data may have been
-    /// encrypted.
+    /// The distinct variants of the secret, to be tried in turn where a wrong attempt is harmless. They are the secret
+    /// itself, the secret without surrounding white space, and the file's content including its byte order mark,
+    /// because data may have been encrypted with that.
     pub fn spellings(&self) -> Vec<&str> {
         let secret = self.expose();
         let mut spellings = vec![secret, secret.trim_end(), secret.trim()];

@@ -74,8 +74,8 @@ impl OidcOptions {
             .map_err(|it| OptionError::oidc("issuer", it))?;
         for job in &self.jobs {
             secure_url(&job.issuer).map_err(|it| OptionError::oidc("jobs", it))?;
-            // The subject pattern must name an owner, because all customers of a CI service share its issuer and can
-            // choose any audience.
+            // A CI job's subject pattern must name the repository's owner, because all customers of a CI service share
+            // its issuer and can choose any audience.
             let subject = job.subject.to_string();
             let is_bounded = match subject.split_once('*') {
                 None => !subject.is_empty(),

@@ -58,8 +58,8 @@ fn password(entry: &SectionEntry) -> Option<&str> {
     entry.secrets.get(PASSWORD).map(|it| it.expose_secret())
 }
 
-/// Whether the seed nodes may be contacted. Not if secrets are missing, as in a diff for review, and not for a client
-/// that may not import: it could make the daemon connect to any address.
+/// Whether the cluster's seed nodes may be contacted. This needs all secrets, which a diff for review lacks. It also
+/// needs the right to import the cluster, because the client can make the daemon connect to any address.
 pub(super) fn may_ask(context: &Context<'_>, change: &EntryChange) -> bool {
     change.missing_secrets().is_empty()
         && context.may(Scope::Shards, Verb::Write, Target::One(&change.name))
@@ -100,7 +100,8 @@ pub(super) async fn run(
         }
     };
     if imported.is_err() && is_new_namespace {
-        // The error of the import is the one to report. A namespace that has got a cluster meanwhile stays.
+        // Delete the namespace that was created for the failed import. Ignore a failure to delete it: the import's
+        // error is the one to report, and the namespace may have gained another cluster meanwhile.
         let _ = shards.namespaces.delete_namespace(namespace).await;
     }
     imported.map_err(|error| match error.kind() {
@@ -116,7 +117,7 @@ pub(super) async fn run(
     })
 }
 
-/// Stores new credentials for an existing cluster, if its nodes accept them. Does nothing in a rehearsal.
+/// Stores new credentials for an existing cluster, if its nodes accept them. Does nothing in a dry run.
 pub(super) async fn set_login(
     context: &Context<'_>,
     (namespace, name): (&str, &str),

@@ -46,7 +46,8 @@ pub(super) async fn write(
     wanted: &Placements,
 ) -> Result<(), DesiredError> {
     let stored = of_all(&shards.inventory.cluster(namespace, name, false).await?);
-    // The path of a field is split at dots, so the address is named in the message.
+    // Put the node's address into the error's message, not into its field path: a field path is split at dots, which
+    // addresses contain.
     let refusal = |addr: &str, why: &str| InvalidField::new("placement", message!("{addr}: {why}"));
     if let Some(addr) = wanted.keys().find(|addr| !stored.contains_key(*addr)) {
         let why = "the cluster has no such node, and `apply` adds none; see `portolan node list`";

@@ -58,8 +58,8 @@ pub(super) fn wanted(
     };
     let mut tls: TlsSettings = parse(fields)?;
     if tls.key.is_some() {
-        // A rehearsal does not fall back to the stored key: a diff for review has no secrets, and the stored key may
-        // not match the new certificate.
+        // A dry run does not fall back to the stored private key: a diff for review has no secrets, and the stored key
+        // may not match the new certificate.
         let stored = before.secrets.get(TLS_KEY).filter(|_| !is_rehearsal);
         let key = after.secrets.get(TLS_KEY).or(stored);
         tls.key = key.map(|key| key.expose_secret().to_owned().into());
