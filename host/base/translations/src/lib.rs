@@ -4,8 +4,6 @@
 
 mod chinese;
 #[cfg(test)]
-mod console_tests;
-#[cfg(test)]
 mod tests;
 
 use portolan_types::Message;

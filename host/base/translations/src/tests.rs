@@ -1,3 +1,5 @@
+mod console;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{env, fs};

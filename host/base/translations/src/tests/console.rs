@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use super::translate_text;
+use crate::translate_text;
 
-const CHINESE: &str = include_str!("../zh/console.ftl");
+const CHINESE: &str = include_str!("../../zh/console.ftl");
 
 /// Adds the English text of each `t("id", "text")` in the templates below `path`.
 fn collect(path: &Path, texts: &mut BTreeMap<String, String>) {
