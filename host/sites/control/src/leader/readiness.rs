@@ -28,15 +28,23 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
     loop {
         sleep(pause).await;
         let began = Instant::now();
+        let mut awaits_confirmation = false;
         if sites.store.is_upgraded() {
-            worker.report(&Box::pin(update(sites, &mut last)).await);
+            let result = Box::pin(update(sites, &mut last)).await;
+            worker.report(&result);
+            awaits_confirmation = result.unwrap_or(false);
         }
-        pause = (began.elapsed() * REST).clamp(INTERVAL, LONGEST_PAUSE);
+        // A new risk is confirmed soon. A second long pause would double the time until its alert.
+        pause = match awaits_confirmation {
+            true => INTERVAL,
+            false => (began.elapsed() * REST).clamp(INTERVAL, LONGEST_PAUSE),
+        };
     }
 }
 
-/// Evaluates all sites and stores the changes. `last` is the result of the previous evaluation.
-async fn update(sites: &Sites, last: &mut Vec<Readiness>) -> Result<(), SitesError> {
+/// Evaluates all sites and stores the changes. `last` is the result of the previous evaluation. Returns whether a
+/// site has a new risk that the next evaluation has to confirm.
+async fn update(sites: &Sites, last: &mut Vec<Readiness>) -> Result<bool, SitesError> {
     let found = evaluate(sites).await?;
     let (read, before) = sites.store.load_or_default::<StoredReadiness>(READINESS, Stale).await?;
     let settled = found.iter().filter_map(|now| {
@@ -49,7 +57,7 @@ async fn update(sites: &Sites, last: &mut Vec<Readiness>) -> Result<(), SitesErr
     if after != before {
         sites.store.commit(guarded_put(READINESS, read, &after)).await?;
     }
-    Ok(())
+    Ok(after.sites.len() < last.len())
 }
 
 /// Forecasts the loss of each site. Returns nothing while there is only one site or a site is evacuated, because a lack
