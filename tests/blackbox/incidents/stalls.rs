@@ -64,8 +64,7 @@ async fn lost(writers: JoinSet<Vec<String>>, master: &RedisServer) -> usize {
     lost
 }
 
-async fn is_sat_out(options: RedisOptions, stall: Duration) {
-    let scene = scene(&options).await;
+async fn is_sat_out(scene: Scene, stall: Duration) {
     let (master, clients) = (&scene.nodes[0], connect(&scene.nodes[0]).await);
     master.pause();
     let writers = write(clients);
@@ -80,13 +79,23 @@ async fn is_sat_out(options: RedisOptions, stall: Duration) {
 
 #[tokio::test]
 async fn a_stall_of_redis_that_ends_by_itself_costs_no_write() {
-    is_sat_out(RedisOptions::standalone(Flavour::Redis7), Duration::from_secs(6)).await;
+    let scene = scene(&RedisOptions::standalone(Flavour::Redis7)).await;
+    is_sat_out(scene, Duration::from_secs(6)).await;
+}
+
+/// The timeout is longer than those of the connections, which are 2 and 3 seconds.
+#[tokio::test]
+async fn a_stall_within_a_long_probe_timeout_causes_no_failover() {
+    let scene = scene(&RedisOptions::standalone(Flavour::Redis7)).await;
+    scene.set(json!({"probe_timeout_ms": 30_000, "failover_after": 1})).await;
+    scene.probed().await;
+    is_sat_out(scene, Duration::from_secs(12)).await;
 }
 
 #[tokio::test]
 async fn a_stall_of_kvrocks_that_ends_by_itself_costs_no_write() {
     needs_kvrocks!();
-    is_sat_out(kvrocks(), Duration::from_millis(8_500)).await;
+    is_sat_out(scene(&kvrocks()).await, Duration::from_millis(8_500)).await;
 }
 
 /// Returns how many writes are lost if the master wakes up after its successor has taken over.

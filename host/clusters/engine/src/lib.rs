@@ -15,6 +15,7 @@
 //! * `kvrocks`, `redis`: the engines for real servers; `link` holds their connections, `network` opens them, `info`
 //!   reads `INFO`.
 //! * `standalone`: the engine for replica sets of all three servers; `sentinel` asks a Sentinel about a replica set.
+//! * `pruning`: forgets the nodes that are gone.
 //! * `tls`: which node certificates Portolan trusts, and its client certificate.
 //! * `clusterx`: pushes, holds and fences, shared by the Kvrocks engine and the twin.
 //! * `twin` and `suite` (feature `testing`): an in-memory engine with faults on demand, and the tests that every engine
@@ -42,6 +43,7 @@ mod names;
 mod network;
 mod node;
 mod profile;
+mod pruning;
 mod redis;
 mod rehearsal;
 mod release;
@@ -84,6 +86,7 @@ pub use self::node::{
     SHORTEST_WRITE, SinceStart, SlotStatistics, Statistics, WriteRefusal,
 };
 pub use self::profile::{Difference, Profile, Severity};
+pub use self::pruning::prune_if_full;
 pub use self::redis::Redis;
 pub use self::release::Release;
 pub use self::sample::{KeyComparison, KeySample, SampleMatch};

@@ -152,8 +152,8 @@ impl NodeConnections {
             let standing = standing.only(node).await?;
             standing.run(node, [command(&["PING"])]).await.map(|()| standing)
         };
-        let late = || unreachable(&std::io::Error::from(std::io::ErrorKind::TimedOut).into());
-        timeout(CONNECT_TIMEOUT + ANSWER_TIMEOUT, checked).await.unwrap_or_else(|_| Err(late()))
+        let patience = CONNECT_TIMEOUT + ANSWER_TIMEOUT;
+        timeout(patience, checked).await.unwrap_or_else(|_| Err(NodeError::timed_out(patience)))
     }
 
     /// Returns when the connection that a node has at the time of this call has ended.
@@ -320,6 +320,9 @@ impl NodeConnections {
             }
         };
         let failed = self.failed(node, &error);
+        if error.is_timeout() {
+            return Err(NodeError::timed_out(CONNECT_TIMEOUT));
+        }
         let is_odd = was_closed(&error) || error.kind() == ErrorKind::Parse;
         if node.tls.is_some() || !is_odd && error.kind() != ErrorKind::AuthenticationFailed {
             return Err(failed);
@@ -416,7 +419,10 @@ impl NodeConnections {
             }
             _ => {
                 self.links.lock().remove(&node.addr);
-                unreachable(error)
+                match error.is_timeout() {
+                    true => NodeError::timed_out(self.answer_timeout),
+                    false => unreachable(error),
+                }
             }
         }
     }

@@ -24,7 +24,7 @@ mod sentinels;
 mod suitability;
 mod transfers;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use futures_util::future::join_all;
@@ -69,15 +69,6 @@ const NAMED: usize = 3;
 /// Whether a probe failed because its timeout expired.
 pub(crate) fn has_timed_out(seen: &ProbeResult) -> bool {
     matches!(seen, Err(NodeError::Unreachable(NoAnswer::TimedOut(_))))
-}
-
-/// Drops the unused entries of a map that is at capacity. The map then reserves room for as many entries again, so that
-/// scans stay rare.
-fn prune_if_full<T>(by_node: &mut HashMap<NodeId, T>, is_used: impl Fn(&T) -> bool) {
-    if by_node.len() == by_node.capacity() {
-        by_node.retain(|_, entry| is_used(entry));
-        by_node.reserve(by_node.len());
-    }
 }
 
 /// Reaches nodes with their stored credentials. Clones share the connections.
@@ -221,7 +212,16 @@ impl Nodes {
     /// Probes whatever server answers at a node's address, without checking its identity.
     pub(crate) async fn ask(&self, cluster: &Cluster, node: &Node) -> ProbeResult {
         let (engine, access) = self.reach(cluster, node)?;
-        self.in_time(cluster, engine.probe(&access)).await
+        // An engine gives up after a few seconds. If the cluster's probe timeout is longer, ask again.
+        let answer = async {
+            loop {
+                let seen = engine.probe(&access).await;
+                if !has_timed_out(&seen) {
+                    return seen;
+                }
+            }
+        };
+        self.in_time(cluster, answer).await
     }
 
     /// A node's gossip view of itself and its peers. Empty if the node does not answer in time.

@@ -11,12 +11,13 @@ use super::Redis;
 use crate::info::{command_calls, number};
 use crate::names::NodeAddr;
 use crate::node::{NodeAccess, NodeError, Probe, SinceStart};
+use crate::pruning::prune_if_full;
 
 /// A fingerprint of a node's data that changes with every write: the process, the number of keys, the size of the
 /// append-only file, and the count of unsaved changes.
 type DataState = (Option<String>, u64, Option<u64>, u64);
 
-/// An address that has not been probed for this long is forgotten, because its node was removed or has moved.
+/// An address that has not been probed for this long can be forgotten, because its node was removed or has moved.
 const FORGET_AFTER: Duration = Duration::from_secs(3_600);
 
 struct LastWrite {
@@ -47,7 +48,7 @@ impl LastWrites {
             }
             Some(known) => *known = seen,
             None => {
-                all.retain(|_, it| seen.probed_at.duration_since(it.probed_at) < FORGET_AFTER);
+                prune_if_full(&mut all, |it| seen.probed_at - it.probed_at < FORGET_AFTER);
                 all.insert(addr.clone(), seen);
             }
         }
@@ -103,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_address_displaces_only_addresses_that_are_no_longer_probed() {
+    fn new_addresses_displace_only_addresses_that_are_no_longer_probed() {
         let (writes, start) = (LastWrites::default(), Instant::now());
         let probe = |addr: &str, sequence, after| {
             let seen = LastWrite { state: (None, 1, None, 0), sequence, probed_at: start + after };
@@ -113,8 +114,10 @@ mod tests {
         assert_eq!(probe("10.0.0.2:6379", 5, Duration::ZERO), None);
         assert_eq!(probe("10.0.0.1:6379", 19, FORGET_AFTER / 2), Some(5));
 
-        assert_eq!(probe("10.0.0.3:6379", 5, FORGET_AFTER), None);
+        for port in 1..=100 {
+            assert_eq!(probe(&format!("10.0.0.3:{port}"), 5, FORGET_AFTER), None);
+        }
         assert_eq!(probe("10.0.0.1:6379", 33, FORGET_AFTER), Some(5));
-        assert_eq!(writes.0.lock().len(), 2);
+        assert_eq!(writes.0.lock().len(), 101, "all but 10.0.0.2");
     }
 }

@@ -57,7 +57,7 @@ impl Twin {
                 asked.busy_until()
             };
             if Instant::now() >= give_up {
-                return Err(NodeError::unreachable("no answer in time".into()));
+                return Err(NodeError::timed_out(self.patience));
             }
             let _ = timeout_at(busy_until.map_or(give_up, |it| it.min(give_up)), released).await;
         }

@@ -5,10 +5,10 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
-use portolan_engine::NodeId;
+use portolan_engine::{NodeId, prune_if_full};
 use tokio::sync::SetOnce;
 
-use super::{DesiredTopology, Nodes, prune_if_full};
+use super::{DesiredTopology, Nodes};
 use crate::model::Cluster;
 use crate::names::ClusterRef;
 

@@ -5,10 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use portolan_engine::{NodeId, Probe};
+use portolan_engine::{NodeId, Probe, prune_if_full};
 use tokio::time::Instant;
 
-use super::prune_if_full;
 use crate::control::DataReading;
 
 /// A node that was not probed for this long may be forgotten.
