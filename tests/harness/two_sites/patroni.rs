@@ -287,5 +287,7 @@ impl Patroni {
         let streams =
             |it: &Value| it["replication_state"] == "streaming" || it["patroni"]["name"].is_null();
         self.says(site.other(), "it streams", streams).await;
+        // A replica streams before Patroni's next loop changes its state from `starting`.
+        self.says(site.other(), "it runs", |it| it["state"] == "running").await;
     }
 }
