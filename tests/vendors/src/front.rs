@@ -317,6 +317,8 @@ impl<S: Service> Desk<S> {
         let name = self.service.name(&call);
         let is_write = self.service.is_write(&call);
         let fault = self.ledger.due(&name, is_write);
+        let sent = call.path.len() + call.query.len() + call.body.len();
+        let place = self.ledger.note(Seen { name, is_write, sent, received: 0 });
         let answer = match &fault {
             Some(Fault::Refuse(answer)) => answer.clone(),
             Some(Fault::Disguise(answer)) => {
@@ -325,12 +327,7 @@ impl<S: Service> Desk<S> {
             }
             _ => self.service.answer(&self.authority, &call).await,
         };
-        self.ledger.note(Seen {
-            name,
-            is_write,
-            sent: call.path.len() + call.query.len() + call.body.len(),
-            received: answer.body.len(),
-        });
+        self.ledger.note_answer_at(place, answer.body.len());
         match fault {
             // There is nothing to cut in an answer without a body.
             Some(Fault::Cut) if answer.body.is_empty() => Err(io::Error::other("cut, as asked")),

@@ -99,8 +99,17 @@ impl<F> Ledger<F> {
         lock(&self.0).faults.drain(..).count()
     }
 
-    pub(crate) fn note(&self, seen: Seen) {
-        lock(&self.0).seen.push(seen);
+    /// Lists a request before it is carried out, so that whoever sees its effect also finds it listed. Returns its
+    /// place in the list.
+    pub(crate) fn note(&self, seen: Seen) -> usize {
+        let mut entries = lock(&self.0);
+        entries.seen.push(seen);
+        entries.seen.len() - 1
+    }
+
+    /// Sets the size of the answer to the request at a place in the list.
+    pub(crate) fn note_answer_at(&self, place: usize, octets: usize) {
+        lock(&self.0).seen[place].received = octets;
     }
 
     /// Adds so many octets to the answer to the last request.

@@ -11,15 +11,6 @@ impl Account<CloudflareStub> {
         self.vendor.front().seen().iter().filter(|it| it.is_write).count()
     }
 
-    /// The number of writes, once it has reached `least`. The stand-in changes its records before it logs the request.
-    async fn writes_from(&self, least: usize) -> usize {
-        eventually(&format!("the vendor has logged {least} writes"), async || {
-            let writes = self.writes();
-            (writes >= least).then_some(writes).ok_or(writes)
-        })
-        .await
-    }
-
     async fn tells(&self, words: &str) {
         eventually(&format!("an event says {words:?}"), async || {
             let events = self.run("dns event list --json").await.done();
@@ -58,7 +49,7 @@ async fn a_watched_name_is_compared_with_what_others_do_and_moves_only_after_the
 
     account.run(&format!("dns zone set {ZONE} --mode manage")).await.done();
     account.has(&["192.0.2.1 false"]).await;
-    assert_ne!(account.writes_from(1).await, 0);
+    assert_ne!(account.writes(), 0);
     let refusal = account.run(&format!("dns failover shop.{ZONE} {SERVERS} --mode watch")).await;
     assert!(refusal.stderr.contains("the mode of all records"), "{}", refusal.stderr);
     assert_ne!(account.run("dns zone set exmaple.com --mode watch").await.code, Some(0));
@@ -83,7 +74,7 @@ async fn apply_sets_watch_mode_before_records_and_keeps_the_mode_if_omitted() {
     assert_eq!(account.writes(), 0);
     apply(json!({"mode": "manage"}), "192.0.2.3").await;
     account.has(&["192.0.2.3 false"]).await;
-    assert_eq!(account.writes_from(1).await, 1);
+    assert_eq!(account.writes(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -148,14 +139,14 @@ async fn with_staging(mode: &str) -> (Account<CloudflareStub>, Cluster) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_that_was_restored_for_watching_writes_nothing() {
     let (account, staging) = with_staging("watch").await;
-    assert_eq!(account.writes_from(2).await, 2);
+    assert_eq!(account.writes(), 2);
     assert!(!staging.client(0).get("/api/v1/status").await.body.contains("(yielded)"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_group_yields_a_contested_zone_until_an_operator_decides() {
     let (mut account, staging) = with_staging("manage").await;
-    assert_eq!(account.writes_from(6).await, 6, "each group has repaired the record twice");
+    assert_eq!(account.writes(), 6, "each group has repaired the record twice");
     portolan_says(&staging, "status --json", "(yielded)").await;
     account.group.kill9_all();
     portolan(&staging, &format!("dns zone set {ZONE} --mode manage")).await;
@@ -171,7 +162,7 @@ async fn the_mode_of_the_group_reaches_its_zones_and_a_takeover_deletes_nothing(
     account.run(&format!("dns record set {ZONE} www A 192.0.2.1")).await.done();
     let preview = account.run("group preview").await.done();
     assert!(preview.contains("192.0.2.1"), "{preview}");
-    assert_eq!(account.writes_from(1).await, 1);
+    assert_eq!(account.writes(), 1);
     account.run(&format!("dns record delete {ZONE} mail A")).await.done();
     account.run("group set --mode manage").await.done();
     account.run("dns sync --wait").await.done();
