@@ -39,13 +39,14 @@ impl Pull {
 }
 
 fn write(file: &Path, package: &Package) -> io::Result<()> {
+    let is_unchanged = fs::read(file).is_ok_and(|old| old[..] == package.component[..]);
     fs::write(file, &package.component)?;
     let beside = Package::signature_file(file);
     match &package.signature {
         Some(text) => fs::write(beside, text),
-        // Delete a leftover signature file of an earlier version, because the new, unsigned plugin would fail
-        // verification against it.
-        None if beside.exists() => fs::remove_file(beside),
+        // Delete the signature of an earlier version, because the new, unsigned plugin would fail verification against
+        // it. The signature of the same bytes stays: the user may have made it.
+        None if !is_unchanged && beside.exists() => fs::remove_file(beside),
         None => Ok(()),
     }
 }
@@ -55,12 +56,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unsigned_plugin_removes_the_signature_of_the_file_that_it_replaces() {
+    fn an_unsigned_plugin_removes_a_signature_only_if_the_file_changes() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("acme.wasm");
-        for signature in [None, Some("signed".to_owned()), None] {
-            write(&file, &Package { component: vec![1], signature: signature.clone() }).unwrap();
-            assert_eq!(fs::read_to_string(Package::signature_file(&file)).ok(), signature);
-        }
+        let signature_after = |byte, signature: Option<&str>| {
+            let package = Package { component: vec![byte], signature: signature.map(Into::into) };
+            write(&file, &package).unwrap();
+            fs::read_to_string(Package::signature_file(&file)).ok()
+        };
+        assert_eq!(signature_after(1, None), None);
+        assert_eq!(signature_after(1, Some("signed")).as_deref(), Some("signed"));
+        assert_eq!(signature_after(1, None).as_deref(), Some("signed"));
+        assert_eq!(signature_after(2, None), None);
     }
 }
