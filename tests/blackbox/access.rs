@@ -256,3 +256,28 @@ async fn a_token_file_founds_a_group_and_all_members_know_its_tokens() {
     becomes(401).await;
     assert!(!first.log().contains(SECRET));
 }
+
+#[tokio::test]
+async fn a_member_reports_that_it_alone_requires_no_token() {
+    let home = TempDir::new().unwrap();
+    let mut lax = Daemon::new(home.path(), 1);
+    lax.start_ready().await;
+    let mut strict = Daemon::new(home.path(), 2).join(&lax.address());
+    strict.start_ready().await;
+    ran("token new ops --role admin", &[("PORTOLAN_SERVER", &lax.address())]).await.done();
+    let reports = async |wanted: bool| {
+        eventually(&format!("the difference is reported: {wanted}"), async || {
+            let status = lax.client().get("/api/v1/status").await.body;
+            let is_reported = status.contains("the same `access.required`");
+            (is_reported == wanted).then_some(()).ok_or(status)
+        })
+        .await;
+    };
+    reports(false).await;
+    for (config, differs) in [(REQUIRED, true), ("", false)] {
+        strict.stop().await;
+        strict = strict.config(config);
+        strict.start_ready().await;
+        reports(differs).await;
+    }
+}

@@ -114,6 +114,7 @@ group-member-not-trusted-because = 位于 { $addr } 的成员不受信任，因�
 group-member-not-vote = 成员 { $wanted } 没有投票权；请用 `portolan member promote { $wanted }` 使其成为投票成员
 group-member-one-calls-no-protocol = 成员 { $id } 与调用方没有共同的协议：{ $called }，{ $caller }。请逐个版本升级成员，不要跳过版本
 group-member-removed-goes-ask-join = 成员 { $id } 已被移出控制集群，请改为访问 { $members }。如需重新加入，请清空本成员的数据目录，并用 --join 启动
+group-member-requires-credentials = 它要求凭据，而报告此问题的成员不要求；请为所有成员设置相同的 `access.required` 和 `insecure`
 group-member-runs-portolan-needs-portolan = 成员 { $id } 运行的是 portolan { $release }，而其控制集群需要 { $needed } 或更新的版本：请用该版本重新启动
 group-member-shutting-down = 本成员正在关闭
 group-member-still-runs-stop-before = 成员 { $id } 仍在 { $addr } 上运行：请先在那里停止它，再在别处启动；如果这是其数据目录的副本，请删除副本

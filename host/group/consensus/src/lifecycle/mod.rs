@@ -171,14 +171,15 @@ impl Lifecycle<'_> {
         self.core.group.divergence().map(|it| it.to_message())
     }
 
-    /// Messages about conflicts with other groups: another daemon answers at the address of a member, or another group
-    /// mistakes this member for one of its own. The leader sees the conflicts of all its members. This member keeps
-    /// working despite them.
+    /// Messages about conflicts with other daemons: a stranger answers at the address of a member, another group
+    /// mistakes this member for one of its own, or a member requires credentials while this one does not. The leader
+    /// sees the conflicts of all its members. This member keeps working despite them.
     pub fn conflicts(self) -> Vec<Message> {
         let membership = self.core.effective_membership();
         let others = membership.nodes().filter(|(id, _)| **id != self.core.id());
         let conflicts = others.filter_map(|(id, node)| {
-            let refusal = self.core.peers.link(*id, node).refusal()?;
+            let link = self.core.peers.link(*id, node);
+            let refusal = link.refusal().or_else(|| link.stricter_settings())?;
             Some(message!("group-member-at", "member {id} at {addr}: {refusal}", addr = node.addr))
         });
         conflicts.chain(self.core.group.id_conflict().map(Message::verbatim)).collect()

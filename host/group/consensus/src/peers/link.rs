@@ -2,6 +2,7 @@
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, select_ok};
@@ -56,6 +57,8 @@ pub(crate) struct Link {
     opening: tokio::sync::Mutex<()>,
     /// Why the daemon at the address refuses this member, or is not the expected member.
     refusal: Mutex<Option<Message>>,
+    /// Whether the member has refused this member's last attempt to connect in plaintext.
+    refuses_plaintext: AtomicBool,
     /// This member's TLS credentials; without them, the link uses plaintext.
     tls: Option<Tls>,
     telemetry: Option<Arc<Telemetry>>,
@@ -74,6 +77,7 @@ impl Link {
             connection: Mutex::default(),
             opening: tokio::sync::Mutex::default(),
             refusal: Mutex::default(),
+            refuses_plaintext: AtomicBool::default(),
             tls: None,
             telemetry: None,
             silence: MIN_SILENCE,
@@ -122,6 +126,18 @@ impl Link {
     /// nothing answers.
     pub(crate) fn refusal(&self) -> Option<Message> {
         self.refusal.lock().clone()
+    }
+
+    /// Says how the member's security settings are stricter than this member's, if they are. The two work together, but
+    /// clients without a token can avoid the stricter settings by asking this member.
+    pub(crate) fn stricter_settings(&self) -> Option<Message> {
+        self.refuses_plaintext.load(Ordering::Relaxed).then(|| {
+            message!(
+                "group-member-requires-credentials",
+                "it requires credentials, and the member that reports this does not; give all members the same \
+                 `access.required` and `insecure`"
+            )
+        })
     }
 
     /// How fast data has reached the member lately; none if none was sent.
@@ -285,10 +301,12 @@ impl Link {
     async fn dial(&self, addr: &str) -> io::Result<Arc<Connection>> {
         let members = self.tls.as_ref().and_then(Tls::members);
         if self.tls.as_ref().is_none_or(|tls| tls.is_clear(addr)) {
-            match dial::upgrade(addr).await {
-                // The other member already requires TLS while this one is still set to plaintext, so fall back to TLS.
-                Err(error) if error.kind() == ErrorKind::Unsupported && members.is_some() => {}
-                opened => return opened.map(|io| Connection::start(io, addr, None, self.silence)),
+            let opened = dial::upgrade(addr).await;
+            let needs_tls = opened.as_ref().is_err_and(|it| it.kind() == ErrorKind::Unsupported);
+            self.refuses_plaintext.store(needs_tls, Ordering::Relaxed);
+            // Fall back to TLS if the other member already requires it, as while members are switched one by one.
+            if !needs_tls || members.is_none() {
+                return opened.map(|io| Connection::start(io, addr, None, self.silence));
             }
         }
         let members = members.ok_or_else(|| {
