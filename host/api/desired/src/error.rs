@@ -123,3 +123,16 @@ impl LostRace for DesiredError {
         matches!(self, Self::Steering(error) if error.is_lost_race())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_refusal_that_force_would_lift_says_that_apply_forces_nothing() {
+        let has_hint =
+            |error: SteeringError| refused_field(error).message.contains("forces nothing");
+        assert!(has_hint(SteeringError::NeedsForce("in use".into())));
+        assert!(!has_hint(SteeringError::Conflict("repeat with `--force`".into())));
+    }
+}

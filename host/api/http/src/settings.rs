@@ -21,7 +21,7 @@ pub(crate) async fn set(
     Json(wanted): Json<GroupSettings>,
 ) -> Result<Warned<GroupSettings>, ApiError> {
     let (settings, wanted) = (&state.settings, &wanted);
-    let current = || async { Ok::<_, ApiError>(Some(settings.get().await?.1)) };
+    let current = || async { Ok::<_, ApiError>(Some(settings.stored().await?.1)) };
     let store = |expected| async move { Ok::<_, ApiError>(settings.set(wanted, expected).await?) };
     let (stored, revision) = conditions.apply(current, store).await?;
     let warning = stored.warning();

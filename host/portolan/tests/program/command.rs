@@ -148,6 +148,7 @@ fn a_server_that_is_not_there_is_one_sentence_and_exit_code_5() {
         assert_eq!(output.status.code(), Some(5), "{arguments:?}: {text}");
         let sentence = format!("portolan: cannot reach http://{address}: ");
         assert!(text.starts_with(&sentence), "{arguments:?}: {text}");
+        assert!(text.contains("`portolan serve` runs there"), "{arguments:?}: {text}");
         assert_eq!(text.lines().count(), 1, "{arguments:?}: {text}");
     }
 }

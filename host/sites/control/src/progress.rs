@@ -157,6 +157,7 @@ impl Progress {
             self.plan.state = PlanState::AwaitingApproval;
         }
         let (name, phase, kind) = (step.name(), step.phase, step.kind);
+        let begins = step.begin_text();
         self.record(match (is_taken_over, kind) {
             (true, StepKind::MoveMasters) => {
                 message!(
@@ -165,7 +166,7 @@ impl Progress {
                 )
             }
             (true, _) => message!("site-member-continues", "member {member} continues {name}"),
-            (false, _) => message!("site-begins", "{name} begins"),
+            (false, _) => begins,
         });
         if let Some(phase) = phase {
             self.enter(phase);
@@ -203,7 +204,7 @@ impl Progress {
         let name = self.plan.steps[index].name();
         match end {
             StepEnd::Done => {
-                self.record(message!("site-is-done", "{name} is done"));
+                self.record(self.plan.steps[index].done_text());
                 self.pass(index, StepState::Done, findings.note.clone());
             }
             StepEnd::Passed(reason) => {

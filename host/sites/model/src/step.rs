@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use portolan_types::Message;
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -131,6 +131,16 @@ impl Step {
             (None, Some(resource)) => format!("{} {resource}", self.kind),
             (None, None) => self.kind.to_string(),
         }
+    }
+
+    /// The timeline's text for the start of this step.
+    pub fn begin_text(&self) -> Message {
+        message!("site-begins", "{name} begins", name = self.name())
+    }
+
+    /// The timeline's text for the successful end of this step.
+    pub fn done_text(&self) -> Message {
+        message!("site-is-done", "{name} is done", name = self.name())
     }
 }
 

@@ -79,12 +79,12 @@ impl Narrator {
 /// The events to show for a site's evacuation or return plan, with their times. One result per step replaces the step's
 /// "begins" and "is done" entries.
 fn milestones(plan: &Plan) -> Vec<(u64, String)> {
-    let is_routine = |text: &str| {
-        text.starts_with("started by ") || text.ends_with(" begins") || text.ends_with(" is done")
-    };
+    let routine =
+        Vec::from_iter(plan.steps.iter().flat_map(|it| [it.begin_text(), it.done_text()]));
     let done = plan.steps.iter().filter(|it| it.state == StepState::Done);
     let mut all = Vec::from_iter(done.filter_map(|it| Some((it.ended_ms?, achievement(it)?))));
-    let others = plan.report.timeline.iter().filter(|it| !is_routine(&it.text));
+    // The first entry says who has started the plan.
+    let others = plan.report.timeline.iter().skip(1).filter(|it| !routine.contains(&it.text));
     all.extend(others.map(|it| (it.at_ms, it.text.to_string())));
     all.sort_by_key(|(at_ms, _)| *at_ms);
     all

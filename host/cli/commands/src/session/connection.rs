@@ -79,8 +79,11 @@ impl Connection {
         let group = self.group()?;
         let session = Session::new(group.client()?, group.in_clear, self.json);
         block_on(command(&session)).map_err(|error| match error {
-            ClientError::Call(CallError::Unreachable { server, reason, is_port_closed: true }) if server == DEFAULT_SERVER => {
-                let reason = format!("{reason}; start it with `portolan serve`, or name your group with --server or {SERVER_VARIABLE}");
+            ClientError::Call(CallError::Unreachable { server, reason, is_port_closed: true }) => {
+                let reason = match server == DEFAULT_SERVER {
+                    true => format!("{reason}; start it with `portolan serve`, or name your group with --server or {SERVER_VARIABLE}"),
+                    false => format!("{reason}; check that `portolan serve` runs there"),
+                };
                 CallError::Unreachable { server, reason, is_port_closed: true }.into()
             }
             other => other,
