@@ -39,14 +39,15 @@ impl Pull {
 }
 
 fn write(file: &Path, package: &Package) -> io::Result<()> {
-    let is_unchanged = fs::read(file).is_ok_and(|old| old[..] == package.component[..]);
-    fs::write(file, &package.component)?;
     let beside = Package::signature_file(file);
+    let is_changed = || !fs::read(file).is_ok_and(|old| old[..] == package.component[..]);
+    let has_stale_signature = beside.exists() && is_changed();
+    fs::write(file, &package.component)?;
     match &package.signature {
         Some(text) => fs::write(beside, text),
         // Delete the signature of an earlier version, because the new, unsigned plugin would fail verification against
         // it. The signature of the same bytes stays: the user may have made it.
-        None if !is_unchanged && beside.exists() => fs::remove_file(beside),
+        None if has_stale_signature => fs::remove_file(beside),
         None => Ok(()),
     }
 }
