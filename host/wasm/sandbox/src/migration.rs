@@ -118,6 +118,10 @@ impl Plugins {
                     (Some(reason), _) => NoPolicy::Broken { name, reason },
                     (None, Some(ms)) => NoPolicy::Compiling { name, seconds: ms / 1_000 },
                     (None, None) if self.is_awaited(&name) => NoPolicy::Awaited { name },
+                    // The plugin has finished loading since the first look.
+                    (None, None) if self.get(&name).is_some() => {
+                        NoPolicy::Compiling { name, seconds: 0 }
+                    }
                     (None, None) => NoPolicy::Missing { known: known(), name },
                 })
             }

@@ -213,6 +213,10 @@ fn missing(plugins: &Plugins, name: &str) -> ConnectError {
     if plugins.is_awaited(name) {
         return ConnectError::Awaited { plugin: name.to_owned() };
     }
+    // The plugin may have finished loading since the caller looked for it.
+    if plugins.get(name).is_some() {
+        return ConnectError::Compiling { plugin: name.to_owned(), seconds: 0 };
+    }
     let reason = match status {
         Some(status) => message!(
             "dns-plugin-not-run",
