@@ -20,8 +20,8 @@ const AT_ONCE: usize = 8;
 /// The timeout for a page's follow-up requests (`details`). It is short because the page is useful without them.
 const DETAILS_WITHIN: Duration = Duration::from_secs(3);
 
-/// Fetches a page's sources and renders it. The template gets each response under the name of its source, and the maps
-/// `etags` and `errors` keyed by the same names.
+/// Sends the API requests that a page is built from (its `sources`), and renders the page. The template gets each
+/// response under the name of its request, and the maps `etags` and `errors` keyed by the same names.
 pub(crate) async fn assemble(
     api: &Api,
     page: &Page,

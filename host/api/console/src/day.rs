@@ -1,5 +1,5 @@
-//! Computes the chart of one day's latencies and outages between a line and a site. The chart is 1,440 units wide, one
-//! for each minute, and 100 units high.
+//! Computes the chart of one day's latencies and outages between an ISP line and a site. The chart is 1,440 units wide,
+//! one for each minute, and 100 units high.
 
 use minijinja::{Error, Value};
 use serde::{Deserialize, Serialize};

@@ -40,7 +40,7 @@ use crate::failure::Failure;
 use crate::url;
 use crate::visitor::Visitor;
 
-/// Enough for a record set with a thousand values.
+/// The maximum number of fields in a form. It is enough for a record set with a thousand values.
 const MOST_FIELDS: usize = 8192;
 /// The maximum length of a field's name, in bytes.
 const LONGEST_NAME: usize = 512;
@@ -213,7 +213,7 @@ impl Form {
         }
     }
 
-    /// The document that the form edits, as it was when the page was rendered.
+    /// The stored JSON document that the form edits, as it was when the page was rendered.
     fn original(&self) -> Option<Value> {
         serde_json::from_str(self.get("original")?).ok()
     }

@@ -10,7 +10,8 @@ const STEP_S: u64 = 30;
 const HEIGHT: f32 = 88.0;
 const BOTTOM: f32 = 96.0;
 
-/// `hour_chart(samples, now_ms)` in a template. A step without a sample stays empty.
+/// The template function `hour_chart(samples, now_ms)`, which draws the last hour's samples. An interval without a
+/// sample is left as a gap.
 pub(crate) fn chart(samples: &Value, now_ms: u64) -> Result<Value, Error> {
     let samples: Vec<Sample> = typed(samples)?;
     let age_s =

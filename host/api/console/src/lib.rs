@@ -1,7 +1,7 @@
 //! The console at `/ui/` and the API explorer at `/docs`: HTML that is rendered from answers of the public API.
 //!
 //! The console has no rights and no data of its own. It sends each request to the API in the same process, with the
-//! credentials and the connection of its visitor, and the API's guard decides.
+//! credentials and the connection of its visitor, and the API decides whether the request is allowed.
 //!
 //! - `router` has the routes, and `pages` says which requests each page is made from.
 //! - `visit` answers a page, `submit` its forms, and `assemble` gathers what the page shows. `session` signs in and out,

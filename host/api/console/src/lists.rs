@@ -35,8 +35,8 @@ pub(crate) fn link(state: &State, computed: Option<Value>, named: Kwargs) -> Res
     Ok(pairs.fold(path, |path, (name, value)| url::with(&path, name, value)))
 }
 
-/// `window(total, query.offset, 50)` in a template: the rows `start..end` of a page, and the offsets of the previous
-/// and the last page. An offset that is no number is 0.
+/// `window(total, query.offset, 50)` in a template: paginates a list. Returns the rows `start..end` of the current
+/// page, and the offsets of the previous and the last page. An offset that is not a number counts as 0.
 pub(crate) fn window(total: Option<usize>, offset: Option<&str>, size: usize) -> Value {
     let (total, size) = (total.unwrap_or(0), size.max(1));
     let last = total.saturating_sub(1) / size * size;

@@ -1,4 +1,4 @@
-//! The daemon's messages in the visitor's language: troubles, events, reasons and refusals.
+//! Shows the daemon's messages in the visitor's language: reported problems, events, reasons and errors.
 //!
 //! In the API's JSON, which templates read, a message is only its English text. Each in-process response also carries
 //! the structured messages, and [`Heard`] indexes them by that text so that they can be translated. Any other text is

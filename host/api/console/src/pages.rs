@@ -34,8 +34,8 @@ pub(crate) struct Page {
     /// The API requests that the page is built from. The page fails if the first request fails, but is still shown if
     /// any other does.
     pub(crate) sources: &'static [Source],
-    /// Sources that are fetched only if the query names them, as in `plan=1`. Used for requests that contact a provider
-    /// or name servers.
+    /// API requests that are sent only if the page's query names them, as in `plan=1`. Used for requests that contact a
+    /// DNS provider or name servers.
     pub(crate) on_request: &'static [Source],
     pub(crate) details: Details,
     /// The timeout for each API request that the page is built from.

@@ -28,7 +28,7 @@ pub(crate) fn reworded(message: &Message) -> Option<Message> {
                 _ => {}
             }
         }
-        // A message that lists several findings is not reworded.
+        // Reword an error only if it wraps exactly one other message, not if it lists several.
         let [only] = inner[..] else { return None };
         meaning = only;
     }

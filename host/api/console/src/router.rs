@@ -33,8 +33,8 @@ const HEADERS: [(&str, &str); 6] = [
 /// Assets can be cached forever, because an asset's URL changes with its content.
 const FOR_EVER: &str = "max-age=31536000, immutable";
 
-/// Serves `/ui`, everything below it, and `/docs` from the answers of `api`. It has no fallback, so it can be
-/// merged with `api`.
+/// Builds the router for `/ui`, everything below it, and `/docs`. The pages get their data by calling the router `api`.
+/// The result has no fallback route, so it can be merged with `api`.
 pub fn router(api: Router, has_identity_provider: bool) -> Router {
     let no_page = async |visitor: Visitor| session::refuse(&visitor, &Failure::NoPage, "").await;
     let mut router = Router::new()

@@ -1,5 +1,5 @@
-//! Computes the bars that show which shard owns which slots, either at present or before and after a plan's slot
-//! migrations.
+//! Computes the bars that show which shard owns which slots, either at present or before and after the slot migrations
+//! of a rebalancing plan.
 
 use std::ops::RangeInclusive;
 
@@ -43,8 +43,8 @@ pub(crate) fn map(
     Ok(Value::from_serialize(bars))
 }
 
-/// Computes the bars of each shard. The moves override the current slot owners, so the before and after pictures do not
-/// change while a plan is applied.
+/// Computes the bars that show each shard's slots. The slot moves of a rebalancing plan override the current owners, so
+/// the before and after pictures do not change while the plan is applied.
 fn bars(shards: &[Shard], moves: &[Move], is_after: bool) -> Vec<Vec<Bar>> {
     let mut slots = vec![(None, false); SLOTS];
     let mut assign = |text: &str, owner, moves| {

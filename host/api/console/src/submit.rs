@@ -100,7 +100,8 @@ async fn confirm(
     render(visitor, StatusCode::OK, "confirm.html", context).await
 }
 
-/// Sends the form's API request. Returns `None` without sending if the visitor must first review newly proposed grants.
+/// Sends the form's API request. Returns `None` without sending if the visitor must first review hosts that were just
+/// proposed for a plugin's allowlist.
 async fn act(
     api: &Api,
     visitor: &Visitor,

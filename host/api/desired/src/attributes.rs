@@ -1,5 +1,5 @@
-//! Adds the provider-side attributes of record sets to an export or a diff, beside the attributes that an operator has
-//! set.
+//! Adds the attributes that record sets have at their DNS provider to an export or a diff of the desired state, beside
+//! the attributes that an operator has set.
 
 use std::collections::BTreeMap;
 

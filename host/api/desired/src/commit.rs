@@ -1,4 +1,4 @@
-//! Commits the steps of a plan to the store, after a dry run has validated them.
+//! Commits the changes of a desired-state apply to the store, step by step, after a dry run has validated them.
 
 use portolan_consensus::documents::until_settled;
 use portolan_dns::ZoneName;
@@ -11,12 +11,12 @@ use crate::plan::SetDiff;
 use crate::state::Context;
 use crate::steps::{Action, ActionGroup};
 
-/// Once a transaction reaches this size, no further step is added to it. The store accepts several times as much, but
-/// other writers would have to wait.
+/// The size at which a transaction of a desired-state apply takes no further changes. The store accepts several times
+/// as much, but other writers would have to wait.
 const BATCH_BYTES: u64 = 1 << 20;
 
-/// Commits the steps in order. Each step is atomic, and fails if the entries that it changes were modified after
-/// planning.
+/// Commits the steps (groups of writes) of a desired-state apply in order. Each step is atomic, and fails if the
+/// entries that it changes were modified after the diff was computed.
 pub(crate) async fn commit(
     context: &Context<'_>,
     steps: &[ActionGroup<'_>],
@@ -41,7 +41,8 @@ pub(crate) async fn commit(
     Ok(())
 }
 
-/// Commits as many of the first steps as fit into one transaction, and returns their number.
+/// Commits as many of the next steps (groups of writes) of a desired-state apply as fit into one transaction, and
+/// returns their number.
 async fn commit_batch(
     context: &Context<'_>,
     recorder: &Recorder,

@@ -29,7 +29,7 @@ pub enum DesiredError {
     )]
     #[message("apply-outdated")]
     Outdated,
-    /// A step failed after earlier steps were committed.
+    /// The apply failed partway, after some of its changes were committed.
     #[error("{cause}; {done} of {total} changes were made, and the same apply makes the rest")]
     #[message("apply-interrupted")]
     Interrupted { done: usize, total: usize, cause: Box<DesiredError> },
@@ -106,7 +106,7 @@ impl DesiredError {
     }
 }
 
-/// Converts the error from validating a single entry into the invalid field.
+/// Converts the error from validating one entry of the desired state into the name of the invalid field and the reason.
 pub(crate) fn refused_field(error: impl Into<DesiredError>) -> InvalidField {
     let refusal = error.into().into_refusal();
     refusal.unwrap_or_else(|other| InvalidField::new("", other.to_message()))

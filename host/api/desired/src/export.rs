@@ -1,4 +1,4 @@
-//! The stored state as one document.
+//! Exports the stored desired state as one JSON document.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The fields of an entry as JSON, and helpers that normalize them.
+//! The fields of a desired-state entry (such as one site) as JSON, and helpers that normalize them.
 
 use portolan_dns::{DomainName, InvalidField, ZoneName};
 use portolan_types::{Objects, ToMessage as _, from_json};
@@ -47,7 +47,7 @@ pub(crate) fn defaults_of<T: Serialize + DeserializeOwned>(required: &Value) -> 
     without(&document, required).into()
 }
 
-/// Fails if an entry has `field`, which would repeat the name that is already the entry's key.
+/// Fails if a desired-state entry has `field`, which would repeat the name under which the entry is already listed.
 pub(crate) fn refuse_name(fields: &Fields, field: &str) -> Result<(), InvalidField> {
     match fields.contains_key(field) {
         true => Err(InvalidField::new(field, "is the key of the entry; leave it out")),

@@ -1,5 +1,5 @@
-//! The desired record sets that a gateway manages for ACME clients or external-dns. They are not exported, do not count
-//! as drift, and are never pruned.
+//! Finds the desired record sets that were written for ACME clients or external-dns, through Portolan's gateways for
+//! them. These sets are not exported, do not count as drift, and are never pruned.
 
 use std::collections::HashSet;
 

@@ -1,4 +1,5 @@
-//! Traits for reading and changing resources. The API's routes and the sections of the desired state both use them.
+//! Traits for reading and changing API resources, such as sites and webhooks. The API's routes and the desired-state
+//! code both use them.
 
 use portolan_access::Scope;
 use portolan_api_types::resource::Resource;
@@ -79,7 +80,8 @@ pub trait Visitor {
     fn visit<R: Managed>(&mut self);
 }
 
-/// Stores or deletes the resource of a changed entry, like an API request with default options.
+/// Stores or deletes the API resource, such as a site, that a changed desired-state entry describes. Acts like an API
+/// request with default options.
 pub(crate) async fn write<R: Managed>(
     context: &Context<'_>,
     change: &EntryChange,

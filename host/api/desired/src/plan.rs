@@ -33,13 +33,13 @@ pub(crate) type Denial<'a> = &'a dyn Fn(Scope, Verb, Target<'_>) -> Option<Messa
 /// The changes that bring the store to the desired state.
 #[derive(Default)]
 pub(crate) struct Plan {
-    /// The changed entries, in the order of their sections.
+    /// The desired-state entries that change, in the order of their sections (their kinds, such as sites).
     pub(crate) entries: Vec<EntryChange>,
     pub(crate) zones: Vec<ZoneChanges>,
     /// The names of the record sets and services that the request leaves out, and that `prune` would delete.
     pub(crate) unpruned: HashSet<DomainName>,
-    /// The zones that are listed by invalid provider entries of the request. They are not also reported as having no
-    /// provider.
+    /// The zones that are listed by invalid provider entries of the request. No second error is reported to say that
+    /// these zones have no provider.
     pub(crate) zones_in_doubt: BTreeSet<ZoneName>,
     pub(crate) diff: StateDiff,
 }
@@ -91,8 +91,8 @@ pub(crate) fn plan(
         }
     }
     for (zone, records) in wanted.records {
-        // If the client may not read a zone's records, they were not loaded, and the zone's entry has already been
-        // refused.
+        // Skip a zone whose stored records were not loaded because the client may not read them. An access error for
+        // that zone has already been reported.
         if let Some(stored) = stored.records.remove(&zone) {
             planner.compare_records(zone, records, stored);
         }
@@ -104,7 +104,8 @@ struct Planner<'a> {
     prune: bool,
     denial: Denial<'a>,
     named_zones: BTreeSet<String>,
-    /// The entries that the plan deletes, each described like `the provider ali`, as in [`SectionEntry::users`].
+    /// The desired-state entries that the apply will delete, each described like `the provider ali`, as in
+    /// [`SectionEntry::users`].
     leaving: HashSet<String>,
     outcome: Sha256,
     /// A hash of the revisions of entries that have secrets, because a changed secret does not show in an entry's
@@ -137,7 +138,8 @@ impl Planner<'_> {
             let named = SectionEntry::default();
             let named = Some(&named).filter(|_| info.rights == Rights::ByName);
             let own = named.or(entry.as_ref()).and_then(|it| unreadable(&name, it));
-            // Replace the denial message, which would reveal the zone of the existing entry.
+            // Replace the "access denied" message, which would reveal to the client which zone the existing entry is
+            // in.
             let other = before.as_ref().and_then(|it| unreadable(&name, it));
             let other = other.map(|_| {
                 message!(
@@ -153,8 +155,8 @@ impl Planner<'_> {
             let Some(mut after) = entry else { continue };
             if let Some(before) = &before {
                 section.inherit(&mut after.fields, &before.fields);
-                // In a section whose entries exist even if they were never written, keep each stored setting that the
-                // file leaves out.
+                // For kinds of entries that exist even if they were never written, keep each stored setting that the
+                // desired-state file leaves out.
                 for (field, value) in before.fields.iter().filter(|_| info.is_implied) {
                     if after.written.get(field).is_none_or(serde_json::Value::is_null) {
                         after.fields.insert(field.clone(), value.clone());
@@ -206,8 +208,9 @@ impl Planner<'_> {
         changes
     }
 
-    /// Whether `prune` may delete an entry. It keeps entries that only hold the settings of something else, and entries
-    /// that are in use. It also keeps services in zones that the files do not name, which may belong to another team.
+    /// Whether `prune` may delete a stored entry that the desired-state files leave out. It keeps entries that only
+    /// hold the settings of something else, such as a cluster, and entries that are in use. It also keeps services in
+    /// zones that the files do not name, which may belong to another team.
     fn is_prunable(&self, section: &dyn Section, entry: &SectionEntry) -> bool {
         let info = section.info();
         let is_named = |zone: &str| self.named_zones.contains(zone);
@@ -359,8 +362,8 @@ impl Planner<'_> {
         }
         diff.outcome = short(self.outcome);
         digest(&mut fingerprint, &diff.outcome);
-        // Keep secrets out of the fingerprint, so that it reveals nothing about them and also matches a diff that was
-        // made without them.
+        // Keep secrets out of the diff's fingerprint (its hash), so that the hash reveals nothing about them and also
+        // matches a diff that was made without them.
         for change in diff.changes.iter().filter(|it| it.before != it.after) {
             digest(&mut fingerprint, &(&change.kind, &change.name, &change.before));
         }

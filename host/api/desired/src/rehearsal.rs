@@ -1,4 +1,5 @@
-//! Runs the steps of a plan on a draft of the store, and collects every validation error.
+//! The dry run of a desired-state apply: makes its changes on a scratch copy of the store, and collects every
+//! validation error.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,11 +18,12 @@ use crate::state::Context;
 use crate::steps::{Action, ActionGroup, steps};
 use crate::wanted::zones_in;
 
-/// The maximum number of invalid record sets reported for one step. Finding each one costs another attempt.
+/// The maximum number of invalid record sets that a dry run reports for one batch of writes. Finding each one costs
+/// another attempt at the batch.
 const MOST_WRONG_SETS: usize = 50;
 
-/// Runs the plan on `draft`, which `context` must use as its store. Returns the steps in an order that succeeds, and
-/// the problems of the steps that fail in any order.
+/// Dry-runs the steps (groups of writes) of an apply on `draft`, a scratch copy of the store that `context` must use.
+/// Returns the steps in an order that succeeds, and the errors of the steps that fail in any order.
 pub(crate) async fn rehearse<'a>(
     context: &Context<'_>,
     draft: &StoreDraft,
@@ -34,8 +36,8 @@ pub(crate) async fn rehearse<'a>(
         zones_in_doubt: plan.zones_in_doubt.clone(),
     };
     let (mut taken, mut waiting) = (Vec::new(), steps(plan));
-    // Retry refused steps until no more of them succeed: the default order cannot satisfy every validation rule, and a
-    // step may succeed after a later one.
+    // Retry refused steps (groups of writes) until no more of them succeed: the default order cannot satisfy every
+    // validation rule, and a step may succeed after a later one.
     loop {
         let before = taken.len();
         rehearsal.problems.clear();
@@ -47,7 +49,8 @@ pub(crate) async fn rehearse<'a>(
                 draft.restore(savepoint);
                 waiting.push(step);
             }
-            // Yield explicitly: operations on a draft never suspend, and the steps may take seconds.
+            // Yield to the runtime explicitly: operations on the scratch copy of the store never suspend, and the dry
+            // run may take seconds.
             tokio::task::yield_now().await;
         }
         if waiting.is_empty() || taken.len() == before {
@@ -64,13 +67,14 @@ struct Rehearsal<'a> {
     context: &'a Context<'a>,
     plan: &'a Plan,
     problems: Vec<StateProblem>,
-    /// The zones that are listed by invalid provider entries of the request. They are not also reported as having no
-    /// provider.
+    /// The zones that are listed by invalid provider entries of the request. No second error is reported to say that
+    /// these zones have no provider.
     zones_in_doubt: BTreeSet<ZoneName>,
 }
 
 impl Rehearsal<'_> {
-    /// Runs a step of the plan on the scratch copy of the store, and returns whether it succeeded.
+    /// Runs one step (a group of writes) of a desired-state apply on the scratch copy of the store, and returns whether
+    /// it succeeded.
     async fn take(&mut self, step: &ActionGroup<'_>) -> Result<bool, DesiredError> {
         let mut works = true;
         for action in &step.0 {
@@ -187,7 +191,8 @@ impl Rehearsal<'_> {
         is_unserved
     }
 
-    /// Records a refusal as a problem, with hints added. `name` is the DNS name of the refused record sets, if known.
+    /// Adds a validation error to the dry run's list of problems. If `name`, the DNS name of the refused record sets,
+    /// is taken by something that only `--prune` deletes, the message says so.
     fn refuse(&mut self, path: &[String], refusal: InvalidField, name: Option<&DomainName>) {
         let mut message = refusal.message;
         if name.is_some_and(|name| self.plan.unpruned.contains(name)) {

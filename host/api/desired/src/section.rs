@@ -34,30 +34,32 @@ pub(crate) struct SectionInfo {
     pub(crate) secrets: &'static [&'static str],
     /// Whether a stored secret stays when other fields of its entry change.
     pub(crate) keeps_secrets: bool,
-    /// Whether an entry holds only the settings of something that is deleted elsewhere, such as a cluster. Such entries
-    /// are never pruned.
+    /// Whether an entry of this desired-state section holds only the settings of something that is deleted by other
+    /// means, such as a cluster. Such entries are never pruned.
     pub(crate) is_settings: bool,
-    /// Whether a missing entry is equivalent to an empty entry.
+    /// Whether, in this section of the desired state, a missing entry is equivalent to an empty entry.
     pub(crate) is_implied: bool,
-    /// Whether a change does nothing but write to the store, so that several can be committed together.
+    /// Whether changes in this section of the desired state do nothing but write to the store, so that several can be
+    /// committed together.
     pub(crate) is_batched: bool,
     /// Whether `apply` must report a change's fields to the audit log, because the audit cannot read them from the
     /// stored documents.
     pub(crate) is_reported: bool,
 }
 
-/// What the name patterns of a role are matched against in a section.
+/// What a role's name patterns, which limit its rights to certain names, are matched against in a section of the
+/// desired state.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rights {
-    /// Patterns do not apply: a role needs rights on the whole scope.
+    /// A role's name patterns do not apply: the role needs rights on the whole access scope.
     Whole,
     ByName,
-    /// Patterns are matched against the entry's field `zone`.
+    /// A role's name patterns are matched against the field `zone` of the desired-state entry.
     ByZone,
 }
 
 impl SectionInfo {
-    /// Default properties: a section in the DNS scope whose entries belong to no zone.
+    /// The default properties of a desired-state section: it needs DNS rights, and its entries belong to no zone.
     pub(crate) const fn new(key: &'static str, noun: &'static str) -> Self {
         Self {
             key,
@@ -127,16 +129,16 @@ impl SectionInfo {
 /// Secrets, keyed by the path of their field, such as `credentials.key`.
 pub(crate) type Secrets = BTreeMap<String, SecretString>;
 
-/// One entry of a section, either as stored or as requested.
+/// One entry of the desired state, such as one site, either as stored or as requested.
 #[derive(Clone, Default)]
 pub(crate) struct SectionEntry {
     /// The entry's fields in the canonical form that is compared and exported: sorted, without defaults, and with
     /// [`SET`] for secrets.
     pub(crate) fields: Fields,
     pub(crate) secrets: Secrets,
-    /// The fields that are sent when the entry is written. For an entry from the request, they are spelled as in the
-    /// request, so that list indexes in errors match. For an entry from the store, they are the fields that `apply`
-    /// does not manage but must preserve, such as a site's drain.
+    /// The fields that are sent when this desired-state entry is written. For an entry from the request, they are
+    /// spelled as in the request, so that list indexes in errors match. For an entry from the store, they are the
+    /// fields that `apply` does not manage but must preserve, such as whether a site is drained.
     pub(crate) written: Fields,
     /// The revision of the stored document, which an apply uses for compare-and-swap. `None` if the daemon also writes
     /// to the document, because the revision then changes on its own.
@@ -186,8 +188,8 @@ pub(crate) struct EntryChange {
 }
 
 impl EntryChange {
-    /// The body of the write. Given secrets are filled in, stored ones keep their placeholder, and missing ones get a
-    /// dummy value.
+    /// The request body that stores this changed entry. Secrets that the client gave are filled in, stored ones keep
+    /// their placeholder, and missing ones get a dummy value.
     pub(crate) fn body(&self) -> Value {
         let both = self.before.iter().chain(&self.after);
         let mut body: Fields = both.flat_map(|it| it.written.clone()).collect();
@@ -253,7 +255,7 @@ pub(crate) trait Section: Sync {
     /// Adds to the wanted [`SectionEntry::fields`] the stored fields that keep their value when a request omits them.
     fn inherit(&self, _wanted: &mut Fields, _stored: &Fields) {}
 
-    /// A second scope in which this change needs write access, and the field that requires it.
+    /// A second access scope in which the client needs write access for this change, and the field that requires it.
     fn also_needs(&self, _change: &EntryChange) -> Option<(Scope, &'static str)> {
         None
     }
@@ -267,8 +269,8 @@ pub(crate) trait Section: Sync {
         change: &'a EntryChange,
     ) -> SectionFuture<'a, ()>;
 
-    /// Validates this section's changes again, after the dry run has made all changes of the plan. Returns each problem
-    /// with the index of its change.
+    /// Validates this section's changes again, after the dry run has made all changes of the desired-state request.
+    /// Returns each problem with the index of its change.
     fn recheck<'a>(
         &'a self,
         _context: &'a Context<'a>,

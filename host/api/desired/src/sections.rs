@@ -44,7 +44,7 @@ pub(crate) static SECTIONS: LazyLock<Vec<&dyn Section>> = LazyLock::new(|| {
     [first, credentials, next, of_sites, &[&SiteResources, &roles::Roles]].concat()
 });
 
-/// The keys of all sections.
+/// The keys of all sections of the desired-state document, such as `sites`.
 pub fn section_names() -> Vec<&'static str> {
     SECTIONS.iter().map(|it| it.info().key).collect()
 }

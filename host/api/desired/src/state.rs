@@ -246,8 +246,8 @@ impl DesiredState {
         notes
     }
 
-    /// Finds a line source in the request whose lines are unknown, because its networks have not been downloaded or
-    /// imported yet.
+    /// Finds a line source (data that maps IP networks to ISP lines) in the request whose ISP lines are not known yet,
+    /// because its networks have not been downloaded or imported.
     async fn awaited_source(&self, wanted: &Wanted) -> Result<Option<String>, DesiredError> {
         let Some(sources) = wanted.sections.get(LINE_SOURCES).filter(|it| !it.is_empty()) else {
             return Ok(None);

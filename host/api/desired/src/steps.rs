@@ -1,4 +1,4 @@
-//! The order in which the changes of a plan are made. Pure.
+//! Orders the changes of a desired-state apply. Pure.
 //!
 //! Dependencies are written first, and deletions come last. All changes at a service's DNS name form one atomic step,
 //! so that a record can become a service, or the reverse, without a gap in the name's answers.
@@ -11,7 +11,7 @@ use crate::plan::{Plan, SetDiff, ZoneChanges};
 use crate::section::EntryChange;
 use crate::sections::{SECTIONS, SERVICES, domain_of, is_watching};
 
-/// The approximate number of bytes that one step of record sets writes, including their history.
+/// The approximate size in bytes of one atomic batch of record sets in a desired-state apply, including their history.
 const STEP_BYTES: usize = 256 << 10;
 
 /// One write of an apply: either one entry of the desired state, or some record sets of one zone.
@@ -20,7 +20,7 @@ pub(crate) enum Action<'a> {
     Sets(&'a ZoneChanges, Vec<&'a SetDiff>),
 }
 
-/// Actions that take effect together.
+/// Writes of a desired-state apply that take effect together, as one atomic step.
 pub(crate) struct ActionGroup<'a>(pub(crate) Vec<Action<'a>>);
 
 impl Action<'_> {
@@ -44,7 +44,7 @@ impl Action<'_> {
 }
 
 impl ActionGroup<'_> {
-    /// Whether this step can share a transaction with other steps.
+    /// Whether this group of writes can share a transaction with other groups.
     pub(crate) fn is_batched(&self) -> bool {
         self.0.iter().all(|action| match action {
             Action::SectionEntry(change) => change.section.info().is_batched,
@@ -52,7 +52,7 @@ impl ActionGroup<'_> {
         })
     }
 
-    /// The number of entries and record sets that this step changes.
+    /// The number of desired-state entries and record sets that this group of writes changes.
     pub(crate) fn changes(&self) -> usize {
         let counts = self.0.iter().map(|action| match action {
             Action::SectionEntry(_) => 1,
@@ -85,8 +85,8 @@ pub(crate) fn steps(plan: &Plan) -> Vec<ActionGroup<'_>> {
     steps
 }
 
-/// Orders the changes of services and record sets into steps. New services come before the records that may point to
-/// them, and deleted services after the records that pointed to them.
+/// Orders the changes of services and record sets into atomic groups of writes. New services come before the records
+/// that may point to them, and deleted services after the records that pointed to them.
 fn steps_of_names<'a>(
     services: Vec<&'a EntryChange>,
     zones: &'a [ZoneChanges],
@@ -122,7 +122,8 @@ fn steps_of_names<'a>(
     steps
 }
 
-/// Splits the record sets of these names into steps of about `STEP_BYTES`. The sets of one name stay in one step.
+/// Splits the changed record sets of these DNS names into atomic batches of about `STEP_BYTES`. The sets of one name
+/// stay in one batch.
 fn in_portions<'a>(zone: &'a ZoneChanges, names: &[&'a [SetDiff]]) -> Vec<ActionGroup<'a>> {
     let size =
         |set: &Desired| 200 + set.values.iter().map(|it| 50 + it.content.len()).sum::<usize>();
@@ -144,7 +145,8 @@ fn in_portions<'a>(zone: &'a ZoneChanges, names: &[&'a [SetDiff]]) -> Vec<Action
     steps.collect()
 }
 
-/// Groups the actions that affect the same DNS name. A service that moves merges the groups of its old and new names.
+/// Groups the writes that affect the same DNS name. If a service moves to another name, the groups of its old and new
+/// names are merged.
 #[derive(Default)]
 struct Groups<'a> {
     actions: Vec<Vec<Action<'a>>>,

@@ -15,15 +15,15 @@ use portolan_steering::connect_to;
 use portolan_types::message;
 use tokio::sync::watch;
 
-/// Which providers a diff or an apply may query about lines and record contents. Whatever cannot be checked with a
-/// provider is accepted.
+/// Which DNS providers a diff or an apply may query to validate ISP lines and record contents. Whatever cannot be
+/// checked with a provider is accepted.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Reach {
     /// Whether providers outside the group may be called. False for a request that cannot be applied, which must not
     /// send credentials anywhere.
     pub(crate) remote: bool,
-    /// Whether the embedded DNS server is asked for its lines. False while a line source has no networks, because the
-    /// server does not know that source's lines yet.
+    /// Whether the embedded DNS server is asked which ISP lines it knows. False while a data source that maps networks
+    /// to ISP lines is still empty, because the server does not know that source's lines yet.
     pub(crate) local_lines: bool,
 }
 
@@ -75,7 +75,7 @@ type LinesOfZones = BTreeMap<ZoneName, Result<Vec<Line>, ProviderError>>;
 struct TrialProvider {
     provider: Arc<dyn DnsProvider>,
     reach: Reach,
-    /// Caches the lines of each zone, so that checking a thousand services costs one call to the provider.
+    /// Caches the ISP lines of each zone, so that checking a thousand services costs one call to the DNS provider.
     lines: Arc<Mutex<LinesOfZones>>,
 }
 

@@ -21,15 +21,15 @@ pub(crate) struct Wanted {
     /// The desired record sets of each zone for which the request has a list of records.
     pub(crate) records: BTreeMap<ZoneName, WantedRecords>,
     pub(crate) problems: Vec<StateProblem>,
-    /// The zones that are listed by invalid provider entries of the request. They are not also reported as having no
-    /// provider.
+    /// The zones that are listed by invalid provider entries of the request. No second error is reported to say that
+    /// these zones have no provider.
     pub(crate) zones_in_doubt: BTreeSet<ZoneName>,
 }
 
 pub(crate) struct WantedEntry {
     pub(crate) path: Vec<String>,
-    /// `None` if the stored entry is left unchanged: either the requested entry is invalid, or it is a zone without
-    /// settings.
+    /// The entry as the request wants it. `None` leaves the stored entry unchanged: either the requested entry is
+    /// invalid, or it is a zone without settings.
     pub(crate) entry: Option<SectionEntry>,
 }
 

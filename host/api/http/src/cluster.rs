@@ -18,7 +18,8 @@ use crate::{ApiError, Shared, check_address, json};
 /// The size limit of a request body. It fits any list of members.
 const BODY_LIMIT: usize = 64 << 10;
 
-/// A new learner: its id, its address and, if it is reached over TLS, the code that it shows while it stands by.
+/// A new Raft learner: its id, its address and, if it is reached over TLS, the pairing code that it shows while it
+/// waits to be added.
 #[derive(Deserialize, JsonSchema)]
 #[schemars(extend("minItems" = 2))]
 pub(crate) struct Learner(MemberId, String, #[serde(default)] Option<String>);

@@ -44,7 +44,8 @@ fn describe(operation: &mut Operation<'_>) {
     operation.fails(&[409, 412, 413, 422]);
 }
 
-/// Refuses a client that has `verb` in none of the sections. Runs before the body is read.
+/// Refuses a client that has the right `verb` (read or write) in no section of the desired state. Runs before the body
+/// is read.
 fn check_any(client: &Client, verb: Verb) -> Result<(), ApiError> {
     match DesiredState::scopes().any(|scope| client.may(scope, verb, Target::Unread).is_ok()) {
         true => Ok(()),

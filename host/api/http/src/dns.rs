@@ -177,7 +177,8 @@ pub(crate) async fn histories(
     Ok(Json(AllChanges { changes }))
 }
 
-/// `POST /api/v1/dns/apply`: applies the plan now, without waiting for the next retry. Returns the plan.
+/// `POST /api/v1/dns/apply`: sends the pending record changes to the DNS providers now, without waiting for the next
+/// retry. Returns those changes.
 pub(crate) async fn apply(
     State(state): Shared,
     Params(OneZone { zone, provider }): Params<OneZone>,
@@ -186,7 +187,7 @@ pub(crate) async fn apply(
     Ok(Accepted(ZonePlans { zones }))
 }
 
-/// `GET /api/v1/dns/plan`: the changes that are due now. Changes nothing.
+/// `GET /api/v1/dns/plan`: lists the record changes that are pending at the DNS providers. Changes nothing.
 pub(crate) async fn plan(
     State(state): Shared,
     Params(OneZone { zone, provider }): Params<OneZone>,

@@ -84,7 +84,7 @@ async fn update(State(state): Shared, client: Client, uri: Uri) -> Response {
     response
 }
 
-/// The answer for one host name.
+/// The line of the dyndns2 response for one host name.
 fn line(name: Option<&DomainName>, outcome: &PushOutcome) -> String {
     let word = match name {
         None => return "notfqdn".to_owned(),

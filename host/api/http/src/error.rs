@@ -39,7 +39,8 @@ pub struct ApiError {
     /// The oldest revision from which a watch can begin.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oldest: Option<u64>,
-    /// A more detailed error, for clients that may read the cluster that it names.
+    /// A more detailed version of this error that names a database cluster. Only clients that may read that cluster get
+    /// it.
     #[serde(skip)]
     pub(crate) fuller: Option<Box<FullerError>>,
 }
@@ -112,7 +113,7 @@ impl ApiError {
             response.extensions_mut().insert(FullerError::clone(fuller));
         }
         let headers = response.headers_mut();
-        // The same request may succeed in a moment.
+        // Send `Retry-After` with 503 and 429, because the same request may succeed in a moment.
         if let StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS = self.status {
             headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
         }

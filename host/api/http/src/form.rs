@@ -19,7 +19,7 @@ pub(crate) enum Form {
     /// The error format of the KV compatibility API's membership and metrics routes:
     /// `{"Err":{"code","message","at"?}}`.
     Cluster,
-    /// The error format of the DNS nodes' `/v1` routes: HTTP 200, with a status code in the body.
+    /// The error format of the CocoaSyncer-compatible `/v1` routes: HTTP 200, with a status code in the body.
     Nodes,
     /// The error format of the dyndns2 protocol: a keyword such as `badauth`.
     Dyndns,

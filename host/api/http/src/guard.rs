@@ -123,8 +123,8 @@ impl Guard {
         }
         self.refuse_browsers(request).map_err(|error| Refused::boxed(error, None))?;
         if self.scope == Scope::Peers {
-            // Peer routes need no token. Members authenticate with TLS certificates, and the handler accepts clear text
-            // only where clients need no credentials either.
+            // The routes that members use to connect to each other need no token. Members authenticate with TLS
+            // certificates, and the handler accepts clear text only where clients need no credentials either.
             return Ok(Admitted {
                 permit: None,
                 identity: Identity::nobody(),
@@ -281,7 +281,8 @@ impl Guard {
             Some(Download::Export) if omits_values(request.uri()) => return None,
             Some(Download::Export) => true,
         };
-        // Membership changes and commands to databases can have an effect without writing to the store.
+        // Mark membership changes and commands to databases as having an effect in the audit log, even if they write
+        // nothing to the store.
         let has_effect = verb != Verb::Write
             || self.scope == Scope::Members
             || self.scope == Scope::Shards && request.method() == Method::POST;
@@ -321,7 +322,7 @@ impl Refused {
     }
 }
 
-/// Whether the client of a public route may read the status.
+/// Whether the client of a public route, such as a health probe, may see details of the group's status.
 pub(crate) async fn may_read_details(access: &Access, request: Request) -> Result<bool, ApiError> {
     if access.has_public_status() {
         return Ok(true);

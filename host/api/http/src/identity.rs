@@ -68,7 +68,8 @@ impl Client {
     /// parsers' own limits keep it within that.
     pub(crate) async fn reserve_for_file(&self, file: &[u8]) -> Result<(), ApiError> {
         const GROWTH: usize = 128;
-        // Reserve at most three quarters of the client's share, leaving the rest for its other requests.
+        // Reserve at most three quarters of the client's share of the memory budget, leaving the rest for its other
+        // requests.
         let share = self.memory.as_ref().map_or(0, |it| it.share(MemoryUse::Built) / 4 * 3);
         let is_packed = matches!(file, [b'P', b'K', ..] | [0x1f, 0x8b, ..])
             // A zone file with `$GENERATE` also expands. Detect it in any letter case and text encoding.

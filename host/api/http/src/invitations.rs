@@ -59,8 +59,8 @@ pub(crate) async fn join(
     Ok(Json(admission))
 }
 
-/// `POST /api/v1/members/welcome`: a group calls this on a daemon that waits in standby mode, to make that daemon a
-/// member.
+/// `POST /api/v1/members/welcome`: a Raft group calls this on a daemon that waits in standby mode, to make that daemon
+/// a member.
 pub(crate) async fn welcome(State(state): Shared, request: Request) -> Result<Json<()>, ApiError> {
     let remote = over_tls(&request)?;
     let body = json::read(request, BODY_LIMIT).await?;

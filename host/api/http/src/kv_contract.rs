@@ -120,7 +120,7 @@ pub(crate) async fn read_all(
 ) -> Result<Response, ReadError> {
     let consistency = consistency(&uri)?;
     let pieces = JsonChunks::new(state.member.state(consistency).await?, client.identity);
-    // Always encode on a blocking thread, because a chunk can contain a value of any length.
+    // Always encode on a blocking thread, because a chunk of the response can contain a KV value of any length.
     let pieces = stream::try_unfold(pieces, async |mut pieces| {
         let next = encoded(usize::MAX, move || pieces.next().map(|piece| (piece, pieces))).await;
         next.map_err(|error| std::io::Error::other(error.message))
@@ -210,7 +210,7 @@ impl Iterator for JsonChunks {
     }
 }
 
-/// A record's value, as text. Bytes that are not UTF-8, which only the native API writes, become U+FFFD.
+/// The value of a KV entry, as text. Bytes that are not UTF-8, which only the native API writes, become U+FFFD.
 fn text(record: &Record) -> Cow<'_, str> {
     // Try `from_utf8` first: for valid text it is faster than the lossy conversion.
     match str::from_utf8(&record.value) {

@@ -107,8 +107,8 @@ async fn view(
             previous: trusted.previous,
         }),
         elsewhere: match held {
-            // For a plugin version that waits to be accepted, do not list how other members differ. The separate entry
-            // of the running version lists that.
+            // List the members that run a different version of the plugin only in the entry of the running version, not
+            // in the entry of a version that waits to be accepted.
             Some(_) => Vec::new(),
             None => differing_from(&status, reports),
         },
@@ -130,8 +130,8 @@ pub(crate) async fn install(
     state.plugins.check_mode()?;
     let signature = signature(request.headers())?;
     let received = json::read_exactly(request, state.plugins.component_bytes()).await?;
-    // Account for the upload as data that the handler builds, and no longer as a request body, so that other bodies can
-    // be received while the plugin is compiled.
+    // Move the upload from the memory budget for request bodies to the budget for data that handlers build, so that
+    // other bodies can be received while the plugin is compiled.
     client.reserve(received.len()).await?;
     client.memory.iter().for_each(|it| it.release(MemoryUse::Body));
     let package = Package { component: received.into(), signature };

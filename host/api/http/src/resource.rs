@@ -23,8 +23,8 @@ use crate::{ApiError, ApiState, Shared};
 
 /// Access checks for a resource, in addition to the guard's check of its scope.
 pub(crate) trait Rights<R: Managed>: 'static {
-    /// The verbs for which the guard admits a role that is limited to some zones. This trait's methods must then check
-    /// the zone.
+    /// The kinds of access (read, write) for which the route admits a role that is limited to some zones. This trait's
+    /// methods must then check the zone.
     const HANDLER_DECIDES: &[Verb] = &[];
 
     /// Redacts a resource for a client. Returns `None` if the client may not see it at all.

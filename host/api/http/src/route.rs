@@ -23,7 +23,8 @@ pub(crate) struct Route {
     pub(crate) endpoints: Vec<Endpoint>,
     /// Whether the query selects a zone: `?zone=example.com`.
     pub(crate) has_zone_query: bool,
-    /// The verbs for which the guard admits a role that is limited to some zones, leaving the check to the handler.
+    /// The kinds of access (read, write) for which the route admits a role that is limited to some zones. The handler
+    /// must then check the zone.
     pub(crate) handler_decides: &'static [Verb],
     /// Whether `access.public_status` opens the route to everybody.
     pub(crate) can_be_public: bool,
@@ -34,7 +35,7 @@ pub(crate) struct Route {
 /// A read that the audit records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Download {
-    /// Everything in the store.
+    /// A download of everything in the store.
     Backup,
     /// Many keys with their values, or the records of a zone.
     Export,
@@ -89,8 +90,8 @@ impl Route {
         self
     }
 
-    /// Makes the guard admit a role that is limited to some zones for these verbs. The handler must then check each
-    /// zone.
+    /// Makes the route admit a role that is limited to some zones for these kinds of access (read, write). The handler
+    /// must then check each zone.
     pub(crate) fn with_handler_deciding(mut self, verbs: &'static [Verb]) -> Self {
         self.handler_decides = verbs;
         self

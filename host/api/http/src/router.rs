@@ -65,8 +65,8 @@ fn middleware(route: Route, state: &ApiState) -> Middleware {
     Middleware::new(&route.template, route.handlers, guard, &state.http)
 }
 
-/// A fast path for `POST` requests to key routes without path parameters. It runs the same middleware but bypasses
-/// axum's router, whose layers each add allocations.
+/// A fast path for `POST` requests to the KV routes that have no path parameters. It runs the same middleware but
+/// bypasses axum's router, whose layers each add allocations.
 pub(crate) struct Shortcuts {
     routes: Vec<(String, Middleware)>,
     state: Arc<ApiState>,

@@ -14,7 +14,7 @@ use crate::params::{Names, Params};
 use crate::replies::Created;
 use crate::{ApiError, Shared};
 
-/// The size limit of a request that creates a plan, in bytes.
+/// The size limit of a request that creates a site's evacuation or return plan, in bytes.
 const REQUEST_LIMIT: usize = 16 << 10;
 
 /// `GET /api/v1/sites`
@@ -83,7 +83,8 @@ pub(crate) async fn plan(
     Ok(Json(state.sites.plans.show(id).await?))
 }
 
-/// `POST /api/v1/site-plans/{id}/{action}`: runs an action on a plan, such as `apply`, `pause` or `approve`.
+/// `POST /api/v1/site-plans/{id}/{action}`: runs an action, such as `apply`, `pause` or `approve`, on a site's
+/// evacuation or return plan.
 pub(crate) async fn act(
     action: PlanAction,
     State(state): Shared,
@@ -92,8 +93,8 @@ pub(crate) async fn act(
     Params(ExpectedStep { mut step }): Params<ExpectedStep>,
 ) -> Result<Json<PlanView>, ApiError> {
     let plans = &state.sites.plans;
-    // If the request names no step, fix the action to the plan's current step. The audit entry names that step, so the
-    // action must not apply to a later one if the plan advances meanwhile.
+    // If the request names no step of the site's evacuation or return plan, pin the action to the current step. The
+    // audit entry names that step, so the action must not apply to a later one if the plan advances meanwhile.
     if step.is_none()
         && matches!(action, PlanAction::Skip | PlanAction::Approve | PlanAction::Reject)
     {
@@ -120,7 +121,8 @@ pub(crate) async fn move_resource(
     Ok(Json(stored.document))
 }
 
-/// Summarizes a plan for the audit, as in `plan 3 (evacuation of sh to bj, traffic-first, forced): running`.
+/// Summarizes a site's evacuation or return plan for the audit log, as in
+/// `plan 3 (evacuation of sh to bj, traffic-first, forced): running`.
 fn summary(plan: &Plan) -> String {
     let Plan { id, scenario, order, state, .. } = plan;
     let (change, site) = (scenario.change, &scenario.site);

@@ -62,7 +62,7 @@ pub struct ApiState {
     pub limits: Limits,
     /// The metrics that `GET /metrics` shows.
     pub registry: Registry,
-    /// The webhooks that are notified of troubles.
+    /// The webhooks that are notified of problems.
     pub webhooks: Webhooks,
     /// The status of the whole system.
     pub monitor: Arc<StatusMonitor>,

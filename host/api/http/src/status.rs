@@ -1,4 +1,4 @@
-//! `GET /api/v1/status`: the state of the whole system, and its troubles.
+//! `GET /api/v1/status`: the state of the whole system, and its current problems.
 
 use axum::extract::State;
 use portolan_troubles::Status;

@@ -1,5 +1,5 @@
-//! Follows a change or a download from its authorization to its response. Each write succeeds only if the client still
-//! has its rights, and is recorded for the audit log.
+//! Supervises a request that changes or downloads data, from its authorization to its response. Each write succeeds
+//! only if the client still has its rights, and is recorded for the audit log.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -67,7 +67,8 @@ impl Supervisor {
         let mut work = pin!(work);
         poll_fn(|cx| {
             let polled = work.as_mut().poll(cx);
-            // Abort here: to the handler, the refusal looks like a write conflict, which it would retry.
+            // Abort the handler as soon as a write is refused because the client has lost its rights. To the handler,
+            // that refusal looks like a write conflict, which it would retry.
             match self.clearance.as_ref().and_then(Clearance::lost) {
                 Some(error) => Poll::Ready(Err(error.into())),
                 None => polled,

@@ -115,7 +115,7 @@ async fn availability(
 ) -> Result<Json<AvailabilityPage>, ApiError> {
     check_int64("offset", query.offset)?;
     let (name, find) = (given("name", query.name)?, given("find", query.find)?);
-    // Read the monitor before the timeline. A period in which no leader recorded the timeline is reported by the
+    // Read the status monitor before the timeline. A period in which no leader recorded events is reported by the
     // monitor until it is stored in the timeline, so in this order at least one of them shows it.
     let unobserved_ms = state.monitor.unobserved_ms();
     let (limit, timeline) = (checked_limit(query.limit)?, Timeline::of(&state.member).await?);
@@ -150,7 +150,8 @@ async fn availability(
     Ok(Json(page))
 }
 
-/// Whether a client may read a timeline entry. It needs the same right as for reading the entry's source directly.
+/// Whether a client may read a timeline entry. It needs the right to read what the entry is about, such as a zone or a
+/// cluster.
 fn may_read_entry(identity: &Identity, entry: &Entry) -> bool {
     let name = entry.subject.split(' ').next().unwrap_or_default();
     let (scope, target) = match entry.kind {
@@ -159,7 +160,8 @@ fn may_read_entry(identity: &Identity, entry: &Entry) -> bool {
             (Scope::Dns, Target::All)
         }
         EntryKind::Database if name.contains('/') => (Scope::Shards, Target::One(name)),
-        // A database entry that names no cluster is about a site resource, or about a site of a cluster's nodes.
+        // A timeline entry of the kind `Database` that names no cluster needs rights on sites. It is about a database
+        // that a plugin moves between sites, or about a site that holds a cluster's nodes.
         EntryKind::Database => (Scope::Sites, Target::All),
         EntryKind::Member => (Scope::Members, Target::All),
         EntryKind::Plan => (Scope::Sites, Target::All),

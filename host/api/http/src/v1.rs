@@ -65,8 +65,8 @@ async fn answer_info(state: &ApiState, request: Request) -> Result<NodeAnswer, A
     Ok(NodeAnswer { cocoa_basic, ..NodeAnswer::new(code) })
 }
 
-/// `POST /v1/updateClusterInfo`: stores the nodes, services and platforms that another node pushes. A
-/// [`DeploymentRole::Leader`] refuses the push, as a CocoaSyncer leader does.
+/// `POST /v1/updateClusterInfo`: stores the nodes, services and DNS platforms that another CocoaSyncer-compatible node
+/// sends. A [`DeploymentRole::Leader`] refuses the request, as a CocoaSyncer leader does.
 pub(crate) async fn update_cluster_info(State(state): Shared, request: Request) -> Response {
     let answer = apply_push(&state, request).await;
     answer.map_or_else(failed, respond)

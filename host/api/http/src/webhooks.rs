@@ -1,4 +1,5 @@
-//! The route that tests a webhook. Its other routes are the generic ones of a resource.
+//! The route that tests a webhook. The routes that list, read, write and delete webhooks are shared with other API
+//! resources.
 
 use axum::extract::State;
 use axum::response::NoContent;

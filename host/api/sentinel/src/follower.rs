@@ -31,10 +31,10 @@ const CONFIRMATIONS: u32 = 10;
 /// Sentinel addresses.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often the nodes' latest reports are fetched from the leader.
+/// How often the latest states of the database nodes are fetched from the leader.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The latest report of each node, with its replication offset cleared.
+/// The latest state that each database node has reported to the leader, with its replication offset cleared.
 type Reports = HashMap<NodeId, InstanceReport>;
 
 /// The background task that keeps a [`SentinelServer`] in sync with the store. Without it, the server reports no
@@ -228,7 +228,8 @@ async fn discover(server: &SentinelServer, sentinels: &watch::Sender<Sentinels>)
     }
 }
 
-/// Periodically fetches the nodes' reports from the leader. The last reports stay in effect while there is no leader.
+/// Periodically fetches the states of the database nodes from the leader. The last states stay in effect while there is
+/// no leader.
 async fn fetch_reports(server: &SentinelServer, shards: &Shards, reports: &watch::Sender<Reports>) {
     loop {
         if let Some(mut found) = shards.inventory.instance_reports(&server.member).await {

@@ -55,7 +55,7 @@ impl NameIndex {
         set.is_visible_to(who).then_some((name, set))
     }
 
-    /// The names and replica sets that have a master and that this client may read.
+    /// The replica sets that have a master and that this client may read, each with its name.
     pub(crate) fn masters(&self, who: &Identity) -> Vec<(&String, &Arc<ReplicaSet>)> {
         self.with_master().filter(|(_, set)| set.is_visible_to(who)).collect()
     }

@@ -18,7 +18,7 @@ pub fn advertise(member: &Member, address: Option<String>) {
     member.on_ask(TOPIC, move |_| std::future::ready(answer.clone()));
 }
 
-/// The group, as Sentinel's clients see it.
+/// The members of the Raft group, presented to clients as Redis Sentinels.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Sentinels {
     /// The number of voters that make a majority.
@@ -35,7 +35,7 @@ pub(crate) struct OtherSentinel {
 }
 
 impl Sentinels {
-    /// The initial view of the group, with no other sentinels known yet.
+    /// The initial list of sentinels, in which no other member is known yet.
     pub(crate) fn new(member: &Member) -> Self {
         Self { quorum: member.voters().len() / 2 + 1, others: BTreeMap::new() }
     }

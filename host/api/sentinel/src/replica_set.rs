@@ -7,7 +7,7 @@ use portolan_consensus::Revision;
 use portolan_engine::{NodeAddr, NodeId};
 use portolan_shards::{Cluster, InstanceReport, Node, Outage, ShardsOptions};
 
-/// The part of a cluster's document that Sentinel's protocol can express.
+/// The part of a stored cluster's configuration that the Redis Sentinel protocol can express.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ReplicaSet {
     /// The cluster's path, as `namespace/cluster`.

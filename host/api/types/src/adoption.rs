@@ -1,4 +1,5 @@
-//! Calls that adopt a provider's existing zones and record sets, and convert record sets into services.
+//! Calls that adopt a DNS provider's existing zones and record sets, and convert record sets into services (names whose
+//! records follow health checks).
 
 use http::Method;
 pub use portolan_adoption::{
@@ -48,12 +49,14 @@ pub fn proposals(zone: &ZoneName, filter: &ProposalFilter) -> Call<Proposals> {
     Call::new(Method::GET, with_query(&(zone_path(zone) + "/proposals"), filter))
 }
 
-/// Says what turning a name into a service would do. Unlike a dry run of [`convert`], it needs no right to write.
+/// Says what turning a DNS name into a service (a name whose records follow health checks) would do. Unlike a dry run
+/// of [`convert`], it needs no right to write.
 pub fn preview(zone: &ZoneName, name: &str) -> Call<ServiceConversion> {
     Call::new(Method::GET, format!("{}/proposals/{}", zone_path(zone), segment(name)))
 }
 
-/// Turns a name into a service. `choices` is a [`ServiceChoices`], or JSON that is meant to be one.
+/// Turns a DNS name into a service, whose records then follow health checks. `choices` is a [`ServiceChoices`], or JSON
+/// of that shape.
 pub fn convert(
     zone: &ZoneName,
     name: &str,

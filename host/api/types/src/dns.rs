@@ -82,7 +82,7 @@ list! {
 }
 
 list! {
-    /// The events of sites and lines, oldest first.
+    /// The events of sites and ISP lines, oldest first.
     DnsEventList as "Events" { events: [SteeringEvent] }
 }
 
@@ -141,11 +141,11 @@ pub struct OneProvider {
     pub provider: Option<String>,
 }
 
-/// The query of a request about one line of a service, or about all.
+/// The query of a request about one ISP line of a service, or about all.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct OneLine {
-    /// `?line=CT` selects one line.
+    /// `?line=CT` selects one ISP line.
     pub line: Option<LineCode>,
 }
 
@@ -211,12 +211,12 @@ pub fn stop_provider_test(name: &BindingName) -> Call<ProviderTest> {
     Call::new(Method::DELETE, test_path(name))
 }
 
-/// Moves a site's lines to other sites, if any can serve them.
+/// Moves the ISP lines that a site serves to other sites, if any can serve them.
 pub fn drain_site(code: &SiteCode) -> Call<SiteView> {
     Call::new(Method::POST, SiteResource::path(code.as_str()) + "/drain")
 }
 
-/// Ends a drain or a forced state.
+/// Ends a site's drain or its forced up or down state, so that health checks decide its state again.
 pub fn resume_site(code: &SiteCode) -> Call<SiteView> {
     Call::new(Method::POST, SiteResource::path(code.as_str()) + "/resume")
 }
@@ -227,13 +227,13 @@ pub fn force_site(code: &SiteCode, to: ForcedTo) -> Call<SiteView> {
     Call::new(Method::POST, with_query(&path, &ForceOptions { to }))
 }
 
-/// Moves a service's lines back to their preferred sites at once, instead of letting them wait for fail-back.
+/// Moves a service's ISP lines back to their preferred sites at once, instead of letting them wait for fail-back.
 pub fn fail_back(service: &str, only: &OneLine) -> Call<ReleasedLines> {
     let path = ServiceResource::path(service) + "/fail-back";
     Call::new(Method::POST, with_query(&path, only))
 }
 
-/// Reports the demand of a service's lines and the load of its sites.
+/// Reports the demand on a service's ISP lines and the load of its sites, as input for its steering policy.
 pub fn report_figures(service: &str, report: &FigureReport) -> Call<Figures> {
     Call::new(Method::PATCH, ServiceResource::path(service) + "/figures").with(report)
 }
@@ -283,12 +283,12 @@ pub fn status(at: &OneProvider) -> Call<ZoneStatuses> {
     Call::new(Method::GET, with_query(&format!("{ROOT}/status"), at))
 }
 
-/// Computes the plan for one zone or for all, by reading the zones at their providers. Changes nothing.
+/// Lists the pending record changes of one zone or of all, by reading the zones at their providers. Changes nothing.
 pub fn plan(which: &OneZone) -> Call<ZonePlans> {
     Call::new(Method::GET, with_query(&format!("{ROOT}/plan"), which))
 }
 
-/// Applies the plan of one zone, or of all, without waiting for the next retry.
+/// Sends the pending record changes of one zone, or of all, to the providers without waiting for the next retry.
 pub fn apply(which: &OneZone) -> Call<ZonePlans> {
     Call::new(Method::POST, with_query(&format!("{ROOT}/apply"), which))
 }
@@ -298,7 +298,7 @@ pub fn verify(filter: &ServiceFilter) -> Call<Verifications> {
     Call::new(Method::GET, with_query(&format!("{ROOT}/verify"), filter))
 }
 
-/// Reads each member's view of the health checks whose target or purposes contain `find`.
+/// Reads each member's results for the health checks whose target or purposes contain `find`.
 pub fn checks(find: &str) -> Call<CheckList> {
     Call::new(
         Method::GET,
@@ -316,13 +316,13 @@ pub fn survivor() -> Call<SurvivorZones> {
     Call::new(Method::GET, format!("{ROOT}/survivor"))
 }
 
-/// Reads the stored events of sites and lines.
+/// Reads the stored events of sites and ISP lines.
 pub fn events() -> Call<DnsEventList> {
     Call::new(Method::GET, format!("{ROOT}/events"))
 }
 
-/// Whether a record set is in its desired state at the provider: the plan neither changes it nor waits for its last
-/// change to become visible.
+/// Whether a record set is in its desired state at the provider: no change to it is pending, and its last change is not
+/// still waiting to become visible.
 pub fn is_settled(action: &ActionView) -> bool {
     action.action == ActionKind::None && action.reason != Action::waiting()
 }

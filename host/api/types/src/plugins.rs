@@ -37,12 +37,12 @@ pub struct PluginView {
     /// Who uses the plugin, such as `the provider ali`; absent if the member cannot tell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub users: Option<Vec<Message>>,
-    /// The members on which another version runs.
+    /// The members on which another version of the plugin runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elsewhere: Vec<DifferingPlugin>,
 }
 
-/// Who accepted a version.
+/// Who accepted a version of a plugin.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Acceptance {
     /// The name of the client that accepted the version.
@@ -58,12 +58,12 @@ pub fn list() -> Call<PluginList> {
     Call::new(Method::GET, PLUGINS)
 }
 
-/// Installs the component that is uploaded with the call.
+/// Installs a plugin from the WebAssembly component that is uploaded with the call.
 pub fn install(name: &str, force: bool) -> Call<Accepted> {
     Call::new(Method::PUT, path(name) + forced(force))
 }
 
-/// Accepts the waiting version whose digest starts with `digest`.
+/// Makes the group trust the plugin version that waits to be accepted and whose digest starts with `digest`.
 pub fn accept(name: &str, digest: &str, force: bool) -> Call<Accepted> {
     let mut path = path(name) + "/accept" + forced(force);
     if !digest.is_empty() {

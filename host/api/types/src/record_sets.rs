@@ -28,7 +28,7 @@ pub struct SetQuery {
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct SwitchQuery {
-    /// The line of the set; `default` if it is left out.
+    /// The record set's ISP line; `default` if omitted.
     pub line: Option<String>,
     /// The set identifier, for providers that allow several record sets with the same name, type and line.
     pub set_id: Option<String>,

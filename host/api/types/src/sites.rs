@@ -14,13 +14,13 @@ use crate::resource::{NamedByPath, NoOptions, Resource as _, list, resource, seg
 
 /// The path of the list of sites.
 pub const SITES: &str = "/api/v1/sites";
-/// The path of the forecasts for all sites.
+/// The path of the forecasts of what each site's outage would cause.
 pub const CHECK: &str = "/api/v1/site-check";
-/// The path of the list of plans.
+/// The path of the list of sites' evacuation and return plans.
 pub const PLANS: &str = "/api/v1/site-plans";
 
 resource! {
-    /// Hooks: custom steps that an operator adds to site plans.
+    /// Hooks: custom steps that an operator adds to the plans that evacuate a site or return it to service.
     HookResource: "hook" at "/api/v1/site-hooks" by "name",
     list: HookList as "SiteHooks" { hooks: [Hook] },
     put: NamedByPath<Hook>, NoOptions,
@@ -28,7 +28,7 @@ resource! {
 }
 
 resource! {
-    /// The credentials of hooks, without their values.
+    /// The credentials of hooks (custom steps of a site's evacuation or return), without their values.
     CredentialResource: "credential" at "/api/v1/site-credentials" by "name",
     list: CredentialList as "HookCredentials" { credentials: [CredentialView] },
     put: NamedByPath<Credential>, NoOptions,
@@ -36,7 +36,7 @@ resource! {
 }
 
 resource! {
-    /// The scheduled evacuations, drains and drills.
+    /// Maintenance windows: the scheduled evacuations, drains and drills of sites.
     WindowResource: "window" at "/api/v1/site-windows" by "name",
     list: WindowList as "SiteWindows" { windows: [WindowView] },
     put: NamedByPath<Window>, NoOptions,
@@ -62,11 +62,11 @@ list! {
 }
 
 list! {
-    /// The last 100 plans, newest first.
+    /// The last 100 evacuation and return plans of sites, newest first.
     SitePlanList as "SitePlans" { plans: [Plan] }
 }
 
-/// The query of a site forecast.
+/// The query of a request that forecasts what a site's outage would cause.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct CheckOptions {
@@ -75,11 +75,12 @@ pub struct CheckOptions {
     pub providers: Option<bool>,
 }
 
-/// The query of an action on a plan.
+/// The query of an action on a site's evacuation or return plan.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ExpectedStep {
-    /// Refuses the action unless the plan's current step has this index, counted from 0.
+    /// Refuses the action unless the current step of the site's evacuation or return plan has this index, counted from
+    /// 0.
     pub step: Option<usize>,
 }
 
@@ -103,17 +104,18 @@ pub fn check_all(asks_providers: bool) -> Call<ForecastList> {
     Call::new(Method::GET, format!("{CHECK}?providers={asks_providers}"))
 }
 
-/// Stores the plan of an evacuation or a return. The answer has status 201, and does not wait for any step.
+/// Creates a plan that evacuates a site or returns it to service. The response has status 201, and does not wait for
+/// any of the plan's steps.
 pub fn create_plan(site: &str, direction: Direction, request: &PlanRequest) -> Call<PlanView> {
     Call::new(Method::POST, format!("{}/{direction}", path(site))).with(request)
 }
 
-/// Lists the plans.
+/// Lists the plans that evacuate sites or return them to service.
 pub fn plans() -> Call<SitePlanList> {
     Call::new(Method::GET, PLANS)
 }
 
-/// Reads one plan, with its forecast.
+/// Reads a site's evacuation or return plan, with the forecast of its effects.
 pub fn plan(id: u64) -> Call<PlanView> {
     Call::new(Method::GET, format!("{PLANS}/{id}"))
 }
@@ -125,7 +127,7 @@ pub fn act(id: u64, action: PlanAction, step: Option<usize>) -> Call<PlanView> {
     Call::new(Method::POST, with_query(&path, &ExpectedStep { step }))
 }
 
-/// Requests that a site resource moves to another site. The response does not wait for the move.
+/// Requests that a site resource, such as a database, moves to another site. The response does not wait for the move.
 pub fn move_resource(name: &str, request: &MoveRequest) -> Call<ResourceView> {
     Call::new(Method::POST, format!("{}/{}/move", SiteResources::PATH, segment(name))).with(request)
 }

@@ -1,4 +1,4 @@
-//! The timeline of events, incidents, and the availability of services, sites, lines and shards.
+//! The timeline of events, incidents, and the availability of services, sites, ISP lines and shards.
 
 use http::Method;
 pub use portolan_timeline::{
@@ -60,15 +60,15 @@ pub struct IncidentQuery {
     pub limit: Option<usize>,
 }
 
-/// The filter for the services, sites, lines and shards whose availability is listed.
+/// The filter for the services, sites, ISP lines and shards whose availability is listed.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AvailabilityQuery {
     /// Lists only the availability of this kind of item, such as services or sites.
     pub kind: Option<SubjectKind>,
-    /// Lists only services, sites, lines and shards with this name.
+    /// Lists only services, sites, ISP lines and shards with this name.
     pub name: Option<String>,
-    /// Lists only services, sites, lines and shards whose names contain this text, ignoring case.
+    /// Lists only services, sites, ISP lines and shards whose names contain this text, ignoring case.
     pub find: Option<String>,
     /// The number of list items to skip.
     pub offset: Option<usize>,
@@ -87,12 +87,12 @@ pub fn incidents(query: &IncidentQuery) -> Call<IncidentPage> {
     Call::new(Method::GET, with_query(INCIDENTS, query))
 }
 
-/// Reads an incident with its steps.
+/// Reads an incident, with what has happened during it.
 pub fn incident(number: u64) -> Call<Incident> {
     Call::new(Method::GET, format!("{INCIDENTS}/{number}"))
 }
 
-/// Reads for how long services, sites, lines and shards were up.
+/// Reads for how long services, sites, ISP lines and shards were up.
 pub fn availability(query: &AvailabilityQuery) -> Call<AvailabilityPage> {
     Call::new(Method::GET, with_query(AVAILABILITY, query))
 }

@@ -1,4 +1,4 @@
-//! Webhooks, to which troubles are reported.
+//! Webhooks, to which problems are reported.
 
 use http::Method;
 pub use portolan_alerts::{WebhookSpec, WebhookView};

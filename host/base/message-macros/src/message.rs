@@ -86,7 +86,8 @@ impl Call {
             }
         };
         if arguments.is_empty() {
-            // Build a message without arguments only once: some are used for every record set in a plan.
+            // Build a message that has no arguments only once, and cache it: some are used for every record set of a
+            // zone.
             return Ok(quote!({
                 static MADE: ::std::sync::OnceLock<::portolan_types::Message> = ::std::sync::OnceLock::new();
                 MADE.get_or_init(|| #made).clone()

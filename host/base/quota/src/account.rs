@@ -52,7 +52,7 @@ impl Quotas {
         !self.limits.lock().is_empty()
     }
 
-    /// How long until periodic zone reads are within their share of the quotas again.
+    /// How long until periodic zone reads are back within the share of the provider's API quotas that they may use.
     pub fn wait_for_regular(&self) -> Duration {
         let now = Instant::now();
         let of_kinds = self.kinds.lock().iter().map(|(_, it)| it.wait_for_regular(now)).max();
@@ -64,7 +64,7 @@ impl Quotas {
         self.longest(|limit, now| limit.wait_for_routine(now, requests))
     }
 
-    /// How long until a failover could send the last of this many requests.
+    /// How long until the provider's API quotas would let a DNS failover send the last of this many requests.
     pub fn wait_for_failover(&self, requests: u32) -> Duration {
         self.longest(|limit, now| limit.wait_for_failover(now, requests))
     }

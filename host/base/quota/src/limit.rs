@@ -7,8 +7,8 @@
 //! | all routine work, regular reads included | 60 % | 10 % |
 //! | failovers | all | all |
 //!
-//! Work other than failovers spreads its requests evenly over time. A new leader does not know how much of the quota
-//! the previous one has used, and even spreading limits the excess to one small burst ("At once" in the table).
+//! Work other than failovers spreads its requests evenly over time. A new Raft leader does not know how much of the API
+//! quota the previous leader has used, and even spreading limits any excess over the quota to one small burst.
 
 use std::{collections::VecDeque, iter::repeat_n, time::Duration};
 
@@ -124,8 +124,8 @@ impl Limit {
         }
     }
 
-    /// Charges requests to the parts of the quota that their priority may use. Failovers may use the whole quota, so
-    /// they are charged to no part.
+    /// Charges requests to the shares of the API quota that limit their priority. Failovers may use the whole quota, so
+    /// they are charged to no share.
     pub(crate) fn charge(&mut self, now: Instant, priority: Priority, requests: u32) {
         self.each_share(priority, |share| share.take(now, requests));
     }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub struct Rate {
     /// The number of requests.
     pub requests: NonZeroU32,
-    /// The length of the window.
+    /// The length in seconds of the time window in which the requests are counted.
     pub seconds: NonZeroU32,
     /// The size of the token bucket, for a vendor that uses one. It refills one request at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]

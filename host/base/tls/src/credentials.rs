@@ -24,7 +24,7 @@ pub struct Credentials {
     pub group: CertificateSet,
     /// The operator's certificates for members.
     pub operator: CertificateSet,
-    /// The group's certificate, as the listener presents it.
+    /// This member's certificate from the group's own authority, as the listener presents it.
     pub certified: Option<Arc<CertifiedKey>>,
     /// The TLS configurations for connections between members. `None` until this member belongs to a group.
     pub members: Option<Arc<MemberTls>>,

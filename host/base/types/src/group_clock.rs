@@ -1,5 +1,5 @@
 //! The group's clock: the time of day that the members agree on. A member uses it for signatures, expiry times and
-//! records.
+//! timestamps.
 //!
 //! The group's clock advances with the machine's monotonic clock, so a step of the system clock does not move it. A
 //! member adjusts the group's clock after comparing it with the other members. Until `start` is called, it equals the

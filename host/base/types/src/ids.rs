@@ -29,7 +29,7 @@ pub type MemberId = u64;
 pub struct Revision(pub u64);
 
 impl Revision {
-    /// The revision before all changes. As a guard, it means "the key does not exist".
+    /// The revision before all changes. As the expected revision of a write, it means "the key does not exist".
     pub const ZERO: Revision = Revision(0);
     /// A revision after all existing changes. A watch from here gets only future changes.
     pub const LATEST: Revision = Revision(u64::MAX);

@@ -28,7 +28,7 @@ impl Mode {
         if is_watched { Self::Watch } else { Self::Manage }
     }
 
-    /// In watch mode, appends "(Portolan only watches)" to the text of an event or a trouble.
+    /// In watch-only mode, appends "(Portolan only watches)" to the text of an event or a reported problem.
     pub fn mark(self, text: Message) -> Message {
         match self {
             Self::Manage => text,
@@ -51,7 +51,7 @@ impl fmt::Display for Mode {
     }
 }
 
-/// The request that changes a mode.
+/// The request that switches between managing something and only watching it.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ModeChange {

@@ -41,7 +41,7 @@ impl Series {
         self.values.push_front(earlier.max(value));
     }
 
-    /// The steps that have a measurement, oldest first.
+    /// The 30-second intervals that have a measurement, oldest first.
     pub fn samples(&self, now_ms: u64) -> Vec<Sample> {
         let all =
             self.values.iter().enumerate().rev().map(|(age, &value)| Sample {

@@ -23,7 +23,7 @@ pub enum Severity {
 }
 
 impl Severity {
-    /// The severity of a trouble of this kind, if it is not part of an incident.
+    /// The severity of a reported problem of this kind, if it is not part of an incident.
     pub fn of(kind: TroubleKind) -> Self {
         use TroubleKind::*;
         match kind {

@@ -1,4 +1,5 @@
-//! The definition of troubles, shared by `GET /api/v1/status`, the command line, the metrics and the webhooks.
+//! Troubles: problems that need an operator's attention. `GET /api/v1/status`, the command line, the metrics and the
+//! webhooks share this definition.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,8 +13,8 @@ use crate::messages::json::message_with_id;
 pub struct Trouble {
     /// The kind of the problem.
     pub kind: TroubleKind,
-    /// What the trouble is about: a member's id, a site's code, or `namespace/cluster` followed by the affected part.
-    /// Kind and subject together identify a trouble.
+    /// What the problem is about: a member's id, a site's code, or `namespace/cluster` followed by the affected part.
+    /// Kind and subject together identify a problem.
     pub subject: String,
     /// What is wrong, and what to do if that is not obvious.
     #[serde(flatten, with = "message_with_id")]
@@ -48,7 +49,7 @@ macro_rules! kinds {
             /// A part of the system's status could not be read.
             #[serde(rename = "unknown")]
             Unknown,
-            /// A kind that only a later release knows.
+            /// A kind of problem that only a later release knows.
             #[serde(untagged)]
             #[schemars(skip)]
             Later(crate::LaterWord),
@@ -102,7 +103,7 @@ kinds! {
     StoreNearlyFull = "store-nearly-full",
     /// The store has reached its size limit, and refuses users' writes that need more space.
     StoreFull = "store-full",
-    /// A worker of the leader has failed for 30 s or more.
+    /// A background task on the leader has been failing for 30 s or more.
     WorkerFailing = "worker-failing",
     /// The automatic backups of a member fail.
     BackupFailed = "backup-failed",
@@ -120,9 +121,9 @@ kinds! {
     SiteUnknown = "site-unknown",
     /// A service does not answer at a site.
     ServiceDown = "service-down",
-    /// No site serves a service, or some of its lines.
+    /// No site serves a DNS service, either at all or on some of its ISP lines.
     ServiceUnserved = "service-unserved",
-    /// The steering policy of a service fails, so the built-in rule decides.
+    /// The DNS steering policy of a service fails, so the built-in rule decides which sites serve it.
     PolicyFailed = "policy-failed",
     /// A site's address cannot be confirmed.
     AddressUnconfirmed = "address-unconfirmed",
@@ -171,25 +172,26 @@ kinds! {
     NodeDrained = "node-drained",
     /// A cluster names a site that is not defined in DNS steering.
     SiteUndefined = "site-undefined",
-    /// A service, cluster or resource would not recover if a site failed now.
+    /// A DNS service, a cluster or a site resource (such as a database) would not recover if a site failed now.
     SiteAtRisk = "site-at-risk",
     /// A site is out of service, from the start of its evacuation to the end of its return.
     SiteEvacuated = "site-evacuated",
-    /// An evacuation or a return has begun, and has not ended.
+    /// A site's evacuation or its return to service has begun, and has not ended.
     SiteMoving = "site-moving",
-    /// An operator has paused an evacuation or a return.
+    /// An operator has paused a site's evacuation or its return to service.
     SitePlanPaused = "site-plan-paused",
-    /// A step of an evacuation or a return has failed.
+    /// A step of a site's evacuation or of its return to service has failed.
     SitePlanFailed = "site-plan-failed",
-    /// An evacuation or a return waits for a person's approval.
+    /// A site's evacuation or its return to service waits for a person's approval.
     SiteApproval = "site-approval",
     /// The last run of a maintenance window was missed or refused, or has failed.
     SiteWindowFailed = "site-window-failed",
     /// A hook that runs after the loss of a site has failed.
     SiteHookFailed = "site-hook-failed",
-    /// No instance of a site resource is active.
+    /// No instance of a site resource (a database or the like that moves between sites) is active.
     ResourceDown = "resource-down",
-    /// A site resource cannot be observed, has several active instances, or has one that is not healthy.
+    /// A site resource (a database or the like that moves between sites) cannot be observed, has several active
+    /// instances, or has one that is not healthy.
     ResourceDegraded = "resource-degraded",
 }
 

@@ -40,21 +40,24 @@ fn required() -> Message {
 struct Builder<'a> {
     form: &'a Form,
     places: &'a mut Places,
-    /// The form's fields, keyed by the path of their row. The key is empty for fields outside of rows.
+    /// The form's fields, keyed by the path of their row (the fields of one array item or map entry). The key is empty
+    /// for fields outside of rows.
     inputs: BTreeMap<&'a str, Vec<&'a Input>>,
-    /// The paths of the rows, keyed by the path of their array or map.
+    /// The paths of the form's rows (one row for each array item or map entry), keyed by the path of their array or
+    /// map.
     rows: BTreeMap<&'a str, Vec<&'a str>>,
 }
 
-/// A part of the form that becomes one JSON value: either one row, or all fields outside of rows.
+/// A part of the form that becomes one JSON value: either one row (the fields of an array item or map entry), or all
+/// fields outside of rows.
 #[derive(Default)]
 struct Part<'a> {
-    /// The common prefix of the paths of this part's fields.
+    /// The common prefix of the paths of the fields in this part of the form.
     row: &'a str,
     /// The path of this part of the form in the request's JSON, in the notation of the API's errors.
     place: String,
     is_edit: bool,
-    /// Whether this part is a map entry, with the fields `key` and `value`.
+    /// Whether this part of the form is a map entry, with the fields `key` and `value`.
     is_entry: bool,
 }
 
@@ -205,8 +208,9 @@ impl<'a> Builder<'a> {
         Ok(old.filter(|old| is_secret || is_empty(old) || **old == unset).cloned())
     }
 
-    /// Builds an array or a map from its rows. `options` holds the name of the key field, optionally followed by
-    /// `short`. With `short`, an item that has only its key is written as that string.
+    /// Builds a JSON array or map from the form's rows, one row for each item. `options` holds the name of the field
+    /// that identifies an item, optionally followed by `short`. With `short`, an item that has only that field is
+    /// written as a plain string.
     fn collection(
         &mut self,
         is_map: bool,

@@ -17,7 +17,8 @@ pub(crate) struct Draft<'a> {
     /// The field names and values with which a page can resubmit the form unchanged.
     pairs: Vec<(&'a str, String)>,
     values: BTreeMap<&'a str, String>,
-    /// For each array or map, the path of each row and the JSON item that the row was made from.
+    /// For each array or map in the form, the path of each of its rows of fields, and the JSON item that the row was
+    /// made from.
     rows: BTreeMap<&'a str, Vec<(String, Value)>>,
     /// The field to focus: the first field of an added row, or the array or map from which a row was removed.
     focus: Option<String>,
@@ -27,7 +28,8 @@ pub(crate) struct Draft<'a> {
 }
 
 impl<'a> Draft<'a> {
-    /// `token` is the visitor's token, for which the form's passwords are sealed.
+    /// Captures a submitted form so that its page can show it again. The form's passwords are encrypted so that they
+    /// open only with `token`, the visitor's token.
     pub(crate) fn new(form: &'a Form, token: Option<&str>) -> Self {
         let concealed =
             |name: &'a String, value: &String| (name.as_str(), form.concealed(token, name, value));
@@ -39,7 +41,8 @@ impl<'a> Draft<'a> {
             let collection = rows.entry(collection_of(row)).or_default();
             collection.push((row.to_owned(), item));
         }
-        // Keep each `secret:NAME` field once: a duplicate would duplicate the sealed password.
+        // Keep each `secret:NAME` field only once, or the page would repeat the encrypted password that the field
+        // holds.
         let mut sealed = BTreeSet::new();
         let pairs = form.pairs.iter();
         let pairs = pairs.filter(|(name, _)| !name.starts_with("secret:") || sealed.insert(name));
@@ -75,8 +78,8 @@ impl<'a> Draft<'a> {
         self.focus.is_some()
     }
 
-    /// Adds a row and returns its path. The row gets a number that no submitted row has, or it would inherit that row's
-    /// values.
+    /// Adds a row of fields to a list in the form, and returns the row's path. The row gets a number that no submitted
+    /// row has, or it would inherit that row's values.
     fn add_row(&mut self, collection: &'a str, item: Value) -> String {
         let rows = self.rows.entry(collection).or_default();
         let numbers = rows.iter().map(|(row, _)| row.rsplit('/').next());
@@ -153,7 +156,8 @@ pub(crate) fn register(templates: &mut Environment<'static>) {
     templates.add_global("trouble_kinds", portolan_types::TroubleKind::NAMES.to_vec());
 }
 
-/// Records whether the form being rendered is the submitted one, for the fields that follow. `None` ends the form.
+/// Records in the template's state whether the form being rendered is the one that was submitted, so that the fields
+/// rendered next can look that up. `None` marks the end of the form.
 fn enter_form(state: &State, is_sent: Option<bool>) {
     state.set_temp(IS_SENT, is_sent.into());
 }

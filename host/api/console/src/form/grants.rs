@@ -1,8 +1,9 @@
 //! Finds the hosts in a provider's settings. Before saving, the provider's form proposes to allow the plugin to contact
 //! these hosts.
 //!
-//! A form proposes hosts only if it has the field `grants`, which lists the settings that hold DNS servers rather than
-//! URLs. The field `offered` lists the hosts that were proposed already, so that a declined host is not proposed again.
+//! A provider's form proposes hosts for the plugin's allowlist only if it has the field `grants`, which lists the
+//! settings that hold DNS servers rather than URLs. The field `offered` lists the hosts that were proposed already, so
+//! that a declined host is not proposed again.
 
 use std::collections::BTreeSet;
 

@@ -46,8 +46,9 @@ impl Places {
         found.map(|(_, field)| field.as_str())
     }
 
-    /// Finds the field that best matches an error at `place`. An error about an object or an array often hints at the
-    /// part: it names a member in backticks, as in "a tcp check needs a `port`", or it quotes a value.
+    /// Finds the form field that best matches an API error at the JSON path `place`. If that path is an object or an
+    /// array, the error's message often hints at the field: it names a member in backticks, as in "a tcp check needs a
+    /// `port`", or it quotes a value.
     fn nearest(&self, form: &Form, place: &str, reason: &str) -> Option<&str> {
         let within = match place {
             "" => String::new(),

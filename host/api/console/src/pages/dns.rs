@@ -1,4 +1,4 @@
-//! The pages that show lines, zones and their health.
+//! The pages that show ISP lines, DNS zones and their health.
 
 use std::time::Duration;
 
@@ -42,7 +42,8 @@ pub(super) static PAGES: &[Page] = &[
         ],
     ),
     Page {
-        // A verification reads the zone at its provider, and waits for name servers.
+        // This page gets a longer timeout, because verifying a zone reads it at its DNS provider and waits for name
+        // servers.
         on_request: &[("verified", "/api/v1/dns/verify?name={name}")],
         patience: Duration::from_secs(30),
         ..page("/ui/dns/verify", "dns/verify.html", &[])

@@ -1,4 +1,5 @@
-//! The pages of single resources, and the forms that create and edit them. A resource's two forms share one template.
+//! The pages that each show one API resource, such as a provider or a service, and the forms that create and edit it.
+//! Both forms share one template.
 
 use super::{PLUGINS, PROVIDERS, Page, SITES, Source, page};
 

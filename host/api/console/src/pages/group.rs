@@ -1,4 +1,4 @@
-//! The pages of the group itself: plugins, keys, members, the audit, backups and the API.
+//! The pages of the Raft group itself: plugins, keys, members, the audit log, backups and the API.
 
 use super::{PLUGINS, Page, Source, page};
 

@@ -1,4 +1,4 @@
-//! The history of a zone, and reverts.
+//! The pages that show the history of a zone's changes, and revert them.
 
 use std::time::Duration;
 
@@ -19,7 +19,8 @@ pub(super) static PAGES: &[Page] = &[
         &[("diff", "/api/v1/dns/zones/{zone}/changes/{id}?limit=50&offset={offset?}")],
     ),
     Page {
-        // The preview of a revert reads and checks every record that would change, which may be a whole zone.
+        // This page gets a longer timeout, because previewing a revert reads and checks every record that would change,
+        // which may be a whole zone.
         patience: Duration::from_secs(60),
         ..page(
             "/ui/dns/revert",

@@ -33,7 +33,7 @@ pub(super) static PAGES: &[Page] = &[
 fn overview(answers: &Value) -> Vec<(String, String)> {
     let status = &answers["status"];
     if status["group"]["leader"].is_null() {
-        // Unlike the status, the follow-up requests need a leader.
+        // Send no follow-up requests while the Raft group has no leader: unlike the status request, they need one.
         return Vec::new();
     }
     let clusters = status["clusters"].as_object().into_iter().flatten();

@@ -1,4 +1,5 @@
-//! The pages of sites, and of their plans, resources, hooks and maintenance windows.
+//! The pages of sites, and of their evacuation and return plans, movable resources (such as databases), hooks and
+//! maintenance windows.
 
 use std::time::Duration;
 
@@ -64,7 +65,7 @@ pub(super) static PAGES: &[Page] = &[
     ),
 ];
 
-/// Requests the site plan that is in progress. There is at most one.
+/// Requests the site's evacuation or return plan that is in progress. There is at most one.
 fn open_plan(answers: &Value) -> Vec<(String, String)> {
     let mut sites = answers["sites"]["sites"].as_array().into_iter().flatten();
     let id = sites.find_map(|site| site["plan"].as_u64());

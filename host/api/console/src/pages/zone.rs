@@ -1,4 +1,4 @@
-//! The pages of a zone: its record sets, a single record set, and its plan.
+//! The pages of a zone: its record sets, a single record set, and the changes that are pending at its provider.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ pub(super) static PAGES: &[Page] = &[
     ),
     page("/ui/dns/new-record", "dns/record.html", &[ZONE]),
     Page {
-        // A plan reads the zone at its provider.
+        // This page gets a longer timeout, because listing a zone's pending changes reads the zone at its DNS provider.
         patience: Duration::from_secs(30),
         ..page(
             "/ui/dns/plan",

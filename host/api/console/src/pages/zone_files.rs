@@ -14,7 +14,8 @@ pub(super) static PAGES: &[Page] = &[Page {
     )
 }];
 
-/// After an import, requests the names in the zone that could become services.
+/// After a zone file is imported, requests the zone's DNS names that could become services (names whose records follow
+/// health checks).
 fn proposals(answers: &Value) -> Vec<(String, String)> {
     let zone = answers["records"]["zone"].as_str();
     let zone = zone.filter(|_| answers["result"]["dry_run"] == false);

@@ -168,8 +168,9 @@ impl Section for Clusters {
                 let warnings = report.into_iter().flat_map(|it| it.warnings);
                 context.notes.lock().extend(warnings.map(|it| format!("{}: {it}", change.name)));
             };
-            // Switch to watch mode before the cluster's login changes, but to managed mode after it. This way Portolan
-            // stops managing the nodes with the old login, and starts managing them with the new one.
+            // Switch a cluster to watch-only mode before its credentials change, but to managed mode after they change.
+            // This way Portolan stops managing the nodes with the old credentials, and starts managing them with the
+            // new ones.
             let switches = change.before.is_some() && differs("mode") && !context.is_rehearsal;
             if switches && mode == Mode::Watch {
                 note(shards.provisioner.set_mode(namespace, name, mode).await?);

@@ -1,4 +1,4 @@
-//! The settings of the group, as the only entry of their section.
+//! The desired-state section for the group-wide settings. It has a single entry.
 
 use portolan_access::{GroupSettings, Scope};
 use portolan_dns::InvalidField;

@@ -1,5 +1,5 @@
-//! Checks that the sites named in hooks and maintenance windows exist once the plan is applied. `Sites` cannot check
-//! this, because it knows only the current sites, not those that the plan adds.
+//! Checks that the sites named in hooks and maintenance windows exist once the desired state is applied. `Sites` cannot
+//! check this, because it knows only the current sites, not those that the same apply adds.
 
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::InvalidField;

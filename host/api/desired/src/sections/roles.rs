@@ -26,7 +26,7 @@ fn normal(role: &Role) -> Fields {
     fields
 }
 
-/// Whether a client with this role can undo a change of roles.
+/// Whether a role may read and write roles, so that a client with it could undo a change to them.
 fn manages_roles(role: &Role) -> bool {
     let allows = |verb| decide(role, Scope::Access, verb, Target::All).is_ok();
     allows(Verb::Read) && allows(Verb::Write)

@@ -1,4 +1,4 @@
-//! The credentials of hooks.
+//! The desired-state section for the credentials of hooks, the custom steps of a site's evacuation or return.
 
 use portolan_access::Scope;
 use portolan_api_types::sites::CredentialResource;

@@ -1,5 +1,5 @@
-//! Hooks, their credentials, and maintenance windows. One declaration gives each its API routes, its section and its
-//! audit entries.
+//! The hooks, hook credentials and maintenance windows of sites. One declaration gives each of them its API routes, its
+//! section in the desired state and its audit entries.
 
 use portolan_access::Scope;
 use portolan_api_types::resource::{NoOptions, Resource};
@@ -36,7 +36,7 @@ macro_rules! declare {
         /// The sections of the declared resources, each after the sections that it depends on.
         pub(super) const SECTIONS: &[&dyn Section] = &[$(&$resource),*];
 
-        /// Calls the visitor for each declared resource: credentials, hooks and windows.
+        /// Calls the visitor for each of these API resource types: hook credentials, hooks and maintenance windows.
         pub fn visit_site_documents(visitor: &mut impl Visitor) {
             $(visitor.visit::<$resource>();)*
         }

@@ -1,4 +1,4 @@
-//! The section for site resources.
+//! The desired-state section for site resources: databases and the like that plugins move between sites.
 
 use portolan_access::Scope;
 use portolan_api_types::resource::NoOptions;
@@ -155,7 +155,8 @@ impl Section for SiteResources {
             let Some(after) = &change.after else {
                 return Ok(resources.delete(name, expected).await?);
             };
-            // Validate against the plugin version that this request trusts, which may differ from the current one.
+            // Validate against the plugin version that this desired-state request specifies, which may differ from the
+            // running one.
             let version = after.text("plugin").and_then(|it| context.providers.version(it));
             resources.set(parsed(name, body(change))?, expected, version.as_ref()).await?;
             Ok(())

@@ -1,4 +1,5 @@
-//! The section for sites. `apply` does not change drains or forced states.
+//! The desired-state section for sites. Applying it does not change whether a site is drained, or forced to count as up
+//! or down.
 
 use portolan_access::Scope;
 use portolan_api_types::dns::SiteResource;
@@ -21,7 +22,8 @@ use crate::state::{Context, DesiredState};
 
 const INFO: SectionInfo = SectionInfo { is_batched: true, ..SectionInfo::new("sites", "site") };
 
-/// The `fallback` value of a site that takes over no lines. The API uses `null`, which TOML cannot express.
+/// The `fallback` value of a site that never takes over the ISP lines of other sites. The API uses `null`, which TOML
+/// cannot express.
 const NEVER: &str = "none";
 
 /// Normalizes the fields `lines` and `fallback`, either of a site or of a service's override of that site's settings.

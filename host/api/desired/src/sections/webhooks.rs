@@ -145,7 +145,8 @@ impl Section for WebhookResource {
             let Some(after) = &change.after else {
                 return Ok(webhooks.delete(name, expected).await?);
             };
-            // Validate against the plugin version that this request trusts, which may differ from the current one.
+            // Validate against the plugin version that this desired-state request specifies, which may differ from the
+            // running one.
             let version = after.text("plugin").and_then(|it| context.providers.version(it));
             webhooks.put_for(name, body(change), expected, version.as_ref()).await?;
             Ok(())
@@ -153,8 +154,8 @@ impl Section for WebhookResource {
     }
 }
 
-/// Returns the plugins scope and the field if a change grants a plugin new hosts or changes how they are reached, which
-/// needs write access to plugins.
+/// If a change lets a webhook's plugin contact new hosts or changes how they are reached, returns the access scope for
+/// plugins, in which the client then needs write access, and the changed field.
 pub(super) fn new_grant(change: &EntryChange) -> Option<(Scope, &'static str)> {
     let granted = change.before.iter().flat_map(|it| it.list("hosts"));
     let wanted = change.after.as_ref()?.list("hosts");
@@ -166,7 +167,7 @@ pub(super) fn new_grant(change: &EntryChange) -> Option<(Scope, &'static str)> {
     field.map(|field| (Scope::Plugins, field))
 }
 
-/// Sorts the granted hosts, and writes those that are not private as plain strings.
+/// Sorts the hosts that a plugin may contact, and writes those that are not marked private as plain strings.
 pub(super) fn normalize_hosts(fields: &mut Fields) {
     let hosts = fields.get_mut("hosts").and_then(Value::as_array_mut);
     for host in hosts.into_iter().flatten().filter(|it| it["private"] == false) {

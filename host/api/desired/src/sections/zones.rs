@@ -83,7 +83,8 @@ fn mode_in(fields: &Fields) -> Mode {
     Mode::of(fields.get(MODE) == Some(&json!(Mode::Watch)))
 }
 
-/// Whether a change leaves a zone in watch mode. Such a change must be stored before the zone's provider and records.
+/// Whether a zone is only watched, not managed, after this change. Such a change must be stored before the zone's
+/// provider and records.
 pub(crate) fn is_watching(change: &EntryChange) -> bool {
     change.section.info().key == ZONES
         && change.after.as_ref().is_some_and(|it| mode_in(&it.fields) == Mode::Watch)

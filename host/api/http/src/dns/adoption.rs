@@ -43,7 +43,7 @@ pub(crate) fn routes() -> Vec<Route> {
     ]
 }
 
-/// Whether the client has a right on all zones. The guard has checked only the zone in the path.
+/// Whether the client has a right on all zones. The route's access check has covered only the zone in the path.
 struct AllZones(Result<(), ApiError>);
 
 impl AllZones {

@@ -1,4 +1,4 @@
-//! Line sources, and the lookup of a client's line.
+//! The routes for line sources (data that maps IP networks to ISP lines), and for looking up a client's ISP line.
 
 use axum::extract::{Request, State};
 use portolan_access::Scope;
@@ -16,8 +16,8 @@ use crate::resource::{ByScope, routes_at};
 use crate::route::{Route, route};
 use crate::{ApiError, Shared};
 
-/// The size limit of an uploaded line source. The command line parses larger files itself, and uploads their networks
-/// in packed form.
+/// The size limit of an uploaded file that maps IP networks to ISP lines. The command line parses larger files itself,
+/// and uploads their networks in packed form.
 const FILE_LIMIT: usize = 64 << 20;
 
 #[inline]
@@ -76,7 +76,7 @@ async fn discard(
     Ok(Json(state.steering.line_data.discard(&name).await?))
 }
 
-/// `GET /api/v1/dns/line-lookup`: the line to which this member maps a client address. Works without a leader.
+/// `GET /api/v1/dns/line-lookup`: the ISP line to which this member maps a client address. Works without a leader.
 async fn lookup(
     State(state): Shared,
     Params(ClientAddress { address }): Params<ClientAddress>,

@@ -12,7 +12,7 @@ use crate::params::{Names, Params};
 use crate::resource::{WriteKind, WriteRequest, hidden};
 use crate::{ApiError, Shared};
 
-/// `POST /api/v1/dns/services/{name}/fail-back[?line=]`: moves the service's lines back to their recovered sites at
+/// `POST /api/v1/dns/services/{name}/fail-back[?line=]`: moves the service's ISP lines back to their recovered sites at
 /// once, instead of letting them wait for fail-back.
 pub(crate) async fn fail_back(
     State(state): Shared,
@@ -26,8 +26,8 @@ pub(crate) async fn fail_back(
     Ok(Json(services.fail_back(&name, line.as_ref(), revision).await?))
 }
 
-/// `PATCH /api/v1/dns/services/{name}/figures`: reports the demand on a service's lines and the load of its sites, as
-/// input for its policy.
+/// `PATCH /api/v1/dns/services/{name}/figures`: reports the demand on a service's ISP lines and the load of its sites,
+/// as input for its steering policy.
 pub(crate) async fn report_figures(
     State(state): Shared,
     client: Client,

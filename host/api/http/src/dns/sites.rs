@@ -8,7 +8,8 @@ use crate::params::{Names, Params};
 use crate::replies::Found;
 use crate::{ApiState, Shared};
 
-/// `POST /api/v1/dns/sites/{code}/drain`: moves the site's lines to other sites, if any can serve them.
+/// `POST /api/v1/dns/sites/{code}/drain`: moves the ISP lines that the site serves to other sites, if any can serve
+/// them.
 pub(crate) async fn drain(State(state): Shared, Names(code): Names) -> Found<SiteView> {
     order(&state, &code, SiteOrder::Drain).await
 }

@@ -1,7 +1,7 @@
 //! What a role that is limited to some zones may do with services, and what it sees of sites.
 //!
-//! The URL of a service does not name its zone, so the guard admits a role that is limited to zones, and the handlers
-//! check the zone with this module.
+//! The URL of a service does not name its zone. So the route's access check admits a role that is limited to some
+//! zones, and the handlers check the service's zone with this module.
 
 use http::StatusCode;
 use portolan_access::{Scope, Target, Verb};
@@ -87,7 +87,7 @@ pub(super) async fn check(
     if let Some(Service { zone, .. }) = &before
         && let Err(refusal) = may(client, Verb::Write, zone)
     {
-        // The refusal names the service's zone, so only a client that may read that zone gets it.
+        // The "access denied" error names the service's zone, so send it only to a client that may read that zone.
         return Err(match (may_read(client, zone), is_put) {
             (true, _) => refusal,
             (false, true) => forbidden(message!(
@@ -138,8 +138,8 @@ async fn check_reach(
     if may_change_all(client, Scope::Dns) {
         return Ok(());
     }
-    // Targeting a cluster needs read access to it, because the service's records would reveal the addresses of its
-    // nodes.
+    // A service may point to a database cluster only if the client may read that cluster, because the service's records
+    // would reveal the addresses of its nodes.
     if let portolan_lines::Target::Cluster(it) = &service.target
         && before.is_none_or(|before| before.target != service.target)
     {

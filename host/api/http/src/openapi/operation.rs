@@ -103,7 +103,8 @@ impl<'a> Operation<'a> {
             template,
             json: json!({"operationId": endpoint.id(), "summary": endpoint.summary}),
             parameters: Vec::new(),
-            // Any request can meet a member that is starting, overloaded, stuck or removed.
+            // Every operation can fail with these statuses, because any request can reach a member that is starting,
+            // overloaded, stuck or removed.
             failures: BTreeSet::from([400, 410, 429, 500, 503, 504]),
         };
         operation.guarded(scope, endpoint.verb);

@@ -12,7 +12,7 @@ type Keywords = Map<String, Value>;
 /// The enums in responses that will never gain a value, and so stay closed in the OpenAPI document.
 const CLOSED: [&str; 1] = ["Family"];
 
-/// Rewrites all schemas of a description.
+/// Rewrites all schemas of an OpenAPI document into forms that client generators handle.
 pub(super) fn simplify(document: &mut Value) {
     if let Value::Object(schemas) = &mut document["components"]["schemas"] {
         unions::name_variants(schemas);

@@ -1,4 +1,4 @@
-//! The routes of sites, with their plans, hooks, credentials and maintenance windows.
+//! The routes of sites, with their evacuation and return plans, hooks, credentials and maintenance windows.
 
 use portolan_access::Scope;
 use portolan_api_types::resource::Resource as _;

@@ -68,7 +68,7 @@ impl Multiplexer {
             while let Poll::Ready(Some(())) = unconstrained(running.next()).poll_unpin(cx) {}
             let ended = connection.as_mut().poll(cx);
             if !self.0.lock().is_empty() {
-                // Schedule the next turn, after the other tasks of this thread have run.
+                // Schedule the next poll of this connection, after the other tasks of this thread have run.
                 let _ = pin!(yield_now()).poll(cx);
             }
             ended

@@ -32,7 +32,8 @@ impl Pacer {
             let mut waiting = Vec::new();
             while inbox.recv_many(&mut waiting, TURNS).await > 0 {
                 for turn in waiting.drain(..) {
-                    // Sending fails only if the body was dropped, which then needs no turn.
+                    // Granting a turn to transfer fails only if the waiting HTTP body was dropped, so the error is
+                    // ignored.
                     let _ = turn.send(());
                 }
                 tokio::task::yield_now().await;
@@ -59,7 +60,7 @@ struct Paced {
     pacer: Pacer,
     /// The part of the current frame that has not been passed on yet.
     rest: Bytes,
-    /// The number of bytes transferred since the last turn.
+    /// The number of bytes transferred since this body was last granted a turn to transfer.
     moved: usize,
     turn: Option<oneshot::Receiver<()>>,
 }

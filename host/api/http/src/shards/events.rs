@@ -1,4 +1,4 @@
-//! The events of a cluster, as a list or as a stream, and the history of its lag.
+//! The events of a cluster, as a list or as a stream, and the history of its replication lag.
 
 use axum::extract::State;
 use http::HeaderMap;

@@ -17,7 +17,8 @@ fn planned(plan: PlanView) -> Planned {
     Planned { migrations: migrations.collect(), data: OnePlan { plan } }
 }
 
-/// `POST /api/v1/namespaces/{namespace}/clusters/{cluster}/rebalance`: asks a policy for a plan.
+/// `POST /api/v1/namespaces/{namespace}/clusters/{cluster}/rebalance`: asks a rebalancing policy for a plan of slot
+/// moves.
 pub(crate) async fn rebalance(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,

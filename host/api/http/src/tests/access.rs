@@ -508,8 +508,8 @@ async fn an_operator_sets_providers_but_grants_no_hosts() {
             assert!(body.contains(&format!("\"at\":\"{field}\"")), "{body}");
         }
     }
-    // A provider without hosts passes the access check. The request then fails only because this member lacks the
-    // plugin.
+    // A provider whose plugin is allowed no hosts passes the access check. The request then fails only because this
+    // member lacks the plugin.
     let account = json!({"plugin": "powerdns", "hosts": []}).to_string();
     let status = daemon.status(&operator, "PUT", path, &account).await;
     assert!(!matches!(status, 401 | 403), "{status}");

@@ -39,7 +39,7 @@ pub(crate) struct Members {
     chosen: Mutex<Chosen>,
 }
 
-/// The member that gets requests first.
+/// The member to which the client currently sends requests first.
 #[derive(Debug, Clone, Copy)]
 struct Chosen {
     index: usize,
@@ -84,8 +84,8 @@ impl Members {
                     return Ok((index, response, body));
                 }
                 Err(failure) => {
-                    // Probe again before the next request, so that it avoids this member even if the current request is
-                    // not retried.
+                    // Probe the members' readiness again before the next request, so that it avoids this failed member
+                    // even if the current request is not retried.
                     if may_repeat(&Method::GET, &failure) {
                         self.chosen.lock().until = Instant::now();
                     }

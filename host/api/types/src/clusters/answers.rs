@@ -1,4 +1,5 @@
-//! The answers about clusters. The clusters, shards, migrations and plans in them are the views of `portolan_shards`.
+//! The API's responses about clusters. The types for the clusters, shards, migrations and rebalancing plans in them
+//! come from `portolan_shards`.
 
 use portolan_engine::NodeId;
 use portolan_shards::{
@@ -63,12 +64,12 @@ pub struct Queued {
     pub migrations: Vec<u64>,
 }
 
-/// A plan that was made or applied.
+/// A rebalancing plan that was proposed or applied.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Planned {
-    /// The plan.
+    /// The rebalancing plan.
     pub data: OnePlan,
-    /// The ids of the migrations that carry out the plan.
+    /// The ids of the slot migrations that carry out the rebalancing plan.
     pub migrations: Vec<u64>,
 }
 

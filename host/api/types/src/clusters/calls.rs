@@ -139,7 +139,8 @@ pub fn shard(cluster: &ClusterRef, shard: usize) -> Call<Envelope<OneShard>> {
     call(Method::GET, cluster, format!("/shards/{shard}"))
 }
 
-/// Changes a shard's traits for rebalancing policies, such as its weight, or accepts that it has lost writes.
+/// Changes the shard properties that rebalancing policies use, such as its weight, or accepts that the shard has lost
+/// writes.
 pub fn change_shard(
     cluster: &ClusterRef,
     shard: usize,
@@ -224,22 +225,22 @@ pub fn rebalance(cluster: &ClusterRef, body: &RebalanceBody) -> Call<Planned> {
     call(Method::POST, cluster, "/rebalance").with(body)
 }
 
-/// Lists the plans of a cluster.
+/// Lists the rebalancing plans of a cluster.
 pub fn plans(cluster: &ClusterRef) -> Call<Envelope<AllPlans>> {
     call(Method::GET, cluster, "/plans")
 }
 
-/// Reads a plan.
+/// Reads a cluster's rebalancing plan.
 pub fn plan(cluster: &ClusterRef, id: u64) -> Call<Envelope<OnePlan>> {
     call(Method::GET, cluster, format!("/plans/{id}"))
 }
 
-/// Queues the moves of a plan as migrations.
+/// Queues the slot moves of a rebalancing plan as migrations.
 pub fn apply_plan(cluster: &ClusterRef, id: u64) -> Call<Planned> {
     call(Method::POST, cluster, format!("/plans/{id}/apply"))
 }
 
-/// Reads the reasons for a plan.
+/// Reads why a rebalancing plan proposes its slot moves.
 pub fn explain_plan(cluster: &ClusterRef, id: u64) -> Call<Envelope<Explained>> {
     call(Method::GET, cluster, format!("/plans/{id}/explain"))
 }

@@ -314,7 +314,7 @@ impl Default for BoolOrText {
     }
 }
 
-/// The maximum number of moves in a plan. It exceeds what a person would review.
+/// The maximum number of slot moves in a rebalancing plan. It exceeds what a person would review.
 pub const MAX_MOVES: u32 = 256;
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -322,7 +322,7 @@ pub const MAX_MOVES: u32 = 256;
 pub struct RebalanceBody {
     pub policy: String,
     pub settings: Value,
-    /// Only proposes a plan; another request applies it.
+    /// Only proposes a rebalancing plan; another request applies it.
     pub dry_run: bool,
     pub trigger: PlanTrigger,
     pub max_moves: u32,

@@ -31,7 +31,7 @@ const MARK: &[u8] = br#"{"$message":"#;
 enum Form {
     Text,
     WithIds,
-    /// The form for API responses. It collects the messages that have been written so far.
+    /// Serializes messages for an API response, and collects those that have been written so far.
     ForClients(Vec<Message>),
 }
 
@@ -77,8 +77,8 @@ pub fn answer(value: &impl Serialize) -> Vec<u8> {
 pub struct Written(Arc<Mutex<Vec<Message>>>);
 
 impl Written {
-    /// Adds the translatable messages of a further chunk of a streamed response. Does nothing if this value has no
-    /// clone, because then nobody can read them.
+    /// Adds the translatable messages of a further chunk of a streamed response. Does nothing if no other clone of this
+    /// shared list exists, because then nobody could read them.
     pub fn add(&self, messages: Vec<Message>) {
         if Arc::strong_count(&self.0) > 1 {
             self.0.lock().unwrap_or_else(PoisonError::into_inner).extend(messages);

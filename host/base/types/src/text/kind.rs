@@ -9,7 +9,7 @@ pub enum Kind {
     Zone,
     /// A table from a spreadsheet, up to 64 MiB. It is read as GBK if it is not Unicode.
     Table,
-    /// Networks and their lines, up to 64 MiB. Comments may be in any encoding, and the rest in GBK.
+    /// A file that maps IP networks to ISP lines, up to 64 MiB. Comments may be in any encoding, and the rest in GBK.
     Lines,
     /// A JSON document, up to 64 MiB.
     Json,

@@ -23,7 +23,7 @@ pub fn read_bytes(stream: impl Read, kind: Kind) -> io::Result<Vec<u8>> {
     read_at_most(stream, kind.limit(), kind.name())
 }
 
-/// Reads the component of a plugin, up to 256 MiB.
+/// Reads the WebAssembly component of a plugin, up to 256 MiB.
 ///
 /// # Errors
 /// As [`read_bytes`].

@@ -1,4 +1,4 @@
-//! The field `placement` of a cluster.
+//! The field `placement` of a cluster in the desired state: the site and failover priority of each node.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::fields::{Fields, without};
 /// The site and priority of nodes, keyed by node address.
 pub(super) type Placements = BTreeMap<String, Placement>;
 
-/// The placements of all nodes of a cluster, including empty placements.
+/// The site and failover priority of each node of a cluster, including nodes that have neither.
 fn of_all(cluster: &ClusterView) -> Placements {
     let nodes = cluster.shards.iter().flat_map(|shard| &shard.nodes);
     let placements = nodes.map(|node| {
@@ -38,7 +38,7 @@ pub(super) fn normal(placements: &Placements) -> Fields {
         .collect()
 }
 
-/// Sets the placement of each node of a cluster, and clears it for nodes that are not in `wanted`.
+/// Sets the site and failover priority of each node of a cluster, and clears both for nodes that are not in `wanted`.
 pub(super) async fn write(
     shards: &Shards,
     namespace: &str,

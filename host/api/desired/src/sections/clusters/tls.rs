@@ -47,7 +47,7 @@ pub(super) fn normal(given: &Value) -> Result<Value, InvalidField> {
     Ok(without(&tls, &unset).into())
 }
 
-/// The settings to store, with the given key or else the stored one.
+/// The cluster's TLS settings to store, with the private key from the request or else the stored one.
 pub(super) fn wanted(
     before: &SectionEntry,
     after: &SectionEntry,
@@ -58,8 +58,8 @@ pub(super) fn wanted(
     };
     let mut tls: TlsSettings = parse(fields)?;
     if tls.key.is_some() {
-        // A dry run does not fall back to the stored private key: a diff for review has no secrets, and the stored key
-        // may not match the new certificate.
+        // A dry run does not fall back to the stored private key: a request that only previews changes may omit the new
+        // key, and the stored key may not match the new certificate.
         let stored = before.secrets.get(TLS_KEY).filter(|_| !is_rehearsal);
         let key = after.secrets.get(TLS_KEY).or(stored);
         tls.key = key.map(|key| key.expose_secret().to_owned().into());
