@@ -1,4 +1,5 @@
-//! Connects DNS steering with clusters: a service's records can follow the nodes of a cluster, or a site resource.
+//! Connects DNS steering with databases: a service's DNS records can point to the nodes of a cluster, or to the active
+//! instance of a plugin-managed database such as PostgreSQL.
 
 mod hosts;
 

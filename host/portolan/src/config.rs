@@ -95,7 +95,7 @@ pub struct Config {
     pub addresses: DetectOptions,
     /// The delivery of messages to webhooks.
     pub notify: SendOptions,
-    /// The downloads of line data.
+    /// The downloads of the lists that map client networks to ISP lines.
     pub downloads: DownloadOptions,
     /// The embedded DNS server.
     pub dns: NameserverOptions,

@@ -102,8 +102,7 @@ impl Daemon {
         let Self { mut config, registry, listener, address, store } = self;
         let follower = SettingsFollower::new(&mut config);
         let is_open = config.is_open();
-        // Print the first-steps message only if the API needs no token, because the message's example commands send
-        // none.
+        // Print the greeting with commands to try only if the API needs no token, because those commands send none.
         let is_greeted = config.log.is_at_terminal() && config.lets_all_in();
         let tls = config.certificates()?;
         let certificates = Certificates::open(tls.clone(), config.tls.clone())?;
@@ -116,7 +115,7 @@ impl Daemon {
         };
         let door = StartupGate::new();
         let stop = CancellationToken::new();
-        // Tasks that run until the shutdown.
+        // `parts` holds the daemon's long-running tasks, which run until the shutdown.
         let mut parts = JoinSet::new();
         let serving = serve(
             listener,

@@ -92,7 +92,8 @@ pub fn env_name(option: &str) -> String {
 fn options() -> BTreeMap<String, Json> {
     fn collect(prefix: &str, value: Json, into: &mut BTreeMap<String, Json>) {
         match value {
-            // An empty object is an option whose keys the operator chooses.
+            // Descend only into objects that have keys. An empty object in the default configuration is not a section
+            // but one option, a map whose keys the operator chooses.
             Json::Object(section) if !section.is_empty() => {
                 for (key, value) in section {
                     collect(&join(prefix, &key), value, into);
@@ -185,7 +186,8 @@ impl Layers {
                 continue;
             }
             let Some(path) = by_name.get(&name) else {
-                // Not an error: orchestrators set variables such as PORTOLAN_SERVICE_HOST.
+                // An unknown `PORTOLAN_*` variable is only a warning, because orchestrators set variables such as
+                // `PORTOLAN_SERVICE_HOST`.
                 let nearest = nearest(&name, by_name.keys());
                 self.warnings.push(format!(
                     "the variable {name} sets no option; the nearest that does is {nearest}"
@@ -244,7 +246,7 @@ fn parse(table: Table) -> Result<Config, ConfigError> {
     })
 }
 
-/// Every key of a document that is not a section, with its offset in bytes.
+/// Every key of a TOML configuration file that is not a section, with its offset in bytes.
 fn keys(
     prefix: &str,
     table: &DeTable<'_>,

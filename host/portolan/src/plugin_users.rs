@@ -15,7 +15,7 @@ use portolan_steering::Steering;
 use portolan_troubles::Webhooks;
 use portolan_types::{Message, message};
 
-/// The users of plugins in this daemon.
+/// Finds what uses each plugin in this daemon, such as DNS provider accounts and webhooks.
 pub(crate) struct PluginUsers {
     pub(crate) steering: Arc<Steering>,
     pub(crate) shards: Arc<Shards>,

@@ -99,7 +99,8 @@ impl Compile {
         let mut paths = self.paths;
         if paths.is_empty() {
             paths.extend(config.plugins);
-            // Also compile the accepted versions in the data directory, which need not be in the plugin directory.
+            // Also compile the plugin versions that an operator has accepted. They are stored in the data directory,
+            // and need not be in the plugin directory.
             let kept = component_dir(&config.data);
             paths.extend(Some(kept).filter(|kept| kept.is_dir()));
         }
@@ -138,7 +139,7 @@ impl Compile {
         if broken > 0 {
             bail!("{broken} of {} plugins cannot be used", files.len());
         }
-        // Check that all code is still cached, because a full cache evicts its oldest entries.
+        // Check that the compiled code of all plugins is still cached, because a full cache evicts its oldest entries.
         let lost = compiled.iter().filter(|plugin| !sandbox.has_code(plugin));
         match lost.count() {
             0 => Ok(()),

@@ -1,9 +1,9 @@
-//! All documents with secrets that the cluster key seals, whatever crate they belong to.
+//! Lists, across all crates, the kinds of stored object that hold secrets encrypted with the cluster key.
 
 use portolan_keyring::SealedDocuments;
 
-/// All kinds of document with sealed secrets. Every crate that seals secrets must be listed here, or a key rotation
-/// makes its secrets unreadable.
+/// All kinds of stored object that hold secrets encrypted with the cluster key. Every crate that stores such secrets
+/// must be listed here, or a key rotation makes its secrets unreadable.
 pub(crate) fn sealed_documents() -> Vec<SealedDocuments> {
     let by_crate: [&[SealedDocuments]; 8] = [
         &portolan_keyring::SEALED,

@@ -49,7 +49,7 @@ pub(crate) struct TapeFlags {
 }
 
 impl TapeFlags {
-    /// The zone named in the `--replay` file, if that file is a report of `portolan dns provider test`.
+    /// The DNS zone named in the `--replay` file, if that file is a report of `portolan dns provider test`.
     pub(crate) fn zone_in_use(&self) -> Result<Option<ZoneName>, AuthorError> {
         let recording: Option<Recording> = self.replay.as_deref().map(read_json).transpose()?;
         Ok(recording.and_then(|it| it.zone_in_use))
@@ -101,8 +101,8 @@ impl AccountFlags {
         self.with_account(sandbox, tape, work).await
     }
 
-    /// Loads a plugin and runs `work` with the plugin and its account. With `--record`, the recording is written even
-    /// if `work` fails.
+    /// Loads a plugin and runs `work` with the plugin and its account (settings, credentials and allowed hosts). With
+    /// `--record`, the recording of its HTTP exchanges is written even if `work` fails.
     pub(crate) async fn with_account<T>(
         self,
         sandbox: &Arc<Sandbox>,
@@ -128,7 +128,8 @@ impl AccountFlags {
         result
     }
 
-    /// Merges the flags into the account stored in `recording`, and returns the resulting account.
+    /// Merges the settings, credentials and allowed hosts from the flags into those stored in `recording`, and returns
+    /// the result.
     fn account(
         self,
         plugin: &Plugin,

@@ -40,7 +40,8 @@ impl Bench {
             ("cached_load", median(FEW, &load).await?),
         ];
 
-        // `describe` does next to nothing, so this is the price of a fresh instance.
+        // The plugin's `describe` function does next to nothing, so timing it measures the cost of creating a plugin
+        // instance.
         let plugin = load().await?;
         let grants = self.account.offline(&plugin);
         let call = match (plugin.kind(), plugin.records(&grants)) {

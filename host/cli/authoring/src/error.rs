@@ -8,10 +8,11 @@ use portolan_dns::suite::Broken;
 use portolan_dns::{ConnectError, ProviderError};
 use portolan_sandbox::{CallError, LoadError, SetupError};
 
-/// The name of the account that the flags describe.
+/// The placeholder name of the account that a plugin author's command builds from its flags. It appears in error
+/// messages.
 pub(crate) const BINDING: &str = "trial";
 
-/// Why a command for authors failed.
+/// Why a command for plugin authors failed.
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorError {
     /// A file or a folder cannot be used.
@@ -36,10 +37,10 @@ pub enum AuthorError {
     /// A credential cannot be read.
     #[error(transparent)]
     Credential(#[from] ClientError),
-    /// The flags do not fit the plugin's manifest.
+    /// The settings, credentials or hosts given on the command line do not fit the plugin's manifest.
     #[error("{0}; see --setting, --credential-file and --host")]
     Account(ConnectError),
-    /// The provider has failed.
+    /// The DNS provider plugin has failed.
     #[error("{}", with_flags(.0))]
     Provider(ProviderError),
     /// A call into the plugin failed.
@@ -69,7 +70,8 @@ impl AuthorError {
     }
 }
 
-// Not `#[from]`: as the source, the error would be printed twice.
+// This conversion is written by hand because `#[from]` would make the `ProviderError` the error's `source`, and it
+// would be printed twice.
 impl From<ProviderError> for AuthorError {
     fn from(error: ProviderError) -> Self {
         Self::Provider(error)

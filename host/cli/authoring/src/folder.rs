@@ -10,7 +10,7 @@ pub(crate) type File<'a> = (&'a str, &'a str);
 
 pub(crate) type Files = &'static [File<'static>];
 
-/// [`Files`] from a folder of the repository.
+/// Embeds the named files from a folder of the repository at compile time, as [`Files`].
 macro_rules! files {
     ($from:literal: $($file:literal),+) => {
         &[$(($file, include_str!(concat!("../../../../", $from, "/", $file)))),+]

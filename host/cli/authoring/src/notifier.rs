@@ -22,7 +22,8 @@ const ODD_TEXT: &str = "a test of \"quotes\", a \\, 100% & <b>tags</b>, *stars*,
                         <@no-such-user>, 上海 🌏\nand a second line";
 /// The number of alarms in the storm test: more than fit into one message.
 const STORM: usize = 600;
-/// How many canned HTTP replies to prepare for a simulated failure: more than one delivery can request.
+/// How many canned HTTP replies to prepare for a simulated failure: more than a notifier plugin can request while it
+/// delivers one message.
 const REPLIES: usize = 32;
 const RETRY_AFTER: Duration = Duration::from_secs(120);
 
@@ -43,7 +44,7 @@ const FAULTS: [(u16, &str, Expectation); 4] = [
     (401, "`permanent`", |it| matches!(it, NotifyError::Permanent(_))),
 ];
 
-/// A notifier, bound as the daemon binds it to a webhook.
+/// A notifier plugin under test, set up with a webhook's settings in the same way as in the daemon.
 struct Trial {
     webhook: Webhook,
     notifier: BoundNotifier,
@@ -147,7 +148,7 @@ pub(crate) async fn test(
     account.with_account(live, tape, work).await
 }
 
-/// The webhook that the flags describe.
+/// Builds a webhook, the destination of a notifier plugin's alarms, from the command-line flags.
 pub(crate) fn webhook(account: UnsealedBinding) -> Value {
     let credentials = account.credentials.iter();
     let credentials = credentials.map(|(name, it)| (name.clone(), it.expose_secret().into()));

@@ -21,7 +21,7 @@ pub(crate) struct Recording {
     /// The names of the credentials, without their values.
     pub(crate) credentials: Vec<String>,
     pub(crate) exchanges: Vec<Exchange>,
-    /// The zone in which `portolan dns provider test` ran the suite.
+    /// The DNS zone in which `portolan dns provider test` ran the conformance suite.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) zone_in_use: Option<ZoneName>,
     /// The result of `portolan dns provider test`, for human readers only.

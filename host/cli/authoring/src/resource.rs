@@ -1,4 +1,4 @@
-//! `portolan plugin run` and `test` for site resources.
+//! `portolan plugin run` and `test` for site resource plugins, which move a database or the like between sites.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,16 +16,16 @@ use crate::error::{AuthorError, BINDING, with_flags};
 use crate::notifier::{broken, reply, webhook};
 use crate::run::Items;
 
-/// How long the resource's manager, such as Patroni, may take for a move or to make a standby ready.
+/// How long a database's manager, such as Patroni, may take to switch over or to make a standby ready.
 const PATIENCE: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(250);
-/// The HTTP statuses that a failing proxy in front of the resource's manager returns for every request.
+/// The HTTP statuses with which the test simulates a failing proxy in front of a database's manager, such as Patroni.
 const FAULTS: [u16; 2] = [502, 401];
 /// How many canned HTTP replies to prepare for a simulated failure: more than one plugin call can request.
 const REPLIES: usize = 512;
 const NOBODY: &str = "no-such-instance";
 
-/// A plugin, bound as the daemon binds it to the resource that the flags describe.
+/// Sets up a site resource plugin as the daemon would, for the database or other resource that the flags describe.
 fn bind(plugin: &Plugin, document: &Value) -> Result<ResourcePlugin, AuthorError> {
     let unfit = |error: String| {
         AuthorError::Argument(format!("{error}; see --setting, --credential-file and --host"))
@@ -67,7 +67,8 @@ pub(crate) async fn observe(
     account.with_account(sandbox, tape, work).await
 }
 
-/// Runs the plugin's readiness check for a planned move to each standby instance, and lists the results.
+/// Asks a site resource plugin whether each standby instance, such as a database replica, is ready for a planned
+/// switchover, and lists the results.
 pub(crate) async fn readiness(
     account: AccountFlags,
     sandbox: &Arc<Sandbox>,
@@ -101,7 +102,7 @@ fn planned(target: &str) -> Scenario {
     Scenario { target: target.to_owned(), lost_site: None, lost: Vec::new() }
 }
 
-/// One run of the suite.
+/// One run of the conformance suite on a site resource plugin, which moves a database or the like between sites.
 struct Trial {
     resource: ResourcePlugin,
     fence: u64,
@@ -113,7 +114,7 @@ impl Trial {
         Order { fence: self.fence, target: target.to_owned(), may_lose_data }
     }
 
-    /// The names of the active instances.
+    /// The names of the site resource's active instances, such as a database's primary.
     async fn active(&self, step: &'static str) -> Result<Vec<String>, AuthorError> {
         let all = self.resource.observe().await.map_err(|it| broken(step, it.to_string()))?;
         Ok(all.into_iter().filter(|it| it.role == Role::Active).map(|it| it.name).collect())
@@ -135,8 +136,8 @@ impl Trial {
         assessment.is_ok_and(|it| !it.findings.iter().any(|it| is_in_the_way(it.state)))
     }
 
-    /// Moves the resource to `target` as the daemon does: checks readiness, orders the move, and repeats both until
-    /// `target` is the only active instance.
+    /// Switches the site resource (a database or the like) over to the instance `target` as the daemon does: checks
+    /// readiness, orders the move, and repeats both until `target` is the only active instance.
     async fn move_to(&mut self, step: &'static str, target: &str) -> Result<(), AuthorError> {
         let (deadline, mut last) = (Instant::now() + PATIENCE, String::new());
         while self.active(step).await? != [target] {
@@ -169,8 +170,8 @@ impl Trial {
         Ok(())
     }
 
-    /// Runs the steps of the suite that use the real resource manager. Returns the name of the standby that it moved
-    /// the resource to.
+    /// Runs the conformance tests that talk to the real manager of the site resource, such as Patroni. Returns the name
+    /// of the standby that the tests made active.
     async fn with_the_manager(&mut self) -> Result<String, AuthorError> {
         let all = self.resource.observe().await.map_err(|it| broken("observe", it.to_string()))?;
         let healthy =
@@ -207,8 +208,8 @@ impl Trial {
         Ok(second)
     }
 
-    /// Checks that the plugin reports no active instance, proven readiness or successful move while the resource's
-    /// manager is unreachable.
+    /// Checks that the plugin reports no active instance, proven readiness or successful move while the manager that it
+    /// talks to, such as Patroni, is unreachable.
     async fn without_the_manager(
         &mut self,
         step: &'static str,
@@ -229,8 +230,8 @@ impl Trial {
     }
 }
 
-/// Runs the conformance suite for a site resource, which moves it to a standby and back. Failures are simulated with
-/// canned replies.
+/// Runs the conformance suite for a site resource plugin, which moves a database or the like to a standby and back.
+/// Failures are simulated with canned replies.
 pub(crate) async fn test(
     account: AccountFlags,
     live: &Arc<Sandbox>,

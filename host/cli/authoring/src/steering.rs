@@ -12,9 +12,10 @@ use crate::account::{AccountFlags, sandbox};
 use crate::error::{AuthorError, BINDING};
 use crate::recording::read_json;
 
-/// How many services the suite generates.
+/// How many random DNS services the conformance suite generates as input for a steering policy.
 const SERVICES: u64 = 100;
-/// How often a policy may change its own proposal before it counts as flapping.
+/// How many times a steering policy may propose further changes after its proposal was applied, before the test fails
+/// it for flapping.
 const ROUNDS: usize = 5;
 
 /// Runs a steering policy on the service snapshot in a file, and returns the policy's proposal as text and as JSON.
@@ -108,8 +109,8 @@ async fn examine(
     Err(Fault::Flaps)
 }
 
-/// Assigns each line in `snapshot` to the sites that `proposal` names, as the daemon would. Returns whether any line
-/// changed.
+/// Assigns each ISP line in `snapshot` to the sites that `proposal` names, as the daemon would. Returns whether any
+/// line changed.
 fn carry_out(proposal: Proposal, snapshot: &mut Snapshot) -> bool {
     let mut has_changed = false;
     for assignment in proposal.assignments {

@@ -25,7 +25,7 @@ const ENCODING: Files = files!("examples/plugins/js": "runtime/encoding.js");
 /// The additional files that a QuickJS plugin needs to send requests.
 const QUICKJS: Files = files!("examples/plugins/js": "build.mk", "package.json", "runtime/random.js",
     "runtime/random.wit");
-/// The build and runtime files of a JavaScript policy, which replace those in `QUICKJS`.
+/// The build and runtime files of a policy plugin in JavaScript, which replace those in `QUICKJS`.
 const PURE_JS: Files = files!("examples/plugins/policy/js": "build.mk", "package.json", "runtime/main.js",
     "runtime/pure.js");
 

@@ -1,4 +1,4 @@
-//! `portolan dns`: DNS steering, from sites and their lines to the records in zones.
+//! `portolan dns`: DNS steering, from sites and the ISP lines that they serve to the records in zones.
 
 mod adopt;
 mod attributes;
@@ -151,7 +151,7 @@ impl Run for DnsCommand {
     }
 }
 
-/// Converts a gateway's error to the client error with the usual exit code for its cause.
+/// Converts an error of the ACME or external-dns gateway to the client error with the usual exit code for its cause.
 fn of_gateway(error: GatewayError) -> ClientError {
     match error {
         GatewayError::Invalid(reason) => ClientError::Usage(reason),

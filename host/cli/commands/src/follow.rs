@@ -19,7 +19,7 @@ const AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// A connection without even a keep-alive for this long counts as lost.
 const SILENCE: Duration = Duration::from_secs(60);
 
-/// Something that happened to a cluster, a site or a line. Its kind may be one of a later release.
+/// Something that happened to a cluster, a site or an ISP line. Its kind may be one that only a later release knows.
 pub(crate) type Event = JournalEvent<String>;
 
 /// An item of an event stream, such as a journal event or an audit entry.

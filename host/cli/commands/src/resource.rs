@@ -1,7 +1,7 @@
 //! `list`, `show`, `set` and `delete` for every [`Resource`].
 //!
-//! `set` reads the document, changes some fields, and writes it back only if nobody else has changed it in between. It
-//! works on raw JSON, so that the fields of a later release are written back unchanged.
+//! `set` reads the JSON of an API object such as a site, changes some fields, and writes it back only if nobody else
+//! has changed it in between. It works on raw JSON, so that the fields of a later release are written back unchanged.
 
 use std::path::PathBuf;
 
@@ -15,7 +15,7 @@ use crate::table::json_text;
 use crate::terminal::for_display;
 use crate::{ClientError, Session, input};
 
-/// A document's fields.
+/// The JSON fields of an API object, such as a site or a webhook.
 pub type Fields = Map<String, Value>;
 
 /// The object fields that a `set` command merges key by key. Every other field is replaced as a whole, because a mix of
@@ -34,15 +34,17 @@ const BY_MEMBER: [&str; 9] = [
 
 /// The arguments of a `set` command.
 pub(crate) struct SetArguments {
-    /// The file with the whole document.
+    /// The JSON file with the whole object to store, such as a site.
     pub(crate) file: Option<PathBuf>,
     /// The fields that were given as flags.
     pub(crate) changes: Fields,
-    /// Some of the command's flags, for the error if nothing is given.
+    /// The names of some of the command's flags, which the error message suggests if neither a file nor a flag is
+    /// given.
     pub(crate) flags: &'static str,
 }
 
-/// Prints the table that `table` makes of all documents, for the terminal's width.
+/// Fetches all API objects of one kind, such as sites, and prints the table that `table` makes of them for the
+/// terminal's width.
 pub async fn list<R: Resource>(
     session: &Session,
     table: fn(&R::List, Option<u16>) -> String,
@@ -51,7 +53,7 @@ pub async fn list<R: Resource>(
     session.print(&reply, |list| table(&list, session.width()))
 }
 
-/// Prints all fields of a document, also those that this release does not know.
+/// Prints all fields of an API object, such as a site, including those that this release does not know.
 pub async fn show<R: Resource>(session: &Session, name: &str) -> Result<(), ClientError> {
     show_fields(session, session.api.call(R::get(name)).await?.json())
 }
@@ -79,8 +81,8 @@ pub(crate) fn show_fields(session: &Session, fields: &Value) -> Result<(), Clien
     }
 }
 
-/// Replaces a document with the content of a file, or else changes the fields that were given as flags. A document
-/// that does not exist is created.
+/// Replaces an API object, such as a site, with the content of a file, or else changes the fields that were given as
+/// flags. An object that does not exist is created.
 ///
 /// The changes are not sent as a JSON merge patch, because a merge patch cannot set a field to null. A site's
 /// `fallback` needs that: null means "never", while removing the field restores the default.
@@ -117,7 +119,7 @@ pub(crate) async fn set<R: Resource>(
     session.change(put, &done).await
 }
 
-/// Deletes a document, and says so.
+/// Deletes an API object, such as a site, and prints a confirmation.
 pub async fn delete<R: Resource>(
     session: &Session,
     name: &str,
@@ -127,7 +129,8 @@ pub async fn delete<R: Resource>(
     session.change(R::delete(name, options), &done).await
 }
 
-/// Reads a document that may not exist. Also returns the precondition that nobody has changed or created it since.
+/// Reads an API object, such as a site, that may not exist. Also returns the HTTP precondition that nobody has changed
+/// or created it since.
 pub async fn find<View>(
     session: &Session,
     get: Call<View>,
@@ -139,12 +142,12 @@ pub async fn find<View>(
     }
 }
 
-/// The fields of a document, as the server has sent them.
+/// The raw JSON fields of an API object, such as a site, as the server has sent them.
 pub(crate) fn fields<View>(reply: &Reply<View>) -> Result<Fields, CallError> {
     Ok(serde_json::from_value(reply.json().clone())?)
 }
 
-/// The precondition that a document is still as it was read; none if it came without an `ETag`.
+/// The HTTP precondition that an API object is still as it was read; none if it came without an `ETag`.
 pub(crate) fn unchanged<View>(reply: &Reply<View>) -> Option<Precondition> {
     Some(Precondition::Unchanged(reply.tag()?.to_owned()))
 }
@@ -155,7 +158,7 @@ pub fn given<const N: usize>(flags: [(&str, Option<Value>); N]) -> Fields {
     flags.into_iter().filter_map(field).collect()
 }
 
-/// Applies changes to a document.
+/// Applies the field changes from a `set` command's flags to the JSON of an API object, such as a site.
 pub(crate) fn apply(document: &mut Fields, changes: Fields) {
     for (field, value) in changes {
         match value {

@@ -1,5 +1,5 @@
-//! `portolan status`: everything that an operator needs first, on one screen. The server decides what is in
-//! trouble.
+//! `portolan status`: everything that an operator needs first, on one screen. The server decides which problems are
+//! reported.
 
 mod clusters;
 mod group;
@@ -16,7 +16,8 @@ use crate::table::time;
 use crate::terminal::for_display;
 use crate::{ClientError, Run, Session};
 
-/// The exit codes that scripts rely on, and what counts as trouble.
+/// The help text that lists the exit codes of `portolan status`, which scripts rely on, and says what counts as a
+/// problem.
 pub(crate) const TROUBLE_CODES: &str = "\
 Exit codes: 0 no troubles; 1 troubles, or the command failed; 2 the command line is wrong; 5 the server \
 cannot be reached.
@@ -51,8 +52,8 @@ impl Run for Status {
     }
 }
 
-/// Parses the status, and says whether all of it could be read. If it has a state or event from a later release, the
-/// details are dropped so that the troubles can still be shown during an upgrade.
+/// Parses the server's status, and says whether all of it could be read. If it has a state or event from a later
+/// release, the details are dropped so that the reported problems can still be shown during an upgrade.
 fn read(reply: &Reply<StatusReport>) -> Result<(StatusReport, bool), CallError> {
     match reply.read() {
         Err(error) if error.is_of_later_release() => {
@@ -66,7 +67,7 @@ fn read(reply: &Reply<StatusReport>) -> Result<(StatusReport, bool), CallError> 
     }
 }
 
-/// Formats the status screen: the troubles first, then a section for each subsystem.
+/// Formats the status screen: the reported problems first, then a section for each subsystem.
 fn status_text(report: &StatusReport, width: Option<u16>) -> String {
     let parts = [
         troubles_text(&report.troubles),

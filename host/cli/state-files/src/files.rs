@@ -13,7 +13,7 @@ use crate::StateFormat;
 use crate::node::{Content, Node};
 use crate::walk::Walk;
 
-/// The size of all files together.
+/// The size limit for all state files together, in bytes.
 const MAX_BYTES: usize = 64 << 20;
 
 /// Something wrong in a file.
@@ -178,7 +178,8 @@ fn read_text(path: &Path, room: &mut usize) -> io::Result<String> {
     decode(bytes, Kind::Configuration)
 }
 
-/// The level of the state tree at which two documents are being merged.
+/// The depth within the desired state, such as a section or a zone, at which the contents of two state files are being
+/// merged.
 #[derive(Clone, Copy)]
 enum Level {
     Sections,
@@ -187,8 +188,8 @@ enum Level {
     Zone,
 }
 
-/// Merges a document's fields into `into`. Sections, zones and a zone's lists may be spread over documents. Any other
-/// duplicate key is kept beside the first, so that it is reported later.
+/// Merges the fields of one state file's content into `into`. Sections, zones and a zone's lists may be spread over
+/// several files or YAML documents. Any other duplicate key is kept beside the first, so that it is reported later.
 fn join(into: &mut Vec<(String, Node)>, fields: Vec<(String, Node)>, level: Level) {
     let keys = into.iter().map(|(key, _)| key.clone());
     let mut earlier: HashMap<String, usize> = keys.zip(0..).collect();

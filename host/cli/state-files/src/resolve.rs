@@ -49,7 +49,7 @@ impl Resolver {
     }
 }
 
-/// One step from a value to one within it.
+/// One segment of the path to a value in a state file: a map key or a list index.
 enum PathSegment<'a> {
     Key(&'a str),
     Index(usize),

@@ -13,7 +13,8 @@ use crate::shape::Shape;
 
 /// The placeholder that the API returns for a stored secret, and accepts to mean "keep the stored secret".
 pub(crate) const KEEP: &str = "set";
-/// The field that lets the stored secret stay if the variable or the file is missing.
+/// The field of a secret reference that makes it optional: the stored secret stays if the environment variable or the
+/// file is missing.
 const OPTIONAL: &str = "keep_if_missing";
 
 pub(crate) const EXPECTED: &str =

@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use crate::ZoneSets;
 
-/// Up to this many deletions never cause a warning, however small the zone is.
+/// Deleting up to this many record sets never causes a warning, however small the zone is.
 const FEW: usize = 2;
 
 /// The difference between two lists of record sets.
@@ -20,7 +20,7 @@ pub struct ZoneDiff {
     pub changes: Vec<SetDiff>,
     /// How many record sets change, and how.
     pub counts: DiffCounts,
-    /// The number of old record sets on the lines from which at least one set is deleted.
+    /// The number of existing record sets on those ISP lines from which at least one set is deleted.
     #[serde(skip)]
     exposed: usize,
 }
@@ -28,7 +28,7 @@ pub struct ZoneDiff {
 /// A record set that is added, changed or deleted.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct SetDiff {
-    /// The name, type and line of the record set.
+    /// The name, type and ISP line of the record set.
     #[serde(flatten)]
     pub key: RecordKey,
     /// The set's TTL and values before the change; null if it is added.
@@ -72,7 +72,8 @@ impl ZoneDiff {
         Self { changes, counts, exposed }
     }
 
-    /// A warning with the number of deleted sets, if the change deletes most sets of the zone or of the affected lines.
+    /// A warning with the number of deleted record sets, if the change deletes most sets of the zone or of the affected
+    /// ISP lines.
     pub fn warning(&self, zone: &ZoneName) -> Option<Message> {
         let (deleted, all) = (self.counts.deleted, self.exposed);
         (deleted > FEW && deleted * 2 > all).then(|| {

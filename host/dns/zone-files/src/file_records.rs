@@ -14,7 +14,7 @@ pub(crate) struct FileRecords {
     pub(crate) sets: BTreeMap<RecordKey, FileSet>,
     /// Whether the file is an export of Portolan, and so has all desired records of its zone.
     pub(crate) is_complete: bool,
-    /// Whether the file covers all lines, so that a line without records in it really has none.
+    /// Whether the imported file covers all ISP lines, so that a line without records in the file really has none.
     pub(crate) has_all_lines: bool,
     /// The record types at the zone's apex that are not imported, because the provider manages them.
     pub(crate) providers_own: BTreeSet<String>,
@@ -22,7 +22,7 @@ pub(crate) struct FileRecords {
     /// Notes on entries whose meaning changes in the import, or may not be the intended one.
     pub(crate) notes: Vec<ImportNote>,
     pub(crate) problems: Vec<ImportNote>,
-    /// The names and types of the entries that cannot be imported.
+    /// The DNS names and record types of the file's entries that cannot be imported.
     pub(crate) doubts: BTreeSet<Doubt>,
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct FileSet {
     pub(crate) was_cname: bool,
 }
 
-/// The name and the type of an entry that cannot be imported, as far as they are known.
+/// The DNS name and record type of a file's entry that cannot be imported, as far as they are known.
 pub(crate) type Doubt = (Option<DomainName>, Option<RecordType>);
 
 impl FileRecords {
@@ -82,7 +82,7 @@ impl FileRecords {
         }
     }
 
-    /// Checks the sets against one another, after the last record.
+    /// Checks the imported record sets for conflicts with one another, after the file's last record was read.
     pub(crate) fn finish(mut self) -> Self {
         for FileSet { set, .. } in self.sets.values_mut() {
             set.values.sort();

@@ -16,8 +16,8 @@ use crate::merge::{Merged, merge};
 use crate::read::{ImportContext, ReadOptions, read_file};
 use crate::{ImportError, ImportNote, ZoneDiff, ZoneSets, to_specs};
 
-/// The most dry runs of one import. The server reports only one invalid record set or line per dry run, so the import
-/// drops it and tries again. After this many dry runs, a further refusal fails the import.
+/// The most dry runs of one import. The server reports only one invalid record set or unknown ISP line per dry run, so
+/// the import drops it and tries again. After this many dry runs, a further refusal fails the import.
 const MAX_CHECKS: usize = 100;
 
 /// How to import a file.
@@ -26,7 +26,8 @@ const MAX_CHECKS: usize = 100;
 pub struct ImportOptions {
     /// Only check the file, and show what would be changed.
     pub dry_run: bool,
-    /// Delete the desired record sets that the file does not have. A zone file replaces only the lines that it has.
+    /// Delete the desired record sets that the file does not have. A zone file deletes only on the ISP lines that occur
+    /// in it.
     pub replace: bool,
     /// Take over record sets that already exist at the provider.
     pub adopt: bool,
@@ -35,7 +36,7 @@ pub struct ImportOptions {
     pub skip: bool,
     /// Import the zone's own NS records, too, which most providers manage themselves.
     pub with_ns: bool,
-    /// The line for records that do not name one.
+    /// The ISP line for records that do not name one.
     pub line: Option<LineCode>,
 }
 
@@ -52,11 +53,11 @@ pub struct FileImport {
 pub enum CheckAnswer<E> {
     /// The server would store the records.
     Accepted {
-        /// The types that no provider of the zone can hold.
+        /// The record types that no DNS provider of the zone supports.
         unsupported: BTreeSet<RecordType>,
-        /// The sets that all providers refuse, with the reasons.
+        /// The record sets that all DNS providers of the zone refuse, with the reasons.
         refused: Vec<(RecordKey, Message)>,
-        /// The attributes that the providers of the zone have.
+        /// The provider-specific record attributes, such as `proxied`, that the zone's DNS providers support.
         attributes: AttributeSchemas,
     },
     /// The server refused the request with this message, which may name a set as `records[3]`.
@@ -82,7 +83,7 @@ pub struct ImportReport {
     /// The changes to the zone's desired record sets.
     #[serde(flatten)]
     pub diff: ZoneDiff,
-    /// Set if the import deletes most record sets of the lines that it affects.
+    /// A warning, present if the import deletes most record sets of the ISP lines that it affects.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<Message>,
     /// The entries and details of the file that are left out, because desired records have no place for them.
@@ -165,8 +166,8 @@ impl FileImport {
         loop {
             let merged = self.merge(existing);
             checks += 1;
-            // Send the dry run without attributes, because an older server refuses them. They are added once its answer
-            // says which it supports.
+            // Send the dry run without record attributes such as `proxied`, because an older server refuses them. They
+            // are added once its answer says which it supports.
             let (mut specs, mut schemas) = (to_specs(&merged.sets), AttributeSchemas::new());
             specs.iter_mut().for_each(|it| it.attributes.0.clear());
             let refusals = match dry_run(specs).await {
@@ -219,8 +220,8 @@ impl FileImport {
         self.file.sets.contains_key(key) && !merged.kept.contains(key)
     }
 
-    /// The sets of the file that the server's refusal is about: the set that it names, or all sets on the line that it
-    /// names.
+    /// The record sets of the imported file that the server's error message is about: the set that it names, or all
+    /// sets on the ISP line that it names.
     fn named_in(&self, message: &str, merged: &Merged) -> Vec<(RecordKey, Message)> {
         let (keys, message) = with_keys(message, &merged.sets);
         if let Some(key) = keys.into_iter().rfind(|key| self.is_new(key, merged)) {
@@ -228,8 +229,8 @@ impl FileImport {
         }
         let unlisted = message.split_once("lists the line ");
         let unlisted = unlisted.and_then(|(_, rest)| rest.split([' ', ';']).next());
-        // If the unknown line comes from the import's `line` option, do not report the file's records: the mistake is
-        // in the option.
+        // If the ISP line that the server does not know comes from the import's `line` option, do not report the file's
+        // records: the mistake is in the option.
         let is_on_it =
             |key: &&RecordKey| Some(key.line.as_str()) == unlisted && key.line != self.line;
         let keys = self.file.sets.keys().filter(is_on_it);

@@ -17,9 +17,9 @@ pub(crate) struct Merged {
     pub(crate) kept: Vec<RecordKey>,
 }
 
-/// Merges a file's sets into the existing ones; a set in the file replaces the existing set with the same key. With
-/// `replace`, existing sets that the file lacks are deleted within its scope: the whole zone for an export of Portolan,
-/// all lines for a table that names lines, and otherwise the lines that occur in the file.
+/// Merges a file's record sets into the existing ones; a set in the file replaces the existing set with the same key.
+/// With `replace`, existing sets that the file lacks are deleted within its scope: the whole zone for an export of
+/// Portolan, all ISP lines for a table that names ISP lines, and otherwise the ISP lines that occur in the file.
 pub(crate) fn merge(
     existing: &ZoneSets,
     file: &FileRecords,

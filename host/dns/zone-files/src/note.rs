@@ -1,4 +1,4 @@
-//! Remarks on the entries of a file.
+//! Notes for the import report about single entries of an imported file of DNS records.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,7 +8,7 @@ use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-/// An entry of a file, and a remark on it.
+/// A note in the import report: where an entry is in the imported file, and a remark on it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 pub struct ImportNote {
     /// The number of the entry's line or row, or its index in JSON.

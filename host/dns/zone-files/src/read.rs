@@ -49,7 +49,7 @@ pub enum ImportError {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ReadOptions<'a> {
     pub(crate) zone: &'a ZoneName,
-    /// The line for records that do not name one.
+    /// The ISP line for records that do not name one.
     pub(crate) line: &'a LineCode,
     /// Whether to take the zone's own NS records as well.
     pub(crate) with_ns: bool,

@@ -53,7 +53,7 @@ pub enum DaemonError {
     /// The operator's certificates cannot be used.
     #[error(transparent)]
     Certificates(#[from] TlsError),
-    /// The secret of the contract `/v1` cannot be read.
+    /// The shared secret of the CocoaSyncer-compatible API `/v1` cannot be read.
     #[error(transparent)]
     Secret(#[from] SecretError),
     /// The password of the Sentinel port cannot be read.
@@ -62,7 +62,7 @@ pub enum DaemonError {
     /// The DNS server did not start.
     #[error(transparent)]
     Nameserver(#[from] portolan_nameserver::StartError),
-    /// Two parts register a metric under the same name.
+    /// Two of the daemon's subsystems register a metric under the same name.
     #[error("cannot register the metrics: {0}")]
     Metrics(#[from] prometheus::Error),
     /// The member's disk or Raft core failed for good.
@@ -71,7 +71,7 @@ pub enum DaemonError {
         /// What the member reported.
         reason: String,
     },
-    /// A part that the daemon cannot run without panicked.
+    /// A task that the daemon cannot run without has panicked.
     #[error(
         "a part of the daemon panicked, so it stops and can be started again; the log names the place"
     )]

@@ -27,7 +27,7 @@ fn from_variables(pairs: &[(&str, &str)]) -> Result<Loaded, ConfigError> {
     load(None, variables(pairs), vec![])
 }
 
-/// The error's sentence, without the directory that the file stands in.
+/// The configuration error's message, without the path of the directory that contains the file.
 fn sentence(outcome: Result<Loaded, ConfigError>) -> String {
     let text = outcome.unwrap_err().to_string();
     text.rfind("/portolan.toml").map_or(text.clone(), |at| text[at + 1..].to_owned())

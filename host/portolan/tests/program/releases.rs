@@ -40,7 +40,7 @@ fn of_releases(name: &str) -> Vec<(PathBuf, String)> {
     files.into_iter().map(with_text).collect()
 }
 
-/// Today's description of the API. A test of `portolan-api` compares it with the table of routes.
+/// The current OpenAPI description of the API. A test of `portolan-api` compares it with the table of routes.
 fn description() -> String {
     fs::read_to_string(Path::new(ROOT).join("docs").join(OPENAPI)).unwrap()
 }

@@ -1,5 +1,5 @@
-//! The services of the conformance suite. They are the same in each run, and small ones come first, so that the first
-//! failure is easy to read.
+//! Generates the DNS services on which the conformance suite tests a steering policy. They are the same in each run,
+//! and small ones come first, so that the first failure is easy to read.
 
 use portolan_sandbox::steering::{Candidate, Claim, Family, Health, Line, Share, Site, Snapshot};
 
@@ -55,7 +55,7 @@ pub(super) fn generate(seed: u64) -> Snapshot {
     }
 }
 
-/// Generates a line with random candidates and owners. None if no site is a candidate for it.
+/// Generates an ISP line, with random sites that may serve it and that serve it now. None if no site may serve it.
 fn line(dice: &mut Dice, code: &str, sites: &[Site], spread: bool) -> Option<Line> {
     let up = sites.iter().filter(|it| it.health == Health::Up);
     let mut candidates = Vec::from_iter(up.filter_map(|site| candidate(dice, site)));
@@ -86,8 +86,8 @@ fn line(dice: &mut Dice, code: &str, sites: &[Site], spread: bool) -> Option<Lin
     })
 }
 
-/// Randomly decides whether `site` may serve a line, and with which priority, address families and latency. None if it
-/// may not.
+/// Randomly decides whether `site` may serve an ISP line, and with which priority, address families and latency. None
+/// if it may not.
 fn candidate(dice: &mut Dice, site: &Site) -> Option<Candidate> {
     use Claim::{Lists, ListsParent, TakesOver};
     use Family::{Ipv4, Ipv6};

@@ -127,7 +127,8 @@ async fn apply(
     report(session, &applied, &format!("applied: {counts}"))
 }
 
-/// Prints the server's notes about the diff and, unless `--json` is set, the changes as text.
+/// Prints the server's notes about the diff between the state files and the stored state and, unless `--json` is set,
+/// the changes as text.
 fn show(session: &Session, diff: &StateDiff, prune: bool) -> Result<(), ClientError> {
     diff.notes.iter().for_each(|note| session.note(note));
     let lines = text::lines(diff, prune);

@@ -109,12 +109,12 @@ impl Comparison {
     }
 }
 
-/// Creates a resolver. If the files can contain plugin settings, it also gets the types of those settings from the
-/// server.
+/// Creates the resolver that gives the values in the state files their types and reads their secrets. If the files can
+/// contain plugin settings, it also gets the types of those settings from the server.
 async fn resolver(session: &Session, files: &StateFiles, input: &StateInput) -> Resolver {
     let mut resolver = Resolver::new(&schema(), !input.no_secrets);
-    // If the role may not list plugins, the types stay unknown, and the user must quote string settings that look like
-    // numbers.
+    // If the caller's role may not list plugins, the types of their settings stay unknown, and the user must quote
+    // string settings that look like numbers.
     if (files.has("providers") || files.has("clusters"))
         && let Ok(list) = session.fetch(plugins::list()).await
     {
@@ -156,7 +156,7 @@ fn locate(files: &StateFiles, problem: &StateProblem) -> Mistake {
     mistake
 }
 
-/// Prints mistakes in the order of their files and lines, and returns the error that ends the command.
+/// Prints the mistakes found in the state files, ordered by file and line, and returns the error that ends the command.
 fn refuse(session: &Session, mut mistakes: Vec<Mistake>, is_denied: bool) -> ClientError {
     mistakes.sort();
     mistakes.dedup();

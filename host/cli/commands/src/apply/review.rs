@@ -9,8 +9,8 @@ use portolan_api_types::desired::{StateChange, StateDiff};
 use crate::apply::text;
 use crate::session::{ClientError, input};
 
-/// `apply --prune` deletes up to this many entries of a section, or record sets of a zone, without asking for
-/// confirmation.
+/// `apply --prune` deletes up to this many entries of one kind (such as sites), or record sets of one zone, without
+/// asking for confirmation.
 const FEW: usize = 2;
 
 /// A diff that the user has reviewed and passed to `apply --expect`.
@@ -65,7 +65,8 @@ fn of_fields(diff: &StateDiff) -> HashMap<(&str, &str), &StateChange> {
     changes.map(|it| ((&*it.kind, &*it.name), it)).collect()
 }
 
-/// A warning if the diff prunes most of a zone or a section, which suggests a truncated or forgotten file.
+/// A warning if the diff deletes most of a zone's records or most entries of one kind (such as sites), which suggests a
+/// truncated or forgotten file.
 pub(crate) fn large_deletions(diff: &StateDiff) -> Option<String> {
     let unlisted = diff.unlisted.iter();
     let large = unlisted.filter(|it| it.count > FEW && it.count * 2 > it.total);

@@ -10,7 +10,8 @@ use crate::session::terminal::one_line;
 
 type Fields = Map<String, Value>;
 
-/// Formats a diff as lines: first the changes, then the entries that are missing from the files.
+/// Formats the diff of `portolan diff` as lines: first the changes, then the stored entries that are missing from the
+/// user's state files.
 pub(crate) fn lines(diff: &StateDiff, prune: bool) -> Vec<String> {
     let unlisted = diff.unlisted.iter().map(|it| {
         let more = if it.count > it.first.len() { ", …" } else { "" };
@@ -24,7 +25,8 @@ pub(crate) fn lines(diff: &StateDiff, prune: bool) -> Vec<String> {
     lines.map(|line| one_line(&line)).collect()
 }
 
-/// Formats how many entries are missing from the files, such as `3 of 20 record sets of example.com`.
+/// Formats how many stored entries are missing from the user's state files, such as
+/// `3 of 20 record sets of example.com`.
 pub(crate) fn share(unlisted: &UnlistedEntries) -> String {
     let zone = unlisted.zone.as_ref().map(|zone| format!(" of {zone}"));
     let all = count(unlisted.total, &unlisted.kind);

@@ -90,7 +90,7 @@ impl Balancing {
     }
 }
 
-/// Parses the hours; the server checks their range.
+/// Parses the hours of the day in which a cluster may balance itself, such as `22-6`. The server checks their range.
 fn hours(text: &str) -> Result<Hours, String> {
     let wrong = || "write the hours as FROM-TO, such as 22-6".to_owned();
     let hour = |text: &str| text.parse().map_err(|_| wrong());

@@ -23,7 +23,8 @@ enum Place {
     Cluster(ClusterRef),
 }
 
-/// The name of each cluster, with its items. The name is empty if the user asked for a single cluster.
+/// The name of each cluster, with the items listed for it, such as shards or nodes. The name is empty if the user asked
+/// for a single cluster.
 pub(super) type PerCluster<T> = Vec<(String, Vec<T>)>;
 
 impl Place {
@@ -119,8 +120,8 @@ async fn all_places(session: &Session) -> Result<Vec<Place>, CallError> {
     }
 }
 
-/// The namespaces and clusters that `rules` allow to read. None if they name no cluster, or contain a wildcard that
-/// cannot be expanded without listing all clusters.
+/// The namespaces and clusters that a role's permission `rules` allow to read. None if they name no cluster, or contain
+/// a wildcard that cannot be expanded without listing all clusters.
 fn readable(rules: &[Rule]) -> Option<Vec<Place>> {
     let reads = |rule: &&Rule| rule.scope == Scope::Shards && rule.verbs.contains(&Verb::Read);
     let patterns = rules.iter().filter(reads).flat_map(|rule| &rule.only);
@@ -158,7 +159,7 @@ pub(super) fn with_field(mut item: Value, name: &str, value: Value) -> Value {
     item
 }
 
-/// Each item with the name of its cluster, and its index there.
+/// Flattens the per-cluster lists: yields each item with the name of its cluster and its index in that cluster's list.
 pub(super) fn each<T>(all: &[(String, Vec<T>)]) -> impl Iterator<Item = (&String, usize, &T)> {
     all.iter().flat_map(|(cluster, items)| {
         let items = items.iter().enumerate();

@@ -143,7 +143,8 @@ impl MigrationRef {
 
 async fn list(session: &Session, filter: &ClusterFilter) -> Result<(), ClientError> {
     let all = filter.gather(session, api::migrations, "migrations").await?;
-    // A migration names its target by the shard's stable id; people know shards by their index.
+    // Fetch the shards too, to show the index of each migration's target shard: the migration has only the shard's
+    // stable id.
     let shards = match session.json() {
         true => vec![],
         false => filter.gather(session, api::shards, "shards").await?,

@@ -67,7 +67,8 @@ pub(super) async fn within(
     };
     let added = add.await;
     if added.is_err() && is_own {
-        // Ignore errors: the server refuses the deletion if the namespace contains a cluster after all.
+        // Ignore an error from deleting the namespace again: the server refuses that if the namespace contains a
+        // cluster after all.
         let _ = session.api.call(api::delete_namespace(namespace)).await;
     }
     added

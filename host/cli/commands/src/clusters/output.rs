@@ -59,7 +59,7 @@ pub(super) fn print<A: DeserializeOwned>(
     }
 }
 
-/// The output of `--json`: the data, with the ids of queued migrations in it.
+/// The output of `--json`: the `data` field of the API's answer, with the ids of queued slot migrations added.
 fn for_programs(answer: &Value) -> Value {
     let Some(migrations) = answer.get("migrations") else {
         return answer["data"].clone();

@@ -56,7 +56,7 @@ impl PasswordSource {
         self.read()
     }
 
-    /// The password; empty where there is none.
+    /// Reads the database nodes' password from stdin, a file or the environment. Empty if none is given.
     fn read(&self) -> Result<SecretString, ClientError> {
         match self.password_stdin {
             true => secret("the password from stdin", SecretText::read_from(stdin())),
@@ -65,7 +65,7 @@ impl PasswordSource {
     }
 }
 
-/// The password in a file, or else in a variable; empty where there is none.
+/// Reads a password from `file`, or else from the environment variable `variable`. Empty if there is none.
 pub(super) fn read_password(
     file: Option<&Path>,
     variable: &str,

@@ -11,7 +11,7 @@ use portolan_shards::Placement;
 
 use crate::ClientError;
 
-/// The placement of new nodes.
+/// The flags that give new nodes their sites and failover priorities.
 #[derive(Debug, Args)]
 pub struct PlacementFlags {
     /// The site of a node; may be given several times

@@ -34,7 +34,7 @@ pub enum PlanCommand {
     Explain(PlanRef),
 }
 
-/// Names a plan.
+/// The arguments that name a cluster's slot rebalancing plan.
 #[derive(Debug, Args)]
 pub struct PlanRef {
     /// The cluster
@@ -69,8 +69,8 @@ impl Run for PlanCommand {
     }
 }
 
-/// Sends a request that queues the slot moves of a plan, and prints the plan. With `--wait`, also waits for the
-/// migrations to end.
+/// Sends a request that queues the slot moves of a rebalancing plan, and prints the plan. With `--wait`, also waits for
+/// the migrations to end.
 pub(super) async fn apply(
     session: &Session,
     cluster: &ClusterRef,

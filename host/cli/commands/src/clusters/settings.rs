@@ -201,7 +201,8 @@ fn settings_table(own: &SettingsByName, effective: &SettingsByName, width: Optio
     names.sort();
     names.dedup();
     let rows = names.into_iter().map(|name| {
-        // Some settings have no counterpart among the daemon's options.
+        // Fall back to the cluster's own value, because a setting without a daemon-wide default is missing from
+        // `effective`.
         let in_force = effective.get(name).or(own.get(name));
         let own = own.get(name).filter(|value| !is_empty_list(value));
         let cell = |value: Option<&Value>| value.map(text).unwrap_or_default();

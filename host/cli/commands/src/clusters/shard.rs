@@ -200,7 +200,8 @@ mod tests {
             draining: Some(false),
             label: Vec::new(),
         };
-        // The server takes null for "unchanged", except for the zone.
+        // In a request that changes a shard, null means "unchanged", except for the availability zone, where it means
+        // "none".
         let mut body = json!({"draining": false, "weight": null, "labels": null});
         assert_eq!(json!(attributes.body(None)), body);
         attributes.zone = Some(String::new());

@@ -10,14 +10,14 @@ use std::ops::Range;
 use portolan_engine::{SLOTS, SlotRange};
 use portolan_shards::ShardView;
 
-/// The width if the output is not a terminal.
+/// The width of the slot map, in characters, if the output is not a terminal.
 pub(super) const COLUMNS: u16 = 64;
 
-/// The symbols for a column of which the shard serves all slots, some, or none.
+/// The symbols for a column of the slot map: the shard serves all of the column's slots, some, or none.
 const FULL: char = '█';
 const SOME: char = '▒';
 const NONE: char = '·';
-/// The symbols for a column with slots that are migrating out or in.
+/// The symbols for a column of the slot map with slots that are migrating out of or into the shard.
 const LEAVING: char = '>';
 const ARRIVING: char = '<';
 
@@ -41,7 +41,7 @@ pub(super) fn slot_map(shards: &[ShardView], terminal: Option<u16>) -> String {
     lines.join("\n")
 }
 
-/// The slots that a column stands for.
+/// The hash slots that one column of the slot map stands for.
 fn column_slots(column: u16, columns: u16) -> Range<u16> {
     // `column` and `SLOTS` are at most 2^14, so the product fits in a `u32` and the quotient in a `u16`.
     let at = |column: u16| (u32::from(column) * u32::from(SLOTS) / u32::from(columns)) as u16;

@@ -21,8 +21,8 @@ use crate::demo::narrator::Narrator;
 use crate::demo::screen::{Screen, ScreenEvent, Tone};
 use crate::demo::servers::Servers;
 
-/// The `maxmemory` that `break` sets, which is less than an empty server needs. A replica ignores the limit until it
-/// becomes a master.
+/// The `maxmemory` that the demo's command `break` sets to sabotage a replica. It is less than an empty server needs,
+/// but a replica ignores the limit until it becomes a master.
 const TOO_LITTLE: &str = "100kb";
 
 /// A demo command, such as killing a site, whose effect has not reached the clients yet.
@@ -48,7 +48,7 @@ pub(crate) struct Demo<'a> {
 }
 
 impl<'a> Demo<'a> {
-    /// Creates the demo, and waits until each simulated client is served by the site that normally serves its line.
+    /// Creates the demo, and waits until each simulated client is served by the site that normally serves its ISP line.
     /// Events from before that moment are not shown.
     pub(crate) async fn new(
         screen: &'a Screen,
@@ -79,7 +79,8 @@ impl<'a> Demo<'a> {
         }
     }
 
-    /// Starts a command, and returns the change to wait for, if there is one.
+    /// Starts a demo command, such as killing a site. Returns the effect on the simulated clients to wait for, if there
+    /// is one.
     pub(crate) async fn begin(&self, command: Command) -> anyhow::Result<Option<PendingAction>> {
         let (began, counts_before) = (Instant::now(), self.clients.counts());
         let mut goal = None;
@@ -106,8 +107,8 @@ impl<'a> Demo<'a> {
         Ok(goal.map(|goal| PendingAction { goal, began, counts_before }))
     }
 
-    /// Waits until a change has reached the clients, and prints a summary. The future can be cancelled and the call
-    /// repeated.
+    /// Waits until the effect of a demo command has reached the simulated clients, and prints a summary. The future can
+    /// be cancelled and the call repeated.
     pub(crate) async fn finish(&self, change: &PendingAction) -> anyhow::Result<()> {
         let result = match change.goal {
             Goal::PlanDone(id) => self.wait_for_plan(id).await?,
@@ -230,8 +231,8 @@ impl<'a> Demo<'a> {
         self.wait_until_served().await
     }
 
-    /// Waits until each client has had a new successful response. By then the writer has checked its acknowledged
-    /// writes against the current master.
+    /// Waits until each simulated client has had a new successful response. By then the database client has checked its
+    /// acknowledged writes against the current master.
     async fn wait_until_served(&self) -> anyhow::Result<()> {
         let since = Some(Instant::now());
         wait_until("all clients are served", async || {

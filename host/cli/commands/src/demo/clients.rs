@@ -77,7 +77,7 @@ impl fmt::Display for Route {
     }
 }
 
-/// The demo's simulated clients: a web client for each line, and a client that writes to the database.
+/// The demo's simulated clients: a web client for each ISP line, and a client that writes to the database.
 pub(crate) struct Clients {
     counts: Mutex<Counts>,
     routes: Mutex<Vec<Route>>,

@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 
 /// The name that clients resolve.
 pub(crate) const DOMAIN: &str = "shop.demo.test";
-/// The replica set.
+/// The name of the demo's Valkey or Redis replica set, as `NAMESPACE/NAME`.
 pub(crate) const CLUSTER: &str = "shop/orders";
 
 /// The ports that a demo may use. They are below the kernel's ephemeral range, so that no outgoing connection takes the

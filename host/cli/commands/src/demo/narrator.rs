@@ -22,8 +22,8 @@ const GROUP_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct Narrator {
     has_database: bool,
     leader: Option<MemberId>,
-    /// The number of the next event to show from each event log. The key is the log's name and, for a site's evacuation
-    /// or return, the plan's id.
+    /// The number of the next event to show from each event log. The key is the log's name and, for the log of a site's
+    /// evacuation or return, that operation's id.
     next: BTreeMap<(&'static str, Option<u64>), u64>,
     unshown: Vec<ScreenEvent>,
 }
@@ -83,14 +83,15 @@ fn milestones(plan: &Plan) -> Vec<(u64, String)> {
         Vec::from_iter(plan.steps.iter().flat_map(|it| [it.begin_text(), it.done_text()]));
     let done = plan.steps.iter().filter(|it| it.state == StepState::Done);
     let mut all = Vec::from_iter(done.filter_map(|it| Some((it.ended_ms?, achievement(it)?))));
-    // The first entry says who has started the plan.
+    // Skip the first entry of the timeline, which only says who started the site's evacuation or return.
     let others = plan.report.timeline.iter().skip(1).filter(|it| !routine.contains(&it.text));
     all.extend(others.map(|it| (it.at_ms, it.text.to_string())));
     all.sort_by_key(|(at_ms, _)| *at_ms);
     all
 }
 
-/// Describes the result of a finished step. None if the events of DNS, the database or the group already show it.
+/// Describes the result of a finished step of a site's evacuation or return. None if the events of DNS, the database or
+/// the Raft group already show that result.
 fn achievement(step: &Step) -> Option<String> {
     Some(match (step.kind, step.phase) {
         (StepKind::VerifyAnswers, Some(Phase::Traffic)) => {

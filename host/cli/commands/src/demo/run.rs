@@ -178,8 +178,8 @@ async fn play(demo: &Demo<'_>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs commands from stdin and the console's buttons until `quit`. At a terminal, a command can interrupt a running
-/// plan. In a script, each line waits for the previous one to finish.
+/// Runs commands from stdin and the web console's buttons until `quit`. At a terminal, a command can interrupt a
+/// running evacuation or return of a site. In a script, each line waits for the previous one to finish.
 async fn take_commands(demo: &Demo<'_>, mut presses: Receiver<String>) {
     let is_typed = io::stdin().is_terminal();
     let mut lines = input::lines();

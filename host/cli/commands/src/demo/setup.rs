@@ -65,7 +65,8 @@ async fn create_service(ports: Ports, group: &Group) -> anyhow::Result<()> {
     wait_for_listeners(ports, Port::Web).await?;
     let (record, zone) = DOMAIN.split_once('.').unwrap_or_default();
     group.run(&format!("dns provider set embedded --plugin local --zone {zone}")).await?;
-    // Set `stable_ms` to 0: by default, a line fails back only after a minute without a failed check.
+    // Set `stable_ms` to 0: by default, clients are sent back to a recovered site only after a minute without a failed
+    // health check.
     let check = json!({
         "type": "http", "port": ports.number(Port::Web), "path": "/",
         "interval_ms": 500, "up_after": 2, "stable_ms": 0,

@@ -1,4 +1,4 @@
-//! The flag that sets the attributes of records.
+//! The flag that sets provider-specific attributes of DNS records, such as `proxied`.
 
 use clap::Args;
 use portolan_dns::{AttributeValue, Attributes};
@@ -21,7 +21,8 @@ impl AttributeFlags {
         self.attribute.iter().cloned().collect()
     }
 
-    /// The field `attributes` of a request, if any was given.
+    /// The request field `attributes`, with the DNS record attributes from the flags, such as `proxied`. Its value is
+    /// none if no attribute was given.
     pub(super) fn field(&self) -> (&'static str, Option<Value>) {
         ("attributes", (!self.attribute.is_empty()).then(|| json!(self.all())))
     }

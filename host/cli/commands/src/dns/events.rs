@@ -19,7 +19,7 @@ impl Run for DnsEventCommand {
     }
 }
 
-/// The events of sites and lines.
+/// The flags of `portolan dns event list`, which shows the events of sites and ISP lines.
 #[derive(Debug, Args)]
 pub struct DnsEvents {
     /// Keep printing new events until Ctrl-C; with --json one object per line

@@ -7,7 +7,7 @@ use super::joined;
 use crate::table::{labelled_table, or_empty, time, word};
 use crate::{ClientError, Run, Session};
 
-/// The flags of `portolan dns health`, which shows how well each line reaches each site.
+/// The flags of `portolan dns health`, which shows how well the clients of each ISP line reach each site.
 #[derive(Debug, Args)]
 pub struct LineHealth {
     /// List the outages of the last day instead, oldest first

@@ -76,7 +76,8 @@ impl Run for LineCommand {
                 session.query(line_sources::lookup(address), explain).await
             }
             Self::Set { name, priority } => {
-                // Check that the source exists first, because `set` would create one for a misspelt name.
+                // Check first that the named list of networks exists, because `set` would create a new list for a
+                // misspelt name.
                 session.fetch(LineSourceResource::get(&name)).await?;
                 let given = SetArguments {
                     file: None,
@@ -106,8 +107,8 @@ async fn download(session: &Session, name: &str) -> Result<(), ClientError> {
     await_download(session, name).await
 }
 
-/// Waits for the leader to download a line's list of networks, and prints the result. Fails if the download fails or
-/// needs the operator's review.
+/// Waits for the Raft leader to download a list that maps networks to ISP lines, and prints the result. Fails if the
+/// download fails or needs the operator's review.
 async fn await_download(session: &Session, name: &str) -> Result<(), ClientError> {
     loop {
         let reply = session.api.call(LineSourceResource::get(name)).await?;

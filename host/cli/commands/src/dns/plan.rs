@@ -22,8 +22,8 @@ use crate::{ClientError, Run, Session};
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 /// The longest pause between two polls of a zone's pending changes.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
-/// How long a zone may keep failing before `--wait` gives up. This leaves the daemon time to retry a temporary or
-/// earlier failure.
+/// How long writing a zone to its DNS provider may keep failing before `--wait` gives up. This leaves the daemon time
+/// to retry a temporary or earlier failure.
 const FAILING_LIMIT: Duration = Duration::from_secs(30);
 
 /// The arguments of `portolan dns sync`, which sends pending changes to the providers.
@@ -78,7 +78,7 @@ async fn wait(
     let began = Instant::now();
     let mut pause = FIRST_PAUSE;
     let mut lost = None;
-    // Ignore rejections from before this request: their cause may have been fixed since.
+    // Ignore DNS changes that the provider rejected before this sync request: the cause may have been fixed since.
     let rejected_before = last_rejection(&plans);
     // Wait only for the zones that the server agreed to sync. Zones in watch mode are not among them, because Portolan
     // never changes those.
@@ -131,7 +131,7 @@ fn changes_left(plan: &PlanView) -> usize {
     actions.filter(|it| !is_settled(it)).count()
 }
 
-/// The changes whose last try has failed.
+/// The pending DNS changes whose last attempt at the provider has failed.
 fn failed(plan: &PlanView) -> impl Iterator<Item = (&ActionView, &ChangeError)> {
     let actions = plan.actions.iter();
     actions.filter_map(|action| Some((action, action.error.as_deref()?)))

@@ -7,12 +7,12 @@ use portolan_dns::ActionKind;
 use crate::table::count;
 use crate::terminal::Inert;
 
-/// All zones' plans, one below the other.
+/// Formats the pending DNS changes of all zones, one zone below the other.
 pub(crate) fn plans_text(plans: &[PlanView], colours: bool) -> Inert {
     Inert::join(plans.iter().map(|plan| plan_text(plan, colours)), "\n\n")
 }
 
-/// Formats a zone's plan: a title line, then a line for each change, refusal and warning.
+/// Formats a zone's pending DNS changes: a title line, then a line for each change, refusal and warning.
 fn plan_text(plan: &PlanView, colours: bool) -> Inert {
     let pending = plan.actions.iter().filter(|it| !is_settled(it));
     let (waiting, changes): (Vec<_>, Vec<_>) =
@@ -29,7 +29,7 @@ fn plan_text(plan: &PlanView, colours: bool) -> Inert {
     Inert::join(lines, "\n")
 }
 
-/// The title of a zone's plan, such as `example.com at ali: 1 to create, 2 to update`.
+/// The title above a zone's pending DNS changes, such as `example.com at ali: 1 to create, 2 to update`.
 fn title(plan: &PlanView) -> String {
     let PlanView { zone, provider, .. } = plan;
     let zone = match provider {
@@ -89,7 +89,7 @@ impl Sign {
     }
 }
 
-/// One row of a printed plan: a change, a refusal or a warning.
+/// One row in the printed list of a zone's pending DNS changes: a change, a refusal or a warning.
 struct Row {
     sign: Sign,
     key: String,

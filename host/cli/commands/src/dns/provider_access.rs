@@ -102,7 +102,8 @@ fn limit(text: &str) -> Result<(String, Option<u64>), String> {
     Ok((name, number))
 }
 
-/// The field `rotating_credentials` for flags of the form `NAME=FILE#FIELD`; null for `''`.
+/// Builds the account field `rotating_credentials`, the credentials that each member rereads from a file, from flags of
+/// the form `NAME=FILE#FIELD`. Null for `''`.
 pub(super) fn rotating_credentials(flags: &[String]) -> Result<Value, ClientError> {
     let wrong = |reason| ClientError::Usage(format!("--rotating-credential: {reason}"));
     let (mut file, mut fields) = (None, Fields::new());

@@ -125,7 +125,7 @@ enum Role {
     Replica,
 }
 
-/// What to do if a provider has no lines.
+/// What to do if a DNS provider cannot answer differently for each ISP line.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum WithoutLines {
     /// Create only the records of the line `default`
@@ -192,7 +192,7 @@ fn sites(text: &str) -> Result<Value, String> {
     }
 }
 
-/// Parses comma-separated line codes, or `all`, which is the server's default.
+/// Parses comma-separated codes of ISP lines, or `all`, which is the server's default.
 fn lines(text: &str) -> Result<Value, String> {
     match text {
         "all" => Ok(Value::Null),

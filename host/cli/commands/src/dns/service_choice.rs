@@ -84,8 +84,8 @@ fn site_override(text: &str) -> Result<(String, Value), String> {
     Ok((SiteCode::parse(code)?.to_string(), fields))
 }
 
-/// Parses `--fastest MARGIN[,HOLD]`: how much faster another site must be to take a line, and how long the line then
-/// stays there. `off` becomes null.
+/// Parses `--fastest MARGIN[,HOLD]`: how much lower another site's latency must be for it to take over an ISP line, and
+/// how long the line then stays there. `off` becomes null.
 fn fastest(text: &str) -> Result<Value, String> {
     let mut fields = Value::Null;
     let durations = text.splitn(2, ',').filter(|_| text != "off");

@@ -131,7 +131,8 @@ fn figure(text: &str) -> Result<(&str, Option<Amount>), String> {
     }
 }
 
-/// A table with a row for each reported demand or load figure. Empty if there is none.
+/// A table of the figures reported to a steering policy: a row for each ISP line's demand and each site's load. Empty
+/// if there is none.
 pub(super) fn figures_table(figures: &Figures, width: Option<u16>) -> String {
     let row = |kind: &str, code: String, it: &Figure| {
         [kind.to_owned(), code, it.value.to_string(), or_empty(it.until_ms.map(time))]

@@ -22,7 +22,7 @@ use crate::table::{labelled_table, or_empty, table, time};
 use crate::terminal::for_display;
 use crate::{ClientError, Run, Session};
 
-/// The fields that `show` lists below its title.
+/// The fields of a service that `portolan dns service show` lists below its title.
 const DETAILS: [&str; 6] = ["overrides", "fail_back", "last_resort", "fastest", "policy", "check"];
 
 /// The subcommands of `portolan dns service`.
@@ -201,7 +201,7 @@ fn target_text(target: &Target) -> String {
     }
 }
 
-/// Lists each line with the sites that serve it in any address family, such as `CT bj, default sh`.
+/// Lists each ISP line with the sites that serve it in any address family, such as `CT bj, default sh`.
 fn owners_in_short(view: &ServiceView) -> String {
     let lines = view.served_by.iter().map(|(line, families)| {
         let sites = families.values().flat_map(|owner| &owner.sites);
@@ -213,7 +213,7 @@ fn owners_in_short(view: &ServiceView) -> String {
     lines.collect::<Vec<_>>().join(", ")
 }
 
-/// Formats a service: a summary, and a table row for each line and address family. `sent` is the service's raw JSON
+/// Formats a service: a summary, and a table row for each ISP line and address family. `sent` is the service's raw JSON
 /// from the server.
 fn service_text(view: &ServiceView, sent: &Value, width: Option<u16>) -> String {
     let Service { name, zone, .. } = &view.service;

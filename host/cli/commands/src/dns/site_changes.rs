@@ -112,8 +112,8 @@ fn list(flags: Vec<Value>) -> Option<Value> {
     (!flags.is_empty()).then(|| flags.into_iter().filter(|it| !it.is_null()).collect())
 }
 
-/// Parses `CT` or `CT:10`. A provider's own line codes may contain a colon, so only a number after the last colon is a
-/// priority.
+/// Parses an ISP line with an optional priority: `CT` or `CT:10`. A provider's own line codes may contain a colon, so
+/// only a number after the last colon is a priority.
 pub(super) fn line(text: &str) -> Result<Value, String> {
     if text == NONE {
         return Ok(Value::Null);

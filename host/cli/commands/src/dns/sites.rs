@@ -131,7 +131,7 @@ impl Run for SiteChange {
     }
 }
 
-/// Formats a site's line as `CT`, or as `CT:10` if its priority is not the default.
+/// Formats an ISP line that a site serves as `CT`, or as `CT:10` if its priority is not the default.
 fn line_text(SiteLine { line, priority }: &SiteLine) -> String {
     match *priority {
         STANDARD_PRIORITY => line.to_string(),

@@ -42,7 +42,8 @@ impl Run for Verify {
     }
 }
 
-/// Formats a verification as a table with a row for each line, followed by errors and the reasons for the verdicts.
+/// Formats the comparison of the name servers' answers with the desired records: a table with a row for each ISP line,
+/// followed by errors and the reasons for the verdicts.
 pub(super) fn text(zones: &[Verification], width: Option<u16>) -> String {
     // Providers are named only if a zone has several.
     let is_mirrored = zones.windows(2).any(|pair| pair[0].zone == pair[1].zone);

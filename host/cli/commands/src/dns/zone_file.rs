@@ -75,7 +75,7 @@ impl Run for ZoneFileCommand {
     }
 }
 
-/// The record sets of an answer, by their keys.
+/// The record sets in an API response, indexed by the key that identifies each set.
 fn by_key(records: Vec<RecordSpec>) -> Result<ZoneSets, ClientError> {
     from_specs(records).map_err(|it| ClientError::Failed(it.0.to_string()))
 }

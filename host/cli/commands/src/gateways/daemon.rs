@@ -1,4 +1,4 @@
-//! The trait through which gateways call the daemon's API.
+//! The trait through which the ACME and external-dns gateways call the daemon's API.
 
 use portolan_api_types::Precondition;
 use portolan_api_types::client::{CallError, Client};
@@ -11,7 +11,7 @@ use serde::Deserialize as _;
 use crate::gateways::error::GatewayError;
 use crate::gateways::records::Records;
 
-/// The requests that gateways send to a daemon.
+/// The requests that the ACME and external-dns gateways send to a daemon.
 pub trait Daemon: Send + Sync + 'static {
     /// The zones of all providers.
     fn zones(&self) -> impl Future<Output = Result<Vec<ZoneName>, GatewayError>> + Send;

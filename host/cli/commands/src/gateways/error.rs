@@ -1,4 +1,4 @@
-//! Why a gateway, or a request to it, failed.
+//! Why the ACME or external-dns gateway, or a request to it, failed.
 
 use std::io;
 use std::net::SocketAddr;
@@ -8,16 +8,16 @@ use http::StatusCode;
 use portolan_api_types::client::CallError;
 use portolan_dns::{DomainName, ZoneName};
 
-/// Why a gateway, or a request to it, failed.
+/// Why the ACME or external-dns gateway, or a request to it, failed.
 #[derive(Debug, thiserror::Error)]
 pub enum GatewayError {
     /// The command line or the request is wrong.
     #[error("{0}")]
     Invalid(String),
-    /// The request is not admitted, or not part of the protocol.
+    /// The client is not allowed to use the gateway, or its request is not part of the gateway's protocol.
     #[error("{1}")]
     Rejected(StatusCode, &'static str),
-    /// The name is not one that this gateway may change.
+    /// The domain name is in none of the zones that this gateway may change.
     #[error("{0} is in none of the zones; see --zone and `portolan dns provider list`")]
     NoZone(DomainName),
     /// Records were not written, for these reasons.

@@ -1,4 +1,4 @@
-//! The log of a gateway: lines on stderr, as all commands of the client write them.
+//! The log of the ACME and external-dns gateways: lines on stderr, like those of the other commands.
 
 use std::io::{self, Write as _, stderr};
 

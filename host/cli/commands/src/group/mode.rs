@@ -1,4 +1,5 @@
-//! `portolan group preview` and `portolan group set --mode`: the mode of all clusters, zones, resources and hooks.
+//! `portolan group preview` and `portolan group set --mode`: whether Portolan only watches or manages all clusters,
+//! zones, site resources and hooks.
 
 use std::fmt;
 
@@ -148,7 +149,8 @@ impl Subject {
     }
 }
 
-/// Sets the `mode` field of a resource. `at` is the JSON pointer to the resource's document within the API's answer.
+/// Sets the `mode` field (watch or manage) of an object of the API. `at` is the JSON pointer to the object's definition
+/// within the API's answer.
 async fn set_field<R: Resource>(
     session: &Session,
     name: &str,

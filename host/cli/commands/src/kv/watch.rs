@@ -20,7 +20,7 @@ const SILENCE: Duration = Duration::from_secs(30);
 pub(super) struct Changes<'a> {
     session: &'a Session,
     path: String,
-    /// The id of the last event; none until the first connection.
+    /// The id of the last event received from the watch; none until the first connection.
     last: Option<String>,
     connection: Option<(EventStream, Messages)>,
     received: VecDeque<Message>,

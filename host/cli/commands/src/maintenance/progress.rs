@@ -1,4 +1,4 @@
-//! The progress of a rolling restart: prints a line for each step, and reports what is left if the roll stops.
+//! The progress of a rolling restart: prints a line for each step, and reports what is left if the restart stops early.
 
 use portolan_engine::NodeAddr;
 use portolan_shards::ClusterRef;

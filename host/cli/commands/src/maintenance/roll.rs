@@ -211,7 +211,7 @@ impl Roller<'_> {
     }
 }
 
-/// Finds `node` in a newer view of its cluster. Fails if the node was moved or deleted.
+/// Finds `node` in a freshly fetched description of its cluster. Fails if the node was moved or deleted.
 fn find<'a>(cluster: &'a ClusterView, node: &NodeView) -> Result<&'a NodeView, ClientError> {
     let found = nodes(cluster).find(|it| it.id == node.id && it.addr == node.addr);
     found.ok_or_else(|| ClientError::Failed(format!("node {} was moved or deleted", node.addr)))

@@ -38,7 +38,7 @@ pub(super) fn about(description: &str, provenance: &Provenance) -> Vec<String> {
     Vec::from_iter(fields.filter_map(|(name, value)| Some(format!("{name}: {}", value?))))
 }
 
-/// The links and the licence that differ between two versions.
+/// Describes the manifest's links and licence where they differ between two versions of a plugin.
 pub(super) fn moved(old: &Provenance, new: &Provenance) -> Vec<String> {
     let pairs = old.fields().into_iter().zip(new.fields());
     let changed = pairs.filter(|(old, new)| old != new);
@@ -80,8 +80,8 @@ fn described(name: String, description: &str) -> String {
     }
 }
 
-/// Describes what a new version of a plugin changes: added permissions, changed settings, and the users that it would
-/// break.
+/// Describes what a new version of a plugin changes: added permissions, changed settings, and the accounts, webhooks or
+/// other users of the plugin that it would break.
 pub(super) fn changes(diff: &VersionDiff) -> Vec<String> {
     let credentials = diff.credentials.iter().map(ToString::to_string);
     let named: [(&str, Vec<String>); 5] = [

@@ -56,7 +56,8 @@ impl Run for Install {
         let changes = json!(upgrade.as_ref().map(|(_, changes)| changes));
         match &upgrade {
             _ if session.json() => {}
-            // Print the changes before the upload, so that they also explain a refusal.
+            // Print what the new plugin version changes before uploading it, so that the output also explains a refusal
+            // by the server.
             Some((running, changes)) => session.line(&upgrade_text(running, &plugin, changes))?,
             None if self.dry_run => session.line(&first_text(&plugin))?,
             None => {}
@@ -98,7 +99,8 @@ fn is_only_unreadable(error: &CallError) -> bool {
     error.status() == Some(403) || error.is_of_later_release()
 }
 
-/// The version that an installation replaces: the accepted version, or else the version that runs or is loading.
+/// The plugin version that an installation replaces: the one that an operator has accepted, or else the one that runs
+/// or is loading.
 async fn running(session: &Session, name: &str) -> Result<Option<PluginView>, CallError> {
     let versions = session.fetch(plugins::list()).await?.plugins.into_iter();
     let versions = versions.filter(|it| it.status.name == name && it.status.asks.is_some());
@@ -122,8 +124,8 @@ fn upgrade_text(running: &PluginView, plugin: &Inspected, changes: &VersionDiff)
     if let Some(kind) = old.kind.filter(|&kind| kind != plugin.kind()) {
         lines.push(format!("kind: {}, was {kind}", plugin.kind()));
     }
-    // Compare links and licences only if the member knows the old version's whole manifest. It does not while it still
-    // waits for the component file.
+    // Compare the links and licences of the two plugin versions only if the member knows the old version's whole
+    // manifest. It does not while it still waits for that version's `.wasm` file.
     if old.world.is_some() {
         lines.extend(facts::moved(&old.provenance, &new.provenance()));
     }

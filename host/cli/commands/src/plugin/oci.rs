@@ -104,7 +104,7 @@ impl Registry {
     async fn of(reference: &str) -> Result<Self, ClientError> {
         let image = image(reference)?;
         let login = Login::find(image.registry(), image.repository()).await?;
-        // An error means that a crypto provider is already installed.
+        // Ignore an error, which only means that rustls already has a default crypto provider.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let client = Client::try_from(ClientConfig {
             protocol: match is_loopback(image.registry()) {
@@ -149,7 +149,7 @@ impl Registry {
 
 fn image(reference: &str) -> Result<Reference, ClientError> {
     let image = reference.strip_prefix("oci://").and_then(|rest| rest.parse().ok());
-    // The error does not quote the reference, because it may contain a login.
+    // The error does not quote the OCI image reference, because it may contain a user name and password.
     let form = "write the reference as oci://REGISTRY/NAME:TAG, with a name in lower case and without a login";
     image.ok_or_else(|| ClientError::Usage(form.to_owned()))
 }

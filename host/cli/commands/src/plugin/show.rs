@@ -36,7 +36,7 @@ impl Run for Show {
             return session.show_json(&reply.json()["plugins"]);
         }
         session.print(&reply, |mut versions| {
-            // Put versions that wait to be accepted last, where the user sees them.
+            // Print last the plugin versions that wait for an operator to accept them, so that the user sees them.
             versions.plugins.sort_by_key(|it| it.held.is_some());
             Vec::from_iter(versions.plugins.iter().map(plugin_text)).join("\n")
         })

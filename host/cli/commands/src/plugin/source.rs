@@ -13,7 +13,7 @@ use crate::ClientError;
 /// The largest component that is downloaded: four times what a daemon takes by default.
 pub(super) const MAX_BYTES: usize = 256 << 20;
 
-/// The `--digest` flag, which pins the exact component.
+/// The `--digest` flag: the SHA-256 that a plugin's `.wasm` file must have.
 #[derive(Debug, Default, Args)]
 pub(super) struct Pin {
     /// The SHA-256 that the component must have; required for a URL
@@ -41,7 +41,8 @@ pub(super) async fn read(source: &Path, pin: &Pin) -> Result<(Package, Inspected
     Ok((package, plugin))
 }
 
-/// Fetches a package from a file, a URL or a registry. Also returns the source's name for messages.
+/// Fetches a plugin and its signature from a file, a URL or an OCI registry. Also returns the name of that location for
+/// messages.
 async fn fetch(source: &Path, pin: &Pin) -> Result<(String, Package), ClientError> {
     let name = source.to_string_lossy().into_owned();
     if name.starts_with("oci://") {
@@ -69,7 +70,8 @@ async fn fetch(source: &Path, pin: &Pin) -> Result<(String, Package), ClientErro
     Ok((file.name(), package))
 }
 
-/// Formats which plugin is at `place`, a file or a reference. In JSON, `place` is stored under the key `field`.
+/// Formats the name and version of the plugin at `place`, a file or a registry reference. In JSON, `place` is stored
+/// under the key `field`.
 pub(super) fn told(as_json: bool, field: &str, place: &str, plugin: &Inspected) -> String {
     let (name, version) = (&plugin.manifest.name, &plugin.manifest.version);
     match as_json {

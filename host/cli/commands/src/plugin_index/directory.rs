@@ -1,4 +1,4 @@
-//! The entries for the components in a directory.
+//! Builds the entries of a plugin index from the `.wasm` files in a directory.
 
 use std::fmt::Display;
 use std::fs;

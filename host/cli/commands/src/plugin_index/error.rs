@@ -6,10 +6,10 @@ use portolan_sandbox::SignatureError;
 
 use crate::plugin_index::Timestamp;
 
-/// Why an index cannot be used. The caller says which index it is.
+/// Why a plugin index cannot be used. The caller adds the index's location to the message.
 #[derive(Debug, thiserror::Error)]
 pub enum IndexError {
-    /// None of the reader's keys has signed these bytes.
+    /// The plugin index is not signed by any of the keys that the user trusts.
     #[error("{0}; {remedy}", remedy = remedy(.0))]
     Unsigned(SignatureError),
     /// The index has a format version that this release cannot read.

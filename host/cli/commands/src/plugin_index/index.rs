@@ -121,7 +121,7 @@ impl PluginIndex {
         Ok(file)
     }
 
-    /// The entries that have all of these words, in any case.
+    /// The plugins in the index that match all of these words, ignoring case.
     pub fn search(&self, words: &[String]) -> Vec<&IndexEntry> {
         let words = words.iter().flat_map(|words| words.split_whitespace());
         let words = Vec::from_iter(words.map(str::to_lowercase));

@@ -1,4 +1,4 @@
-//! The location of a component, relative to its index.
+//! The location of a plugin's `.wasm` file, relative to the plugin index that lists it.
 
 use std::fmt;
 use std::path::Path;
@@ -12,9 +12,10 @@ const MAX_BYTES: usize = 512;
 const ESCAPED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// A file in the folder of an index, or below it. As text, it is a relative URL: `acme/1.0.0%2Bcn.wasm`.
+/// A file in the folder of a plugin index, or below it. As text, it is a relative URL: `acme/1.0.0%2Bcn.wasm`.
 ///
-/// A location cannot name another server or a parent folder, so a copy of the index's folder is a complete mirror.
+/// A plugin's location in a plugin index cannot name another server or a parent folder, so a copy of the index's folder
+/// is a complete mirror.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Location(String);

@@ -1,4 +1,4 @@
-//! The times in an index.
+//! The creation and expiry times of a plugin index.
 
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -21,7 +21,7 @@ use crate::session::terminal::{print, print_error};
 
 /// The variable that names the servers.
 pub const SERVER_VARIABLE: &str = "PORTOLAN_SERVER";
-/// The variable that names a context.
+/// The environment variable that selects a saved connection profile (context).
 pub const CONTEXT_VARIABLE: &str = "PORTOLAN_CONTEXT";
 /// Where `portolan serve` listens by default.
 pub const DEFAULT_SERVER: &str = "http://127.0.0.1:8420";

@@ -27,7 +27,7 @@ const FINGERPRINT: &str = "sha256:";
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Contexts {
-    /// The name of the context that is used unless another is named.
+    /// The name of the saved connection profile (context) that is used unless another is named.
     current: Option<String>,
     contexts: BTreeMap<String, Context>,
     /// The directory of `contexts.toml`, against which relative paths in the file are resolved.

@@ -1,4 +1,5 @@
-//! Combines flags, environment variables and a context into the connection settings for one group.
+//! Combines flags, environment variables and a saved connection profile (context) into the settings for connecting to
+//! one Raft group.
 
 use portolan_api_types::client::{Client, DEFAULT_ADDRESS, Login, Server, TokenSource};
 
@@ -48,8 +49,8 @@ impl Group {
         if !is_by_flag {
             return (flags.or(variables).or(context), true);
         }
-        // Ignore the environment variables if they name other servers than the context does, so that one group's token
-        // is not sent to another group.
+        // Ignore the environment variables if they name other servers than the saved connection profile (context) does,
+        // so that one Raft group's token is not sent to another group.
         if !context.has_all(&variables.servers) {
             variables = Self::default();
         }

@@ -1,4 +1,4 @@
-//! Changes some fields of a document, and keeps the others.
+//! Changes some fields of an API object, such as a hook or a maintenance window, and keeps the others.
 
 use std::path::Path;
 
@@ -8,8 +8,9 @@ use serde_json::Value;
 use crate::resource::{Fields, find};
 use crate::session::{ClientError, Session, input};
 
-/// Replaces a document with the content of `file`, or else with the result of `change`, which gets the current fields
-/// (none for a new document). With `change`, the write fails if somebody else changes the document in between.
+/// Replaces an API object, such as a maintenance window, with the content of `file`, or else with the result of
+/// `change`, which gets the current fields (none for a new object). With `change`, the write fails if somebody else
+/// changes the object in between.
 pub(crate) async fn set<R: Resource<PutOptions = NoOptions>>(
     session: &Session,
     name: &str,
@@ -27,7 +28,7 @@ pub(crate) async fn set<R: Resource<PutOptions = NoOptions>>(
     session.change(put, &format!("{} {name} is set", R::NOUN)).await
 }
 
-/// Takes a field that is an object out of a document; it is empty if there is none.
+/// Removes a field from a JSON object, and returns the nested object that it held. Empty if there is none.
 pub(crate) fn take(document: &mut Fields, field: &str) -> Fields {
     match document.remove(field) {
         Some(Value::Object(fields)) => fields,

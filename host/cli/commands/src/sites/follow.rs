@@ -15,7 +15,8 @@ use crate::sites::layout::span;
 use crate::sites::plan_text::{conclusion, task, took_ms};
 
 const POLL: Duration = Duration::from_millis(200);
-/// How long a step must run before it is announced. A shorter step gets only the line for its end.
+/// How long a step of a site's evacuation or return must run before its start is printed. For a shorter step, only its
+/// end is printed.
 const ANNOUNCE_AFTER: Duration = Duration::from_secs(1);
 /// How long to wait for a member's answer before trying another member.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
@@ -64,7 +65,7 @@ pub(crate) async fn follow(
     }
 }
 
-/// Reads the plan after a pause, from any member that answers.
+/// Pauses, then fetches the current state of a site's evacuation or return from any member that answers.
 async fn read_again(session: &Session, id: u64) -> Result<Reply<PlanView>, CallError> {
     let (began, mut is_explained) = (Instant::now(), false);
     loop {
@@ -91,10 +92,10 @@ async fn read_again(session: &Session, id: u64) -> Result<Reply<PlanView>, CallE
     }
 }
 
-/// What has been printed of a plan's steps.
+/// Tracks which steps of a site's evacuation or return have been printed.
 #[derive(Default)]
 struct Progress {
-    /// The first step whose end was not printed.
+    /// The index of the first step of the site's evacuation or return whose end has not been printed yet.
     next: usize,
     /// When the step at index `next` was first seen running.
     running_since: Option<Instant>,
@@ -132,7 +133,8 @@ fn status(step: &Step) -> String {
         (StepState::Running, _, Some((until, began))) => {
             format!("waiting {}{note}", span(until.saturating_sub(began)))
         }
-        // The reason for the failure is printed after the list of steps.
+        // Print only `FAILED` for a failed step of the evacuation or return: the reason is printed after the list of
+        // steps.
         (StepState::Failed, ..) => "FAILED".to_owned(),
         (state, ..) => format!("{state}{note}"),
     }

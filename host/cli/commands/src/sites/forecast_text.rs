@@ -87,8 +87,8 @@ pub(crate) fn verdict(risks: usize) -> String {
     }
 }
 
-/// Formats the predicted effects of a site's loss or evacuation on lines, shards and the Raft quorum, followed by the
-/// risks.
+/// Formats the predicted effects of a site's loss or evacuation on ISP lines, shards and the Raft quorum, followed by
+/// the risks.
 pub(crate) fn effects(forecast: &Forecast, layout: Layout) -> String {
     let (group, heading) = match forecast.scenario.change {
         SiteChange::Loss => (quorum(&forecast.quorum), "Would not recover:"),
@@ -165,7 +165,8 @@ fn old_answer_ms(forecast: &Forecast) -> Option<u64> {
     forecast.lines.iter().map(LineMove::old_answer_ms).max()
 }
 
-/// Formats the lines that would move. The slowest come first, so that a truncated table still shows them.
+/// Formats the ISP lines whose clients would move to another site. The slowest to move come first, so that a truncated
+/// table still shows them.
 fn lines(forecast: &Forecast, layout: Layout) -> String {
     let Some(longest_ms) = old_answer_ms(forecast) else {
         return "Lines: none moves".to_owned();

@@ -44,7 +44,8 @@ pub enum HookCommand {
     },
 }
 
-/// The fields of a hook.
+/// The flags that set the fields of a hook: an HTTP call or a manual approval that runs when a site is evacuated,
+/// returned, lost or checked.
 #[derive(Debug, Args)]
 pub struct HookChanges {
     /// Run the hook before this phase: traffic, data, leadership or verify
@@ -71,7 +72,7 @@ pub struct HookChanges {
     mode: Option<Mode>,
 }
 
-/// The fields of a hook's request.
+/// The flags that describe the HTTP request of a hook, which runs during a site's evacuation, for example.
 #[derive(Debug, Args)]
 pub struct CallChanges {
     /// The URL to call; everybody who can read plans sees it, so put secrets into a credential
@@ -124,8 +125,8 @@ impl CallChanges {
 }
 
 impl HookChanges {
-    /// Applies the flags to a hook. Setting a call removes an approval, and the reverse. That also resets the timeout,
-    /// because the two need very different ones.
+    /// Applies the flags to a hook, which is either an HTTP call or a wait for a person's approval. Setting one removes
+    /// the other. That also resets the timeout, because the two need very different ones.
     fn apply(self, call_changes: Fields, mut hook: Fields) -> Result<Fields, ClientError> {
         let mut replaced = self.approval.as_ref().and_then(|_| hook.remove("call"));
         if !call_changes.is_empty() {

@@ -96,7 +96,7 @@ pub enum PlanCommand {
     Rollback(Followed),
 }
 
-/// The plan that an action is for.
+/// The arguments that name the evacuation or return plan to act on.
 #[derive(Debug, Args)]
 pub struct Selected {
     /// The plan
@@ -135,7 +135,8 @@ impl PlanCommand {
             Self::Rollback(it) => (PlanAction::Rollback, it),
         };
         let reply = send(session, sites::act(plan.id, action, plan.step)).await?;
-        // Rolling back a plan that has changed nothing creates no new plan, so there is nothing to follow.
+        // Rolling back a site's evacuation or return that has changed nothing yet only cancels it, so there are no
+        // steps to wait for.
         let is_dropped = action == PlanAction::Rollback && reply.json()["id"] == plan.id;
         match no_wait || is_dropped {
             true => session.print(&reply, |view| conclusion(&view)),

@@ -28,7 +28,7 @@ pub(crate) fn table(plans: &[Plan], width: Option<u16>) -> String {
     labelled_table(rows, width)
 }
 
-/// Describes what a plan is for, such as `evacuation of sh to bj`.
+/// Describes what a site's evacuation or return plan is for, such as `evacuation of sh to bj`.
 fn purpose(plan: &Plan) -> String {
     let scenario = &plan.scenario;
     let to = scenario.to.as_ref().filter(|_| plan.direction() == Direction::Evacuate);
@@ -71,7 +71,7 @@ pub(crate) fn whole(view: &PlanView, layout: Layout) -> String {
     ])
 }
 
-/// A short description of a step in a site's evacuation or return, such as `move the lines`.
+/// A short description of a step in a site's evacuation or return, such as `move the lines` for moving the DNS traffic.
 pub(crate) fn task(step: &Step) -> String {
     let is_of_data = step.phase == Some(Phase::Data);
     let task = match step.kind {
@@ -97,8 +97,8 @@ pub(crate) fn took_ms(step: &Step) -> Option<u64> {
     Some(step.ended_ms?.saturating_sub(step.started_ms?))
 }
 
-/// Formats the end of a plan's output: the plan's state, the report of its results, and the commands that the user can
-/// run next.
+/// Formats the end of the output for a site's evacuation or return: its state, the report of its results, and the
+/// commands that the user can run next.
 pub(crate) fn conclusion(view: &PlanView) -> String {
     let (plan, commands) = (&view.plan, next_commands(view));
     let mut lines = vec![format!("Plan {} {}", plan.id, standing(plan))];
@@ -109,7 +109,7 @@ pub(crate) fn conclusion(view: &PlanView) -> String {
     paragraphs([lines.join("\n"), Vec::from_iter(commands).join("\n")])
 }
 
-/// Describes a plan's state as the rest of a sentence that begins with "Plan N".
+/// Describes the state of a site's evacuation or return plan as the rest of a sentence that begins with "Plan N".
 fn standing(plan: &Plan) -> String {
     let current = plan.current();
     let at = or_empty(current.map(|(index, step)| format!(" at step {index} ({})", task(step))));
@@ -211,7 +211,7 @@ fn can_be_skipped(step: &Step) -> bool {
     !matches!(step.kind, StepKind::Check | StepKind::MoveLines | StepKind::MoveMasters)
 }
 
-/// The arguments of `portolan site` that would create this plan again.
+/// The arguments of `portolan site` that would create this evacuation or return plan again.
 fn planning(plan: &Plan) -> String {
     let (scenario, direction) = (&plan.scenario, plan.direction());
     let mut words = format!("{direction} {}", scenario.site);

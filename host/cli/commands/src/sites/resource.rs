@@ -80,7 +80,7 @@ pub enum ResourceCommand {
     },
 }
 
-/// The fields of a resource.
+/// The flags that set the fields of a site resource: a database or the like that a plugin moves between sites.
 #[derive(Debug, Args)]
 pub struct ResourceChanges {
     /// The plugin, such as patroni or http
@@ -119,8 +119,8 @@ fn address(text: &str) -> Result<(String, String), String> {
 }
 
 impl ResourceChanges {
-    /// Applies the flags to a stored resource. If the plugin changes, the old plugin's settings, credentials and hosts
-    /// are dropped.
+    /// Applies the flags to a stored site resource (a database or the like that a plugin moves between sites). If the
+    /// plugin changes, the old plugin's settings, credentials and hosts are dropped.
     fn apply(self, mut changes: Fields, mut stored: Fields) -> Result<Fields, ClientError> {
         if self.plugin.as_ref().is_some_and(|it| stored.get("plugin") != Some(&json!(it))) {
             stored

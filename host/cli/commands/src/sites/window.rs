@@ -42,7 +42,7 @@ pub enum WindowCommand {
     },
 }
 
-/// The fields of a window.
+/// The flags that set the fields of a site's maintenance window.
 #[derive(Debug, Args)]
 pub struct WindowChanges {
     /// The site that the window takes out of service

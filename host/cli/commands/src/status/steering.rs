@@ -72,7 +72,7 @@ fn reasons(zone: &ZoneStatus) -> Vec<String> {
     reasons
 }
 
-/// The last events of sites and lines.
+/// Formats the latest events of sites and ISP lines for `portolan status`.
 pub(super) fn events(events: &[SteeringEvent]) -> String {
     let events = events.iter().map(|event| Event {
         number: event.number,

@@ -44,7 +44,8 @@ pub(super) enum Column {
     Remark,
 }
 
-/// The names of each column, as [`plain`] writes them.
+/// The header texts by which each column of a table of DNS records is recognised, in the normalized form that [`plain`]
+/// returns.
 const NAMES: [(Column, &str); 12] = [
     (
         Column::Name,
@@ -66,10 +67,10 @@ const NAMES: [(Column, &str); 12] = [
     (Column::Remark, "remark remarks 备注 備註"),
 ];
 
-/// The names that Alibaba's exports use for the column of lines.
+/// The header texts that Alibaba's exports use for the column with the ISP line.
 const ALIBABAS_LINE: &str = "解析线路 解析请求来源 请求来源 解析線路 ispline line/isp requestsource dnsrequestsource querysource resolutionline";
 
-/// Which vendor a table comes from, which decides how its lines are named.
+/// Which DNS vendor a table of records comes from, which decides how its ISP lines are named.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Dialect {
     Portolan,

@@ -1,14 +1,15 @@
-//! Maps the names that vendors use for lines in their tables to line codes.
+//! Maps the names that DNS vendors use for ISP lines and regions in their exported tables to Portolan's line codes.
 //!
-//! These names are recorded from real exports: the Chinese names of the common lines, DNSPod's `广东电信`, and the form of
-//! Alibaba's `中国地区_西北` and `亚洲_日本`. These are guessed from them: `中国电信_广东`, most countries, and all English names
-//! except `Default`.
+//! These names of ISP lines and regions are recorded from real exports: the Chinese names of the common lines, DNSPod's
+//! `广东电信`, and the form of Alibaba's `中国地区_西北` and `亚洲_日本`. These are guessed from them: `中国电信_广东`, most countries, and
+//! all English names except `Default`.
 
 use portolan_dns::{InvalidValue, LineCode};
 
 use super::header::Dialect;
 
-// Each list has entries `CODE=NAME,NAME`. Names are compared without case and spaces.
+// The lists below map vendors' names for ISP lines and regions to codes, in entries `CODE=NAME,NAME`. Names are
+// compared without case and spaces.
 const LINES: &str = "
     default=默认,默認,默认线路,全网默认,default
     CT=电信,中国电信,ChinaTelecom,telecom,CTCC,CT CU=联通,中国联通,ChinaUnicom,unicom,CUCC,CU
@@ -20,7 +21,8 @@ const LINES: &str = "
     continent-NA=北美洲,NorthAmerica,os_namerica continent-OC=大洋洲,Oceania,os_oceanica
     continent-SA=南美洲,SouthAmerica,os_samerica";
 
-/// The countries that the plugin for DNSPod translates.
+/// The codes and names of the countries that the DNSPod plugin translates between Portolan's and DNSPod's geo-routing
+/// lines.
 const COUNTRIES: &str = "
     AE=阿联酋,UnitedArabEmirates AR=阿根廷,Argentina AT=奥地利,Austria AU=澳大利亚,Australia
     BE=比利时,Belgium BG=保加利亚,Bulgaria BR=巴西,Brazil BY=白俄罗斯,Belarus CA=加拿大,Canada
@@ -38,8 +40,8 @@ const COUNTRIES: &str = "
     US=美国,UnitedStates,USA UZ=乌兹别克斯坦,Uzbekistan VE=委内瑞拉,Venezuela VN=越南,Vietnam
     ZA=南非,SouthAfrica";
 
-/// The countries whose names are recognised only after their continent. By itself, such a name is DNSPod's own line
-/// code, and must not be translated.
+/// The countries that an import recognises as geo-routing lines only after their continent, as in `亚洲_不丹`. By itself,
+/// such a name is DNSPod's own code for the line, and must not be translated.
 const SMALLER_COUNTRIES: &str = "
     AD=安道尔 AF=阿富汗 AG=安提瓜和巴布达 AL=阿尔巴尼亚 AM=亚美尼亚 AO=安哥拉 AZ=阿塞拜疆 BA=波黑
     BB=巴巴多斯 BD=孟加拉,孟加拉国 BF=布基纳法索 BH=巴林 BI=布隆迪 BJ=贝宁 BM=百慕大 BN=文莱 BO=玻利维亚
@@ -56,16 +58,16 @@ const SMALLER_COUNTRIES: &str = "
     TM=土库曼斯坦 TN=突尼斯 TO=汤加 TT=特立尼达和多巴哥 TZ=坦桑尼亚 UG=乌干达 UY=乌拉圭 VA=梵蒂冈
     VU=瓦努阿图 WS=萨摩亚 YE=也门 ZM=赞比亚 ZW=津巴布韦";
 
-/// The provinces that a vendor spells in its own way.
+/// The Chinese provinces that a DNS vendor spells in its own way in the names of ISP lines.
 const PROVINCES: &str = "nm=内蒙,neimenggu,InnerMongolia xz=xizang";
 
-/// Alibaba's codes for the lines that only Alibaba has. DNSPod's own lines need no list, because their names are their
-/// codes.
+/// Alibaba's codes and names for the DNS routing lines that only Alibaba has, such as search engines. DNSPod's own
+/// lines need no list, because their names are their codes.
 const ALIBABAS_LINES: &str = "
     search=搜索引擎,SearchEngine baidu=百度,baidu google=谷歌,google biying=必应,bing sougou=搜狗,sogou qihu=奇虎
     youdao=有道,youdao yahoo=雅虎,yahoo drpeng=鹏博士,中国鹏博士 btvn=广电网,中国广电网 cstnet=科技网 aliyun=阿里云";
-/// Maps the middle word of Alibaba's line codes for parts of China, such as `telecom` in `cn_telecom_hebei`, to
-/// Portolan's code for the enclosing line.
+/// Maps the middle word of Alibaba's ISP line codes for parts of China, such as `telecom` in `cn_telecom_hebei`, to
+/// Portolan's code for the ISP's nationwide line.
 const ALIBABAS_NETWORKS: &str = "region=country-CN telecom=CT unicom=CU mobile=CMCC edu=CNEdu";
 const ALIBABAS_REGIONS: &str = "
     dongbei=东北 huabei=华北 huadong=华东 huanan=华南 huazhong=华中 xibei=西北 xinan=西南
@@ -74,8 +76,8 @@ const ALIBABAS_REGIONS: &str = "
     neimenggu=内蒙古 ningxia=宁夏 qinghai=青海 shaanxi=陕西 shandong=山东 shanghai=上海 shanxi=山西 sichuan=四川
     tianjin=天津 xinjiang=新疆 xizang=西藏 yunnan=云南 zhejiang=浙江";
 
-/// The line code for a line's name in a table. An unknown name is taken as a provider's own code, which the server
-/// refuses unless a provider of the zone lists it.
+/// The code for an ISP line's name in an imported table. An unknown name is taken as a provider's own code, which the
+/// server refuses unless a provider of the zone lists it.
 pub(super) fn line_named(text: &str, dialect: Dialect) -> Result<LineCode, InvalidValue> {
     let name = text.replace(char::is_whitespace, "");
     let known = (dialect != Dialect::Portolan).then(|| known(&name, dialect));
@@ -93,7 +95,8 @@ fn known(name: &str, dialect: Dialect) -> Option<LineCode> {
     }
     let separators = ['_', '-', '/', '>'];
     if let Some((wide, narrow)) = name.rsplit_once(separators) {
-        // Alibaba's codes and some of its names have three parts: `cn_telecom_hebei`, `境外_亚洲_日本`.
+        // Alibaba's codes for ISP lines and regions, and some of its names for them, have three parts:
+        // `cn_telecom_hebei`, `境外_亚洲_日本`.
         let last = wide.rsplit(separators).next()?;
         let wide = find(LINES, wide).or_else(|| find(LINES, last))?;
         return part_of(wide, narrow, is_alibabas);
@@ -101,13 +104,15 @@ fn known(name: &str, dialect: Dialect) -> Option<LineCode> {
     let halves = name.char_indices().map(|(at, _)| name.split_at(at));
     halves.take(32).find_map(|(one, other)| {
         let of_isp = |isp, province| of_province(find(LINES, isp)?, province);
-        // Do not split off a part of only two letters, which could match a code by chance.
+        // When splitting a name into an ISP and a province, reject a part of only two letters, which could match a code
+        // by chance.
         (one.len() > 2 && other.len() > 2)
             .then(|| of_isp(other, one).or_else(|| of_isp(one, other)))?
     })
 }
 
-/// The line named `narrow` within the line that has the code `wide`, such as a province within an ISP.
+/// The DNS routing line named `narrow` within the one that has the code `wide`, such as a province within an ISP or a
+/// country within a continent.
 fn part_of(wide: &str, narrow: &str, is_alibabas: bool) -> Option<LineCode> {
     let nested = if wide == "OverSea" || wide.starts_with("continent-") {
         let continent = find(LINES, narrow).filter(|it| it.starts_with("continent-"));

@@ -1,7 +1,7 @@
 //! Joins the records of a table into record sets.
 //!
-//! Vendors let a paused record stand beside any other record, but in Portolan the rules of a record set also apply to
-//! its paused values. So where a paused record conflicts with a served one, the served one wins.
+//! DNS vendors let a paused (disabled) record stand beside any other record, but in Portolan the rules of a record set
+//! also apply to its paused values. So where a paused record conflicts with an enabled one, the enabled one wins.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,7 +36,8 @@ pub(super) fn join_records(records: Vec<RowRecord>, file: &mut FileRecords) {
         if !records.iter().any(|it| it.is_exact) {
             settle_weights(&key, &mut records, file, &mut notes);
         }
-        // Paused records get the TTL of the served ones, because their own TTL reaches no client.
+        // Paused (disabled) records get the TTL of the enabled records in their set, because their own TTL reaches no
+        // client.
         let served = records.first().filter(|it| it.value.enabled).map(|it| it.ttl);
         for record in records {
             let ttl = served.filter(|_| !record.value.enabled).unwrap_or(record.ttl);
@@ -61,8 +62,8 @@ pub(super) fn join_records(records: Vec<RowRecord>, file: &mut FileRecords) {
     file.notes.extend(notes.into_notes());
 }
 
-/// Whether a fully paused set must be left out because it conflicts with another set. If both are paused, the CNAME is
-/// left out.
+/// Whether a record set whose values are all paused must be left out of the import because it conflicts with another
+/// set. If both are paused, the CNAME is left out.
 fn is_displaced(key: &RecordKey, sets: &BTreeMap<RecordKey, Vec<RowRecord>>) -> bool {
     let is_served = |records: &[RowRecord]| records.iter().any(|it| it.value.enabled);
     let mut rivals = at_name(sets, &key.name).filter(|(other, _)| cannot_coexist(key, other));

@@ -99,8 +99,8 @@ impl Reader<'_> {
             let mut filled = row.cells.iter().filter(|it| !it.text.is_empty());
             let only = filled.next().filter(|_| filled.next().is_none());
             let only = only.map(|cell| cell.text.as_str());
-            // A row with a single plain word is not taken as a title, because it may be a record that has lost its
-            // other cells.
+            // Do not take a row with a single plain word as a title that names a zone, because it may be a record that
+            // has lost its other cells.
             let is_prose = |text: &str| !text.is_ascii() || text.contains([' ', '#', ':']);
             let is_text = only.is_some_and(|text| is_above_header || is_prose(text));
             match &header {

@@ -42,7 +42,7 @@ pub fn xlsx(sheets: &[(&str, &str)]) -> Vec<u8> {
     archive.finish().unwrap().into_inner()
 }
 
-/// An xlsx of one empty sheet, in which one part has this content.
+/// An xlsx of one empty sheet, in whose ZIP archive the file `name` has this content.
 pub fn xlsx_with_part(name: &str, content: &[u8]) -> Vec<u8> {
     let mut others = ZipArchive::new(Cursor::new(xlsx(&[("a", "")]))).unwrap();
     let mut archive = ZipWriter::new(Cursor::new(Vec::new()));

@@ -218,7 +218,8 @@ fn lines_are_found_by_the_names_of_the_vendors_and_by_guessed_ones() {
     for own in ["百度", "不丹"] {
         assert_eq!(line("线路", own), own);
     }
-    // Each line name in the manifests of the plugins must be imported as the nested line that it stands for.
+    // Each vendor's name for an ISP line in the DNSPod and Alibaba plugins' manifests must be imported as the line code
+    // that the manifest gives it.
     for manifest in [
         include_str!("../../../../../plugins/dnspod/src/manifest.json"),
         include_str!("../../../../../plugins/alidns/src/manifest.json"),

@@ -279,7 +279,8 @@ proptest! {
     #[test]
     fn exported_zone_file_imports_unchanged(sets in vec(any_set(), 1..8), before in vec(any_set(), 0..4)) {
         let sets = ZoneSets::from_iter(sets);
-        // Clear `adopt` in the existing sets, because an import would carry that flag over.
+        // Clear the flag `adopt` in the record sets that exist before the import, because the import would carry it
+        // over and the result would differ from the export.
         let before = before.into_iter().map(|(key, set)| (key, DesiredSet { adopt: false, ..set }));
         let text = write(&zone(), &sets, &[DomainName::parse("a.ns.cloudflare.com").unwrap()]);
         let (file, imported) = import(&before.collect(), &text, "default", true);

@@ -1,5 +1,5 @@
-//! Marks: the comments in which an exported zone file stores what the format cannot express, such as lines and weights.
-//! Pure.
+//! Marks: the comments in which an exported zone file stores what the format cannot express, such as ISP lines and
+//! weights. This module does no I/O.
 //!
 //! In an export, a record that any DNS server should serve has its extra properties (such as its weight) in a comment
 //! after it. Any other record, such as a paused one, is commented out, with the properties in front so that its content
@@ -43,8 +43,8 @@ pub(super) struct Marks {
 }
 
 impl Marks {
-    /// Formats a record's line of the zone file, with a comment for the properties that the format cannot express, such
-    /// as line and weight.
+    /// Formats a record as a line of the zone file, with a comment for the properties that the format cannot express,
+    /// such as ISP line and weight.
     pub(super) fn around(&self, record: &str) -> String {
         let line = self.line.as_ref().map(|line| match line.contains([' ', '"']) {
             true => format!("{LINE}{}", json!(line)),
@@ -75,8 +75,8 @@ impl Marks {
         (rest.is_empty() && !marks.hide_the_record()).then_some(marks)
     }
 
-    /// Parses a record that an export has commented out into its properties (such as line and weight) and the record's
-    /// text; `None` if it is an ordinary comment.
+    /// Parses a record that an export has commented out into its properties (such as ISP line and weight) and the
+    /// record's text; `None` if it is an ordinary comment.
     pub(super) fn before_record(comment: &str) -> Option<(Self, &str)> {
         let (marks, record) = Self::read(comment, ": ");
         marks.hide_the_record().then_some((marks, record))
@@ -86,7 +86,7 @@ impl Marks {
         self.line.is_some() || self.is_off || self.is_idle || self.has_own_type
     }
 
-    /// Parses the record properties (such as line and weight) at the start of a comment's `text`, each followed by
+    /// Parses the record properties (such as ISP line and weight) at the start of a comment's `text`, each followed by
     /// `end`. Returns them and the remaining text.
     fn read<'a>(mut text: &'a str, end: &str) -> (Self, &'a str) {
         let mut marks = Self::default();
@@ -116,8 +116,8 @@ impl Marks {
     }
 }
 
-/// Whether an unrecognised comment looks like an edited version of the record properties (such as line and weight) that
-/// an export writes in comments.
+/// Whether an unrecognised comment looks like an edited version of the record properties (such as ISP line and weight)
+/// that an export writes in comments.
 pub(super) fn resembles_marks(comment: &str) -> bool {
     let words: Vec<&str> = comment.split_whitespace().collect();
     let is_number = |word: &str| word.starts_with(|it: char| it.is_ascii_digit());

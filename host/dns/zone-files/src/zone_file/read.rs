@@ -112,7 +112,8 @@ struct Reader<'a> {
     /// The key and set identifier of each weighted Route 53 set read so far.
     identifiers: BTreeSet<(RecordKey, String)>,
     repeated: RepeatedNotes,
-    /// The types that are left to the provider, with the first line and the number of records.
+    /// The record types, such as SOA, that are not imported because the DNS provider manages them. Each has the line
+    /// number of its first record and the number of records.
     providers_own: BTreeMap<String, (usize, usize)>,
     file: FileRecords,
 }
@@ -137,8 +138,8 @@ impl Reader<'_> {
         self.repeated.add(&(self.place)(line), reason);
     }
 
-    /// Skips a comment. Adds a note to the report if it resembles the record properties (such as line and weight) that
-    /// an export writes in comments.
+    /// Skips a comment. Adds a note to the import report if it resembles the record properties (such as ISP line and
+    /// weight) that an export writes in comments.
     fn remark(&mut self, line: usize, comment: &str) {
         if resembles_marks(comment) {
             let reason = message!(

@@ -10,7 +10,7 @@ const SINGULAR: [&str; 5] = ["dns", "external-dns", "set-tls", "status", "tls"];
 /// Verbs that commands must not use, because they are synonyms of `list`, `show`, `set` and `delete`.
 const SYNONYMS: &str = "ls get describe view put update edit change remove rm del revoke destroy";
 
-/// The commands that help shows, each with its words.
+/// The subcommands that the help shows, each with its full name, such as `dns zone list`.
 fn shown<'a>(command: &'a Command, above: &str) -> Vec<(String, &'a Command)> {
     let visible = command.get_subcommands().filter(|it| !it.is_hide_set());
     let each = visible.flat_map(|below| {
@@ -27,7 +27,7 @@ fn is_zone(argument: &&Arg) -> bool {
     names.iter().any(|name| name.as_str() == "ZONE")
 }
 
-/// The rules that a command breaks.
+/// The naming and argument rules of the command line that a command breaks.
 fn broken(path: &str, command: &Command) -> Vec<&'static str> {
     let name = command.get_name();
     let verbs = command.get_subcommands().filter(|it| !it.is_hide_set());

@@ -149,7 +149,7 @@ fn options(example: &str) -> String {
          [Configuration](../configuration.md) explains how to set them.\n\n## Top level\n\n{HEAD}"
     );
     let (mut prefix, mut row) = (String::new(), Row::default());
-    // The empty line at the end closes the last row.
+    // Append an empty line to the example configuration, so that the loop also emits the last row of the options table.
     for line in example.lines().chain([""]) {
         let text = line.trim_start_matches(['#', ' ']);
         let is_key = |key: &str| key.chars().all(|it| it.is_ascii_alphanumeric() || it == '_');

@@ -1,5 +1,5 @@
-//! A simulated web client on one line: it resolves the demo's domain name, caches the answer for its TTL, and requests
-//! the page.
+//! A simulated web client on one ISP line: it resolves the demo's domain name, caches the answer for its TTL, and
+//! requests the page.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! `portolan dns propose`, which proposes services to replace fixed records.
+//! `portolan dns propose`, which proposes replacing static DNS records with services, whose records follow the health
+//! of sites.
 
 use clap::Args;
 use portolan_api_types::adoption::{self, ProposalFilter, Proposals, ServiceConversion};

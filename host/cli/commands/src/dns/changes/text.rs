@@ -7,11 +7,12 @@ use portolan_api_types::changes::{
 
 use crate::table::{labelled_table, or_empty, time, word};
 
-/// A row for each entry, the newest first.
+/// Formats a DNS zone's change history as a table with a row for each entry, the newest first.
 pub(super) fn entries(list: &ChangeList, width: Option<u16>) -> String {
     let rows = list.entries.iter().map(|entry| {
         let changes = match entry.changes.as_slice() {
-            // Show a single change in full only for a record set: the change of a service is too long for a row.
+            // Show an entry's only change in full if it is to a record set. A change to a service's definition is too
+            // long for a table row.
             [only] if entry.counts.total == 1 && only.key.is_some() => change(only),
             all if entry.counts.total == all.len() => {
                 let subjects = Vec::from_iter(all.iter().map(subject)).join(", ");
@@ -32,7 +33,7 @@ pub(super) fn entries(list: &ChangeList, width: Option<u16>) -> String {
     labelled_table(rows, width) + &or_empty(older)
 }
 
-/// One entry, and its changes from `offset` on.
+/// Formats one entry of a DNS zone's change history, with its changes from `offset` on.
 pub(super) fn entry(diff: &ChangeDiff, offset: usize) -> String {
     let entry = &diff.entry;
     let (id, at, author, how) = (entry.id, time(entry.at_ms), &entry.author, through(entry));

@@ -1,4 +1,4 @@
-//! Moves the secrets of a check into sealed credentials.
+//! Moves the secrets of a health check, such as HTTP headers, into credentials that are stored encrypted.
 
 use portolan_api_types::resource::{NoOptions, Resource as _};
 use portolan_api_types::sites::CredentialResource;
@@ -23,8 +23,8 @@ pub(crate) async fn seal_secrets(
     let Some(given) = changes.get_mut("check") else { return Ok(()) };
     let mut check = given.clone();
     let secrets = take_secrets(&mut check);
-    // Name each credential by a hash of the check. Repeating the command then reuses it, and a different check cannot
-    // overwrite the running check's credential.
+    // Name each credential by a hash of the health check. Repeating the command then reuses the credential, and a
+    // different check cannot overwrite the running check's credential.
     let identity = Sha256::new_with_prefix(format!("{subject} {check}"));
     let subject = String::from_iter(
         subject.chars().filter(|it| it.is_ascii_alphanumeric() || "-.".contains(*it)).take(SUBJECT),
@@ -35,8 +35,9 @@ pub(crate) async fn seal_secrets(
             json!({"name": name, "origin": Credential::CHECKS, "header": header, "value": value});
         match session.api.call(CredentialResource::put(&name, &credential, NoOptions {})).await {
             Ok(_) => session.note(&format!("`{header}` is sealed as the site credential {name}")),
-            // A role limited to one zone, or a group of an earlier release, cannot store credentials. Secrets in the
-            // query string are then stored in clear, with a warning.
+            // The secrets cannot be stored as encrypted credentials if the caller's role is limited to one zone or the
+            // daemons are of an earlier release. Secrets in the health check's query string are then stored in clear,
+            // with a warning.
             Err(error) if secrets.iter().all(|it| it.0.starts_with('?')) => {
                 session.note(&format!(
                     "warning: the query is stored in clear, because it cannot be sealed: {error}"

@@ -9,21 +9,21 @@ use crate::resource::{Fields, apply};
 use crate::table::json_text;
 use crate::terminal::Inert;
 
-/// A resource, and what an import does to it.
+/// A provider account, site or service, and how the import from CocoaSyncer changes it.
 pub(super) struct ImportStep {
     pub(super) resource: ImportedResource,
-    /// The new document, with the secrets that it is created with.
+    /// The new JSON definition of the provider account, site or service, with the secrets that it is created with.
     pub(super) document: Value,
     /// The fields that change, each with its old and its new value. No secret is among them.
     changes: Vec<(String, Value, Value)>,
     is_new: bool,
-    /// The precondition that the resource has not changed since the import read it.
+    /// The HTTP precondition that the provider account, site or service has not changed since the import read it.
     pub(super) precondition: Option<Precondition>,
 }
 
 impl ImportStep {
-    /// Computes how the import changes a provider, site or service. `existing` is its current document, or none if it
-    /// is new.
+    /// Computes how the import changes a provider account, site or service. `existing` is its current JSON definition,
+    /// or none if it is new.
     pub(super) fn new(
         resource: ImportedResource,
         existing: Option<Fields>,
@@ -35,7 +35,8 @@ impl ImportStep {
         match resource.kind {
             // Keep the account's existing zones: it may serve zones outside this import.
             ResourceKind::Provider => keep_zones(&before, &mut fields),
-            // Keep the existing line priorities, because CocoaSyncer has none.
+            // Keep the site's existing priorities for its ISP lines, because the configuration imported from
+            // CocoaSyncer has none.
             ResourceKind::Site => keep_priorities(&before, &mut fields),
             ResourceKind::Service => {}
         }
@@ -114,7 +115,7 @@ fn keep_priorities(before: &Fields, fields: &mut Fields) {
     }
 }
 
-/// The code of a line that is written as `"CT"` or as `{"line": "CT", "priority": 10}`.
+/// The code of an ISP line that is written as `"CT"` or as `{"line": "CT", "priority": 10}`.
 fn line_code(line: &Value) -> &str {
     line.as_str().or(line["line"].as_str()).unwrap_or_default()
 }
@@ -128,7 +129,8 @@ fn changed(before: &Fields, after: &Fields, given: &Fields) -> Vec<(String, Valu
     changes.collect()
 }
 
-/// Formats the changes of an import like a diff: a line for each resource, followed by the notes.
+/// Formats the changes of an import like a diff: a line for each provider account, site or service, followed by the
+/// notes.
 pub(super) fn steps_text(steps: &[ImportStep], notes: &[String], colours: bool) -> Inert {
     let mut lines: Vec<Inert> = steps.iter().map(|step| line(step, colours)).collect();
     lines.extend(notes.iter().map(|note| {

@@ -19,7 +19,7 @@ use crate::table::table;
 use crate::terminal::print;
 use crate::{ClientError, Run, Session, input, resource};
 
-/// Where networks come from, and how they are read.
+/// The flags of `portolan dns line import`: where the networks of ISP lines come from, and how they are read.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("origin").required(true).args(["files", "url", "url_file"]))]
 pub struct ImportLines {
@@ -95,8 +95,8 @@ impl ImportLines {
         packed.map_err(|error| ClientError::Usage(format!("the source {}: {error}", self.name)))
     }
 
-    /// Sets the source's URL and waits for the first download. The priority and the interval stay the same unless they
-    /// are given.
+    /// Sets the URL from which a list of ISP networks is downloaded on a schedule, and waits for the first download.
+    /// The list's priority and download interval stay the same unless they are given.
     async fn subscribe(&self, session: &Session, url: &str) -> Result<(), ClientError> {
         let (old, precondition) =
             resource::find(session, LineSourceResource::get(&self.name)).await?;

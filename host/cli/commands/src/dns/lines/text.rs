@@ -5,7 +5,8 @@ use portolan_api_types::line_sources::{LineLookup, LineSourceList, LineSourceVie
 use crate::dns::joined;
 use crate::table::{count, or_empty, table, time};
 
-/// The most lines to list by name. For a source with more, only their number is shown.
+/// The most ISP lines to show by name for an imported list of networks. If the list has more, only their number is
+/// shown.
 const NAMED_LINES: usize = 5;
 
 pub(super) fn sources_table(list: &LineSourceList, width: Option<u16>) -> String {

@@ -6,7 +6,7 @@ use portolan_types::Message;
 
 use crate::table::{labelled_table, or_empty};
 
-/// Formats record sets with one self-contained row for each value, followed by their troubles.
+/// Formats record sets with one self-contained row for each value, followed by the problems reported for them.
 pub(super) fn table(sets: &[RecordSetView], has_tags: bool, width: Option<u16>) -> String {
     let values = sets.iter().flat_map(|set| set.values.iter().map(move |value| (set, value)));
     let rows = values.map(|(set, ValueSpec(value))| {

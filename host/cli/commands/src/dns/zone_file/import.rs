@@ -132,8 +132,8 @@ impl ImportFlags {
         }
         let changes = count(report.diff.changes.len(), "record set");
         session.line(&format!("{changes} changed; see `portolan dns preview {zone}`"))?;
-        // Suggest services that could replace the imported records. Ignore errors: the import has succeeded, and an
-        // older server lacks this route.
+        // Suggest services (records that follow the health of sites) that could replace the imported records. Ignore
+        // errors: the import has succeeded, and an older server lacks this route.
         match session.fetch(adoption::proposals(zone, &Default::default())).await {
             Ok(proposals) if !proposals.is_empty() => session.line(&proposals.to_string()),
             _ => Ok(()),

@@ -47,7 +47,7 @@ impl Challenge {
         Self::for_domain(domain, &URL_SAFE_NO_PAD.encode(Sha256::digest(key_auth)))
     }
 
-    /// The key of the challenge's TXT record set on `line`.
+    /// The key of the ACME challenge's TXT record set on the ISP line `line`.
     pub(super) fn key(&self, line: &LineCode) -> RecordKey {
         RecordKey {
             name: self.name.clone(),

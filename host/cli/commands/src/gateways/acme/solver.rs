@@ -71,8 +71,8 @@ impl<D: Daemon> Solver<D> {
         });
         let arrived = match within(self.options.timeout, add).await {
             Ok(()) => self.wait_for_provider(zone, challenge).await,
-            // If adding the value failed on one of several lines, the earlier lines may already have it, so go on to
-            // the cleanup.
+            // If adding the challenge's TXT value failed on one of several ISP lines, the earlier lines may already
+            // have it, so go on to the cleanup.
             Err(error) if keys.len() > 1 => Err(error),
             Err(error) => return Err(error),
         };
@@ -120,8 +120,9 @@ impl<D: Daemon> Solver<D> {
                 match self.progress(zone, challenge).await {
                     Ok(Progress::Arrived) => return Ok(()),
                     Ok(Progress::Pending) => (was_refused, last_error) = (false, None),
-                    // Ignore the first refusal. While the leader is creating the record set at the provider, the daemon
-                    // can briefly mistake it for a set that Portolan does not manage.
+                    // Ignore the first report that the challenge's TXT record was refused. While the leader is creating
+                    // the record set at the provider, the daemon can briefly mistake it for a set that Portolan does
+                    // not manage.
                     Ok(Progress::Refused(_)) if !was_refused => was_refused = true,
                     Ok(Progress::Refused(reason)) => return Err(GatewayError::NotWritten(reason)),
                     Ok(Progress::Removed) => {
@@ -149,8 +150,9 @@ impl<D: Daemon> Solver<D> {
         let plans = self.editor.daemon.plan(zone).await?.zones;
         let mut progress = Progress::Arrived;
         for key in self.keys(challenge) {
-            // Check that the value is still desired after reading the pending changes, not before. If another writer
-            // removed the value, the set can be in sync without containing it.
+            // Check that the challenge's TXT value is still among the desired records after reading the pending
+            // changes, not before. If another writer removed the value, the record set can be in sync without
+            // containing it.
             if !self.editor.daemon.has_value(zone, &key, &challenge.content).await? {
                 return Ok(Progress::Removed);
             }
@@ -158,7 +160,8 @@ impl<D: Daemon> Solver<D> {
             if let Some(refusal) = refused.find(|it| it.key == key) {
                 return Ok(Progress::Refused(format!("{key}: {}", refusal.reason)));
             }
-            // Every provider of the zone must have the value, because the certificate authority may query any of them.
+            // Every DNS provider of the zone must have the challenge's TXT value, because the certificate authority may
+            // query any of them.
             let has_it = |plan: &PlanView| {
                 let action = plan.actions.iter().find(|it| it.key == key);
                 action.is_some_and(|action| is_at_provider(action, &challenge.content))
@@ -171,7 +174,8 @@ impl<D: Daemon> Solver<D> {
     }
 }
 
-/// Whether the provider has `content`, which must be a desired value of the action's record set.
+/// Whether the DNS provider already has the value `content`, judging by the pending change of its record set. `content`
+/// must be a desired value of that set.
 fn is_at_provider(action: &ActionView, content: &str) -> bool {
     match &action.before {
         Some(existing) => existing.contents().contains(content),

@@ -29,14 +29,16 @@ pub(super) struct Changes {
     delete: Vec<Endpoint>,
 }
 
-/// The old and new endpoints for one name, including its ownership records.
+/// The old and new external-dns endpoints for one DNS name, including the TXT records that mark it as owned by
+/// external-dns.
 #[derive(Default)]
 pub(super) struct Endpoints {
     before: Vec<Endpoint>,
     after: Vec<Endpoint>,
 }
 
-/// The validated changes to one name's record sets, including its ownership records.
+/// The validated changes to one DNS name's record sets, including the TXT records that mark them as owned by
+/// external-dns.
 pub(super) struct NameChange {
     pub(super) name: DomainName,
     pub(super) zone: ZoneName,
@@ -57,7 +59,7 @@ struct SetState {
     contents: BTreeSet<String>,
     /// The set's TTL. None matches any TTL.
     ttl: Option<Ttl>,
-    /// The attribute `proxied`. None leaves it to the provider.
+    /// The record attribute `proxied`: whether Cloudflare proxies the traffic. None leaves it to the DNS provider.
     proxied: Option<AttributeValue>,
 }
 
@@ -138,7 +140,8 @@ impl NameChange {
         Ok(())
     }
 
-    /// Moves ownership records from their ISP lines, where earlier versions stored them, to the line `default`.
+    /// Moves the TXT records that mark ownership by external-dns from their ISP lines, where earlier versions stored
+    /// them, to the line `default`.
     fn move_ownership_off_lines(&self, records: &mut Records) {
         for (key, change) in self.sets.iter().filter(|(_, change)| change.is_ownership) {
             let Some(on_line) = ownership::claimed(key) else {
@@ -207,7 +210,7 @@ impl SetChange {
 }
 
 impl SetState {
-    /// Whether `set` holds this ownership record, ignoring which owner it names.
+    /// Whether `set` holds this TXT record with which external-dns marks ownership, ignoring which owner it names.
     fn is_claim(&self, set: &EditedSet) -> bool {
         let known = &self.contents;
         let is_known = |content| known.iter().any(|it| ownership::is_same_claim(it, content));

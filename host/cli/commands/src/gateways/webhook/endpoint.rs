@@ -14,7 +14,8 @@ use crate::gateways::records::EditedSet;
 
 /// The property that the annotation `external-dns.kubernetes.io/webhook-line` becomes.
 const LINE_PROPERTY: &str = "webhook/line";
-/// The property for the attribute `proxied`, as Portolan sends it.
+/// The name under which Portolan reports the record attribute `proxied` to external-dns, as a provider-specific
+/// property.
 const PROXIED_PROPERTY: &str = "cloudflare/proxied";
 /// The record attribute that the property `cloudflare/proxied` sets.
 pub(super) const PROXIED: &str = "proxied";
@@ -124,7 +125,7 @@ impl Endpoint {
         DomainName::parse(name).map_or_else(|_| name.clone(), String::from)
     }
 
-    /// The attribute `proxied`, if the endpoint names it.
+    /// Whether Cloudflare should proxy the record's traffic, if the external-dns endpoint says so either way.
     pub(super) fn proxied(&self) -> Result<Option<AttributeValue>, String> {
         let parsed = self.proxied_text().map(|it| it.parse().map(AttributeValue::Boolean));
         parsed.transpose().map_err(|_| format!("{PROXIED_PROPERTY} is true or false"))

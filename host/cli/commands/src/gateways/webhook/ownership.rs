@@ -1,9 +1,9 @@
 //! Ownership records: the TXT records with which external-dns marks the records that it manages. This module does no
 //! I/O.
 //!
-//! external-dns puts an ownership record on the line of its endpoint. But some providers allow no TXT records on lines,
-//! and others only if `default` has one too. So the record is stored on `default`, below a label that names its line:
-//! `_line-ct._owner_a.www`.
+//! external-dns puts the TXT record that marks ownership on the same ISP line as the owned record. But some providers
+//! allow no TXT records on ISP lines, and others only if the line `default` has one too. So the record is stored on
+//! `default`, below a label that names its line: `_line-ct._owner_a.www`.
 
 use portolan_dns::{DomainName, LineCode, RecordKey};
 use portolan_rdata::strings;
@@ -32,7 +32,8 @@ pub(super) fn stored(key: &RecordKey) -> RecordKey {
     }
 }
 
-/// The inverse of [`stored`]: the key by which external-dns knows an ownership record. None if `key` has no line label.
+/// The inverse of [`stored`]: the key by which external-dns knows one of its ownership TXT records. None if the name in
+/// `key` has no label that encodes an ISP line.
 pub(super) fn claimed(key: &RecordKey) -> Option<RecordKey> {
     let (label, name) = key.name.as_str().strip_prefix(PREFIX)?.split_once('.')?;
     let readable = READABLE.iter().find(|it| it.eq_ignore_ascii_case(label));
@@ -48,14 +49,15 @@ pub(super) fn claimed(key: &RecordKey) -> Option<RecordKey> {
     (key.rtype.is("TXT") && stored(&claimed) == *key).then_some(claimed)
 }
 
-/// Whether two ownership records are equal apart from their owner. With `--migrate-from-txt-owner`, external-dns names
-/// the new owner in the record that it expects to find.
+/// Whether two ownership TXT records of external-dns are equal apart from their owner. With `--migrate-from-txt-owner`,
+/// external-dns names the new owner in the record that it expects to find.
 pub(super) fn is_same_claim(one: &str, other: &str) -> bool {
     let one = without_owner(one);
     one.is_some() && one == without_owner(other)
 }
 
-/// What stays of an ownership record when its owner changes: its other labels, or its nonce.
+/// The part of an ownership TXT record of external-dns that stays the same when its owner changes: its other labels or,
+/// if it is encrypted, its nonce.
 fn without_owner(content: &str) -> Option<String> {
     let text = String::from_utf8(strings(content).ok()?.concat()).ok()?;
     if text.starts_with(HERITAGE) {

@@ -16,7 +16,7 @@ use crate::gateways::records::{Records, zone_of};
 
 /// How many zones are read at the same time.
 const READS: usize = 8;
-/// How many failures an error names.
+/// The most failed changes that one error message lists.
 const NAMED: usize = 20;
 
 pub(super) struct Provider<D> {

@@ -101,7 +101,7 @@ async fn an_update_without_targets_deletes_nothing() {
     assert_eq!(twin.revision(), 0);
 }
 
-/// An ownership record of `www` with this text, on a line.
+/// Builds an ownership TXT record of external-dns for `www`, with this text and on this ISP line.
 fn claim(text: &str, line: &str) -> Value {
     let mut claim = owner();
     claim["targets"] = json!([format!("\"{text}\"")]);

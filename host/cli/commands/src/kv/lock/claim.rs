@@ -101,7 +101,8 @@ impl<'a> Claim<'a> {
                 }
                 Ok((_, Some(_))) => "overwritten",
                 Ok((_, None)) => "deleted",
-                // Just retry: if reads keep failing, the lease's renewal fails too, and that ends the lock.
+                // Ignore a failed read of the lock's key and retry: if reads keep failing, the lease's renewal fails
+                // too, and that ends the lock.
                 Err(_) => {
                     sleep(AGAIN_AFTER).await;
                     continue;

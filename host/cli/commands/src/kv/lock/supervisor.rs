@@ -31,7 +31,8 @@ const THIS_PROGRAM: &str = "/proc/self/exe";
 pub(super) const LOST: Signal = Signal::SIGUSR1;
 /// How long the processes that a command leaves behind have between SIGTERM and SIGKILL. The lock is held meanwhile.
 const GRACE: Duration = Duration::from_secs(2);
-/// How often to scan for newly adopted children, which no signal announces.
+/// How often to scan for orphaned processes that have become children of this subreaper, because no signal announces
+/// them.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// The arguments of the helper process that runs the command of `portolan kv lock` and ends all of the command's

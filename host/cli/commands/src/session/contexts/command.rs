@@ -123,8 +123,8 @@ impl Context {
     fn set(&mut self, flags: &ServerOptions) -> Result<(), ClientError> {
         if flags.servers.is_some() {
             self.servers = flags.addresses().map(str::to_owned).collect();
-            // The servers have changed, so withdraw the permission to send the token without TLS. It was given for the
-            // previous addresses.
+            // The profile's server addresses have changed, so withdraw its permission to send the token without TLS.
+            // That was given for the previous addresses.
             self.token_in_clear = false;
         }
         self.token_in_clear |= flags.in_clear;
@@ -159,8 +159,8 @@ fn absolute(file: &Path) -> Result<Option<PathBuf>, ClientError> {
     }
 }
 
-/// Lists the contexts as text and as JSON. `named` is the context from a flag or a variable, which takes precedence
-/// over the file's current context.
+/// Lists the saved connection profiles (contexts) as text and as JSON. `named` is the one that a flag or a variable
+/// selects, which takes precedence over the file's default.
 fn list(all: &Contexts, named: Option<&str>) -> (String, Value) {
     let current = named.or(all.current.as_deref());
     let rows = all.contexts.iter().map(|(name, context)| {
