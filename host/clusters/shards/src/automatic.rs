@@ -9,24 +9,24 @@ use serde_json::Value;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Automatic {
-    /// The name of the policy.
+    /// The name of the balancing policy.
     pub policy: String,
-    /// The settings of the policy.
+    /// The settings of the balancing policy.
     #[serde(default = "no_settings")]
     pub settings: Value,
-    /// The interval between two plans, in seconds.
+    /// The interval between two runs of the balancing policy, in seconds.
     #[serde(default = "Automatic::usual_interval")]
     pub interval_s: u64,
     /// The hours in which slots may move. If absent, slots may move at any time.
     #[serde(default)]
     pub hours: Option<Hours>,
-    /// The largest number of moves in one plan.
+    /// The largest number of slot migrations that one run of the balancing policy may plan.
     #[serde(default = "Automatic::usual_moves")]
     pub max_moves: u32,
-    /// The largest number of slots in one plan.
+    /// The largest number of slots that one run of the balancing policy may move.
     #[serde(default = "Automatic::usual_slots")]
     pub max_slots: u32,
-    /// The largest number of bytes in one plan, as far as sizes are known.
+    /// The largest number of bytes that one run of the balancing policy may move, as far as sizes are known.
     #[serde(default)]
     pub max_bytes: Option<u64>,
 }

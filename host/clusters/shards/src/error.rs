@@ -17,11 +17,11 @@ pub enum ShardsError {
         /// What is wrong with the field, and what to write instead.
         message: Message,
     },
-    /// The named entry does not exist.
+    /// The named namespace, cluster or other object does not exist.
     #[error("the entry does not exist: {0}")]
     #[message("cluster-entry-not-exist", reason)]
     NotFound(Message),
-    /// An entry with this name already exists.
+    /// An object of this kind and name already exists.
     #[error("the entry already existed: {0}")]
     #[message("cluster-entry-already-existed", reason)]
     Exists(Message),
@@ -38,7 +38,7 @@ pub enum ShardsError {
         /// The error with the other cluster's name.
         named: Box<Self>,
     },
-    /// The entry still contains others, which must be deleted first.
+    /// The object to delete still contains others, which must be deleted first.
     #[error("{0}")]
     NotEmpty(Message),
     /// A request to a node failed.
@@ -53,7 +53,7 @@ pub enum ShardsError {
     /// A temporary failure: the same request may succeed later.
     #[error("{0}")]
     Unavailable(Message),
-    /// A policy failed.
+    /// A slot balancing policy failed.
     #[error("{0}")]
     Policy(Message),
     /// A password in the store cannot be read.

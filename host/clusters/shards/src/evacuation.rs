@@ -18,7 +18,8 @@ use crate::survey::{Survey, failure};
 /// What an evacuation has changed about a node, so that the site's return can undo it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EvacuationMark {
-    /// The evacuated site. The node returns with it, even if it is given another site meanwhile.
+    /// The evacuated site. The node's evacuation is undone together with this site's, even if the node is assigned to
+    /// another site meanwhile.
     pub site: String,
     /// Whether the node was its shard's master before the evacuation.
     pub was_master: bool,
@@ -26,7 +27,7 @@ pub struct EvacuationMark {
     pub has_drained: bool,
 }
 
-/// A planned move of masters.
+/// A planned move of masters away from a site, or back to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Relocation<'a> {
     /// The masters leave a site, and the site's nodes are drained.
@@ -40,7 +41,7 @@ pub enum Relocation<'a> {
 }
 
 impl Relocation<'_> {
-    /// Whether the relocation may have anything to do in a cluster.
+    /// Whether this evacuation of a site, or its undoing, may have anything to do in a cluster.
     pub fn concerns(self, cluster: &Cluster) -> bool {
         cluster.nodes().any(|(_, node)| match self {
             Self::Evacuate { site, .. } => node.is_at(site),
@@ -70,8 +71,8 @@ impl Node {
         self.mark_of(site).is_some_and(|it| it.has_drained)
     }
 
-    /// Whether this node should become the master again when `site` returns. It should not if an operator has since
-    /// drained it or given it priority 0.
+    /// Whether this node should become the master again when the evacuation of `site` is undone. It should not if an
+    /// operator has since drained it or given it priority 0.
     pub(crate) fn awaits_role(&self, site: &str) -> bool {
         let is_barred =
             self.is_drained && !self.awaits_resume(site) || self.placement.priority == Some(0);
@@ -85,16 +86,17 @@ impl Node {
     }
 }
 
-/// The next step of a relocation. The relocation is done when a step has neither successors nor errors.
+/// The next step in moving a cluster's masters away from a site, or back to it. The move is done when a step has
+/// neither successors nor errors.
 #[derive(Debug)]
 pub(crate) struct RelocationStep {
-    /// The cluster to store, before anything else is done.
+    /// The updated cluster topology. It is stored before any replica is promoted.
     pub cluster: Cluster,
     /// The events to store with the cluster.
     pub events: Vec<NewEvent>,
     /// The replicas that take over once the cluster is stored.
     pub successors: Vec<NodeId>,
-    /// Why shards cannot proceed, by shard index. Waiting does not resolve a [`ShardsError::Conflict`].
+    /// Why shards cannot move their master, by shard index. Waiting does not resolve a [`ShardsError::Conflict`].
     pub errors: Vec<(usize, ShardsError)>,
 }
 
@@ -223,14 +225,15 @@ impl RelocationStep {
 }
 
 /// Whether a replica has missed a probe but the leader has not declared it down. While that is so, even a forced
-/// relocation waits.
+/// evacuation of a site, or its undoing, waits.
 fn is_in_doubt(shard: ProbedShard<'_>) -> bool {
     shard
         .replicas()
         .any(|(node, seen)| node.outage.is_none() && seen.as_ref().is_err_and(|it| it.is_absence()))
 }
 
-/// Fails while a change of master is stored but not yet carried out. The leader's rounds will complete or revert it.
+/// Fails while a change of master is stored but not yet carried out. The leader's control loop will complete or revert
+/// it.
 fn check_settled(shard: ProbedShard<'_>) -> Result<(), ShardsError> {
     let is_appointed = matches!(shard.master(), Some((_, Ok(probe))) if probe.role != Role::Master);
     match is_appointed || shard.shard.is_handing_over() {

@@ -35,7 +35,7 @@ pub enum EventKind {
     MigrationDone,
     /// Slots could not be moved; the text says whether another attempt follows.
     MigrationFailed,
-    /// A policy's plan was applied.
+    /// The slot moves that a balancing policy planned were applied.
     Plan,
     /// Automatic balancing of a cluster failed.
     PlanFailed,

@@ -68,7 +68,8 @@ pub trait Group: Send + Sync {
     /// Whether every member can read what a feature writes.
     fn supports(&self, feature: Feature) -> bool;
 
-    /// Runs an action outside the store that goes with a change to the store. A dry run skips the action.
+    /// Runs an action that accompanies a change to the store, such as logging it or updating metrics. A dry run skips
+    /// the action.
     fn side_effect(&self, effect: &dyn Fn()) {
         effect();
     }

@@ -51,7 +51,7 @@ pub(crate) fn sequences(cluster: &ClusterRef) -> String {
     format!("reached/{cluster}")
 }
 
-/// The key of a cluster's plans.
+/// The key of a cluster's slot balancing plans.
 pub(crate) fn plans(cluster: &ClusterRef) -> String {
     format!("plans/{cluster}")
 }

@@ -91,17 +91,18 @@ pub struct Job {
     pub ended_at_ms: Option<u64>,
     /// The earliest time of the next attempt.
     pub not_before_ms: u64,
-    /// The master that was last asked to send the slots.
+    /// The master that was last asked to send the migration's slots.
     #[serde(default)]
     pub source: Option<NodeId>,
     /// Whether, before the last attempt, either end remembered an earlier migration of the same slots to this
     /// target.
     #[serde(default)]
     pub was_there: bool,
-    /// Whether the migration starts even if no replica of the target follows its master.
+    /// Whether the migration starts even if no replica in the target shard is replicating from its master.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
-    /// The target's server process when the last attempt began. It is kept until the outcome of that attempt is known.
+    /// The server process of the migration's target master when the last attempt began. It is kept until the outcome of
+    /// that attempt is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub receiver: Option<ImportProcess>,
@@ -113,7 +114,7 @@ pub struct ImportProcess {
     /// The node's id.
     pub id: NodeId,
     pub process: Option<String>,
-    /// The target's sequence number before the first key arrived.
+    /// The sequence number of the migration's target master before the first key arrived.
     pub sequence: u64,
 }
 

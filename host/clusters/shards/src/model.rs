@@ -67,13 +67,14 @@ pub struct Shard {
     /// The points in the shard's history at which its master changed.
     #[serde(default)]
     pub forks: Forks,
-    /// The handover in progress, for which the shard's master is fenced.
+    /// The lossless failover in progress, during which the shard's master accepts no writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handover: Option<Handover>,
     /// The data that the shard's master has lost. It is kept until an operator accepts the loss.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<Loss>,
-    /// The writes that the shard's chosen master lacks. The record is kept until that node has taken over.
+    /// The old master's writes that the replica chosen in a failover lacks. This is kept until that replica has taken
+    /// over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shortfall: Option<Shortfall>,
 }
@@ -90,13 +91,14 @@ pub struct Shortfall {
 }
 
 /// A lossless failover from a master that still answers. Only the master gets a topology in which its successor owns
-/// the slots, so it stops accepting writes but keeps feeding its replicas. The request or round that sees the successor
-/// catch up completes the failover. If that takes too long, the leader gives the slots back.
+/// the slots, so it stops accepting writes but keeps feeding its replicas. Whichever sees the successor catch up, the
+/// API request or the leader's control loop, completes the failover. If that takes too long, the leader gives the slots
+/// back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handover {
     /// The replica that takes over.
     pub to: NodeId,
-    /// The master is fenced once it has this topology version.
+    /// The topology version that makes the old master stop accepting writes.
     pub version: u64,
     /// How long the successor may take to catch up.
     pub timeout_ms: u64,
@@ -117,7 +119,7 @@ pub struct Loss {
     /// A replica that still has the lost writes. It is kept from copying its master, and a failover to it brings the
     /// writes back.
     pub kept_by: Option<NodeAddr>,
-    /// Whether an operator has accepted the loss. The leader then removes the record.
+    /// Whether an operator has accepted the data loss. The leader then removes this `Loss` from the shard.
     pub is_accepted: bool,
 }
 
@@ -127,8 +129,9 @@ impl Loss {
         Self { count, unit, reason, kept_by: None, is_accepted: false }
     }
 
-    /// Whether an operator has accepted a loss whose data a replica still has, so that this replica may be overwritten.
-    /// An accepted loss without such a replica concerns an earlier process of the master, and does not count.
+    /// Whether an operator has accepted a data loss although a replica still has the lost writes, so that this replica
+    /// may be overwritten. False if no replica has them: that accepted loss dates from before the master's latest
+    /// restart.
     pub(crate) fn is_keeper_given_up(&self) -> bool {
         self.is_accepted && self.kept_by.is_some()
     }
@@ -196,10 +199,10 @@ pub struct Cluster {
     pub shards: Vec<Shard>,
     /// The id that the next new shard gets.
     pub next_shard: u64,
-    /// The nodes that were removed last: the remaining nodes may have to forget them.
+    /// The most recently removed nodes, which the remaining nodes may still have to be told to forget.
     #[serde(default)]
     pub removed: VecDeque<NodeId>,
-    /// Nodes that were removed and are not detached yet.
+    /// Nodes that were removed from the stored topology, but have not been told to leave the cluster yet.
     #[serde(default)]
     pub leaving: Vec<Node>,
     /// The settings in which the cluster differs from the daemon's options.
@@ -219,8 +222,8 @@ pub struct Cluster {
     /// cluster. `None` while Portolan does not manage that setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_replicas: Option<u32>,
-    /// The sites of the DNS services that follow this cluster, the best first. A failover prefers them to the home
-    /// site.
+    /// The sites of the DNS services that point clients to this cluster, the best first. A failover prefers replicas at
+    /// these sites to those at the cluster's home site.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub preferred_sites: Vec<String>,
     /// Whether Sentinels with a quorum watch the nodes, as the leader last saw. Stored from feature level 4.

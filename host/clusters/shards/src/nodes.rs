@@ -91,8 +91,8 @@ pub(crate) struct Nodes {
     /// A lock that is held while a node's original settings are stored, so that such writes for several nodes do not
     /// conflict on the cluster's document.
     recording: Arc<tokio::sync::Mutex<()>>,
-    /// A lock that is held during the pause between two checks of an exited master, so that all such masters share one
-    /// polling rate.
+    /// A lock that is held during the pause between two checks of whether an exited master is back, so that all such
+    /// masters share one polling rate.
     pub(crate) pace: Arc<tokio::sync::Mutex<()>>,
 }
 

@@ -99,7 +99,7 @@ pub struct ShardsOptions {
     /// How far a replica may be behind the last known state of its master and still replace it automatically:
     /// a number of writes (Kvrocks) or bytes (Redis, Valkey), `off` or `auto`.
     pub failover_max_lag: MaxLag,
-    /// How long automatic plans leave a slot alone after it has moved, in milliseconds.
+    /// How long automatic balancing leaves a slot alone after it has moved, in milliseconds.
     pub move_cool_down_ms: u64,
     /// A shard gets no further slots while its master uses more than this percentage of its disk or memory.
     pub max_fill_percent: u32,
@@ -139,13 +139,13 @@ pub struct ClusterSettings {
     /// How far a replica may be behind and still replace its master automatically. Overrides
     /// [`ShardsOptions::failover_max_lag`].
     pub failover_max_lag: Option<MaxLag>,
-    /// How long automatic plans leave a moved slot alone, in milliseconds. Overrides
+    /// How long automatic balancing leaves a moved slot alone, in milliseconds. Overrides
     /// [`ShardsOptions::move_cool_down_ms`].
     pub move_cool_down_ms: Option<u64>,
     /// The percentage of disk or memory use above which a shard gets no further slots. Overrides
     /// [`ShardsOptions::max_fill_percent`].
     pub max_fill_percent: Option<u32>,
-    /// Slots that no plan moves.
+    /// Slots that rebalancing never moves.
     pub excluded_slots: SlotSet,
     /// The site that a failover prefers among replicas with the same data.
     #[serde(skip_serializing_if = "Option::is_none")]

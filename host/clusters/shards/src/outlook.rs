@@ -11,7 +11,7 @@ pub struct ShardOutlook {
     pub index: usize,
     /// The replica that takes over.
     pub successor: Option<Successor>,
-    /// What would go wrong. A planned move that has an obstacle goes ahead only with force.
+    /// What would go wrong for the shard. A planned move of its master to another site then goes ahead only with force.
     pub obstacle: Option<Obstacle>,
 }
 
@@ -21,7 +21,8 @@ pub struct Successor {
     pub node: Node,
     /// How far the replica is currently behind, in its engine's unit of lag.
     pub lag: u64,
-    /// The longest time until a lost master is replaced, in milliseconds. 0 for a planned move.
+    /// The longest time until a lost master is replaced, in milliseconds. 0 if the master hands over as planned, as in
+    /// a site's evacuation.
     pub detection_ms: u64,
 }
 
@@ -29,11 +30,11 @@ pub struct Successor {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Obstacle {
     pub kind: ObstacleKind,
-    /// What happens, and what to do about it.
+    /// What would go wrong for the shard, and what to do about it.
     pub reason: Message,
 }
 
-/// The kind of an obstacle.
+/// The kinds of reason why a shard would not recover from a site's loss, or cannot move its master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ObstacleKind {
     /// All copies of the shard's data are at the affected site.
@@ -51,7 +52,7 @@ impl Obstacle {
         Self { kind, reason }
     }
 
-    /// The obstacle of a shard whose nodes are all at `site`.
+    /// The reason why a shard cannot do without `site`: all its nodes are there.
     pub fn no_copy(site: &str) -> Self {
         Self::new(
             ObstacleKind::NoCopy,

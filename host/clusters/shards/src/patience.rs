@@ -14,9 +14,9 @@ use crate::options::{ClusterSettings, ShardsOptions};
 /// probes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Patience {
-    /// The time for a master whose machine accepts no connection.
+    /// How long a master whose machine accepts no connection may be silent before it is replaced.
     pub(crate) silent: Duration,
-    /// The time for a master that accepts connections but does not answer.
+    /// How long a master that accepts connections but does not answer may be silent before it is replaced.
     pub(crate) hung: Duration,
 }
 

@@ -64,7 +64,7 @@ pub(crate) fn spread(mut nodes: Vec<NewNode>, per_shard: usize) -> Vec<NewNode> 
 }
 
 impl Cluster {
-    /// Whether any node of the cluster has a site, or waits for the return of an evacuated site.
+    /// Whether any node of the cluster has a site, or is marked by a site evacuation that has not been undone yet.
     pub fn has_sites(&self) -> bool {
         self.nodes().any(|(_, it)| it.site().is_some() || it.evacuation.is_some())
     }

@@ -20,10 +20,10 @@ pub use self::view::{Explanation, PlanView};
 use crate::migration::{JobState, Migrations};
 use crate::model::Cluster;
 
-/// How many plans are kept.
+/// How many rebalancing plans are kept for a cluster.
 const KEPT: usize = 50;
 
-/// One move of a plan.
+/// One move of slots to another shard, as part of a rebalancing plan.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PlannedMove {
     /// The slots to move.
@@ -34,21 +34,22 @@ pub struct PlannedMove {
     pub to_shard: u64,
     /// Moves with a higher priority come first.
     pub priority: u32,
-    /// The policy's reason for the move, as a short code.
+    /// The balancing policy's reason for moving the slots, as a short code.
     pub reason: Message,
-    /// The policy's reason for the move, as a sentence.
+    /// The balancing policy's reason for moving the slots, as a sentence.
     pub text: String,
-    /// By how much the move lowers the cluster's score, which measures the distance from the policy's goal.
+    /// By how much moving the slots lowers the cluster's score, which measures the distance from the balancing policy's
+    /// goal.
     pub expected_gain: f64,
     /// The estimated amount of data, if known.
     pub estimated_bytes: Option<u64>,
-    /// Why Portolan refuses this move. Absent if the move is accepted.
+    /// Why Portolan refuses this slot move, which the balancing policy has proposed. Absent if the move is accepted.
     pub refused: Option<Message>,
     /// The id of the migration that carries out the move.
     pub migration: Option<u64>,
 }
 
-/// A move that the policy has considered and rejected.
+/// A slot move that the balancing policy has considered and rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RejectedMove {
     /// The slots that would have moved.
@@ -57,62 +58,62 @@ pub struct RejectedMove {
     pub from_shard: u64,
     /// The id of the shard that would have got the slots.
     pub to_shard: Option<u64>,
-    /// The policy's reason for rejecting the move, as a short code.
+    /// The balancing policy's reason for rejecting the slot move, as a short code.
     pub reason: Message,
-    /// The policy's reason for rejecting the move, as a sentence.
+    /// The balancing policy's reason for rejecting the slot move, as a sentence.
     pub text: String,
 }
 
-/// A plan as it is stored.
+/// A rebalancing plan as it is stored: the slot moves that a policy has proposed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
-    /// The number of the plan within its cluster. Numbers ascend.
+    /// The number of the rebalancing plan within its cluster. Numbers ascend.
     pub id: u64,
-    /// The policy that made the plan.
+    /// The balancing policy that proposed the slot moves.
     pub policy: String,
-    /// The settings of the policy.
+    /// The settings of the balancing policy.
     pub settings: Value,
-    /// What triggered the plan.
+    /// What triggered the rebalancing plan.
     pub trigger: String,
-    /// The topology version that the plan is based on.
+    /// The topology version that the rebalancing plan is based on.
     pub version: u64,
-    /// When the plan was made, in milliseconds since 1970.
+    /// When the rebalancing plan was made, in milliseconds since 1970.
     pub created_at_ms: u64,
-    /// When the plan was applied, in milliseconds since 1970.
+    /// When the rebalancing plan was applied, in milliseconds since 1970.
     pub applied_at_ms: Option<u64>,
-    /// The moves, in the order in which they are carried out.
+    /// The slot moves, in the order in which they are carried out.
     pub moves: Vec<PlannedMove>,
-    /// How far the cluster is from the policy's goal before the moves. 0 is best.
+    /// How far the cluster is from the balancing policy's goal before the slot moves. 0 is best.
     pub score_before: f64,
-    /// How far the cluster would be from the policy's goal after all moves. 0 is best.
+    /// How far the cluster would be from the balancing policy's goal after all slot moves. 0 is best.
     pub score_after: f64,
-    /// Why there are no moves.
+    /// Why the balancing policy proposes no slot moves.
     pub nothing_to_do: Vec<Message>,
-    /// The moves that the policy has considered and rejected.
+    /// The slot moves that the balancing policy has considered and rejected.
     pub rejected: Vec<RejectedMove>,
 }
 
-/// The state of a plan.
+/// The state of a rebalancing plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum PlanState {
-    /// The plan has no accepted moves.
+    /// The rebalancing plan has no accepted slot moves.
     NothingToDo,
-    /// The plan can be applied.
+    /// The rebalancing plan can be applied.
     Proposed,
-    /// The topology has changed since the plan was made, so the plan cannot be applied.
+    /// The topology has changed since the rebalancing plan was made, so the plan cannot be applied.
     Stale,
-    /// The plan's moves are being carried out.
+    /// The rebalancing plan's slot moves are being carried out.
     Applying,
-    /// All moves of the plan are done.
+    /// All slot moves of the rebalancing plan are done.
     Done,
-    /// Some moves of the plan have failed or were cancelled.
+    /// Some slot moves of the rebalancing plan have failed or were cancelled.
     Failed,
 }
 
 impl Plan {
-    /// Builds a plan from a policy's proposal. The moves are sorted by descending priority, and each is checked with
-    /// `refused`.
+    /// Builds a rebalancing plan from a policy's proposal. The slot moves are sorted by descending priority, and each
+    /// is checked with `refused`.
     pub(crate) fn of(
         request: &PlanRequest,
         version: u64,
@@ -165,12 +166,12 @@ impl Plan {
         }
     }
 
-    /// The moves that Portolan has not refused.
+    /// The proposed slot moves that Portolan has not refused.
     pub(crate) fn accepted(&self) -> impl Iterator<Item = &PlannedMove> {
         self.moves.iter().filter(|planned| planned.refused.is_none())
     }
 
-    /// Derives the state of the plan from the cluster's version and the states of the plan's migrations.
+    /// Derives the state of the rebalancing plan from the cluster's version and the states of the plan's migrations.
     pub(crate) fn state(&self, cluster: &Cluster, queue: &Migrations) -> PlanState {
         if self.applied_at_ms.is_none() {
             return match self.accepted().next() {
@@ -196,20 +197,20 @@ impl Plan {
     }
 }
 
-/// A request for a plan.
+/// A request for a rebalancing plan.
 #[derive(Debug, Clone)]
 pub struct PlanRequest {
-    /// The name of the policy.
+    /// The name of the balancing policy.
     pub policy: String,
-    /// The policy's settings, as a JSON object.
+    /// The balancing policy's settings, as a JSON object.
     pub settings: Value,
-    /// What triggered the request.
+    /// What triggered the request for a rebalancing plan.
     pub trigger: policy::Trigger,
-    /// How much the plan may move.
+    /// The limits on how much the rebalancing plan may move between shards.
     pub budget: policy::Budget,
 }
 
-/// A cluster's last plans, oldest first.
+/// A cluster's last rebalancing plans, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Plans {
     next: u64,
@@ -222,7 +223,7 @@ pub(crate) struct Plans {
 impl Document for Plans {}
 
 impl Plans {
-    /// Adds a plan and returns it with its id.
+    /// Adds a rebalancing plan and returns it with its id.
     pub(crate) fn add(&mut self, mut plan: Plan) -> Plan {
         plan.id = self.next;
         self.next += 1;

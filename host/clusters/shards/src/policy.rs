@@ -6,16 +6,16 @@ use portolan_sandbox::migration::{Budget, NoPolicy, Plan, Snapshot};
 use portolan_types::{Message, ToMessage as _, message};
 use serde_json::Value;
 
-/// Why a policy returned no plan, as a sentence for the user.
+/// Why a balancing policy proposed no slot moves, as a sentence for the user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PolicyFailure {
-    /// No policy with this name is installed.
+    /// No balancing policy with this name is installed.
     Missing(Message),
-    /// The policy is being compiled or fetched, and can be used afterwards.
+    /// The balancing policy's plugin is being compiled or fetched, and can be used afterwards.
     Compiling(Message),
-    /// The settings are wrong.
+    /// The balancing policy's settings are invalid.
     Settings(Message),
-    /// The policy failed.
+    /// The balancing policy failed.
     Failed(Message),
 }
 
@@ -29,10 +29,10 @@ impl From<NoPolicy> for PolicyFailure {
     }
 }
 
-/// The installed policies.
+/// The installed slot balancing policies.
 #[async_trait]
 pub trait Policies: Send + Sync {
-    /// Validates a policy's settings. `binding` names the cluster that they are for.
+    /// Validates a balancing policy's settings. `binding` names the cluster that they are for.
     async fn validate(
         &self,
         policy: &str,
@@ -40,8 +40,8 @@ pub trait Policies: Send + Sync {
         settings: &Value,
     ) -> Result<(), PolicyFailure>;
 
-    /// Asks a policy for a plan. The plan is within the budget, and moves only slots that their source shard owns in
-    /// the snapshot.
+    /// Asks a balancing policy which slots to move. The answer stays within the requested limits, and moves only slots
+    /// that their source shard owns in the given cluster snapshot.
     async fn propose(
         &self,
         policy: &str,

@@ -1,5 +1,5 @@
-//! Handles clusters that were restored from a backup. The old group may still run, so the new group stops managing a
-//! cluster if it sees another controller at work.
+//! Handles clusters that were restored from a backup. The Portolan group that made the backup may still run, so the new
+//! group stops managing a cluster if it sees another controller at work.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,8 +31,9 @@ pub(crate) fn yielded(cluster: &ClusterRef) -> Message {
 }
 
 impl Cluster {
-    /// A watch-only copy of the cluster, without the handovers and removals that its old group had begun. The nodes
-    /// keep that group's settings, so the records of their original settings are kept for a later takeover.
+    /// A watch-only copy of a cluster restored from a backup, without the handovers and node removals that the old
+    /// Portolan group had begun. The nodes keep that group's settings, so their stored original settings are kept in
+    /// case the cluster is managed again.
     pub(crate) fn left_to_others(&self) -> Self {
         let mut cluster = Self { is_watched: true, leaving: vec![], ..self.clone() };
         for shard in &mut cluster.shards {
@@ -55,8 +56,8 @@ pub(crate) struct FirstSightings {
 }
 
 impl FirstSightings {
-    /// Records the probes of a round, and returns whether another controller has given a node a new topology version or
-    /// has removed a replica.
+    /// Records the latest probes, and returns whether another controller has given a node a new topology version or has
+    /// removed a replica.
     pub(crate) fn show_rival(&mut self, cluster: &Cluster, seen: &[ProbeResult]) -> bool {
         // Consider only synced nodes. Others may have been reset by this group itself, for a full copy or a removal,
         // which is no sign of another controller.

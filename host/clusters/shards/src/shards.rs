@@ -39,9 +39,9 @@ pub struct Shards {
 }
 
 impl Shards {
-    /// Sharded clusters in the store of `member`. Their nodes are reached through `engines`, and `policies`
-    /// make their plans. A [`Controller`](crate::Controller) does the background work; without one, clusters can
-    /// still be read and changed.
+    /// Creates the service for the clusters in the store of `member`. Their nodes are reached through `engines`, and
+    /// `policies` propose which slots to move. A [`Controller`](crate::Controller) does the background work; without
+    /// one, clusters can still be read and changed.
     ///
     /// # Errors
     /// If `registry` already has metrics with these names.

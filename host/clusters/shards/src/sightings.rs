@@ -27,7 +27,7 @@ const KEPT: usize = 16;
 pub struct ClusterSighting {
     /// The cluster's name, as `namespace/cluster`.
     pub cluster: String,
-    /// When the sighting was made, in milliseconds since 1970.
+    /// When this state of the cluster was observed, in milliseconds since 1970.
     pub at_ms: u64,
     /// When the round's probes were sent, in milliseconds since 1970. Unlike `at_ms`, this is not delayed by a silent
     /// node.
@@ -64,7 +64,7 @@ pub struct NodeFailure {
     pub is_confirmed: bool,
 }
 
-/// When the previous round began, and when the current round's probes returned.
+/// When the previous probe round began, and when the current round's probes returned.
 #[derive(Clone, Copy)]
 struct Times {
     before_ms: Option<u64>,
@@ -75,7 +75,7 @@ struct Times {
 #[derive(Default)]
 pub(crate) struct Lookout {
     shards: Vec<ShardSighting>,
-    /// When the last round began.
+    /// When the last probe round began.
     began_ms: Option<u64>,
     /// For each shard, the master that last accepted writes, and its process.
     processes: BTreeMap<u64, (NodeId, Option<String>)>,
@@ -148,7 +148,7 @@ impl Lookout {
                 let is_restarted =
                     last.is_some_and(|(node, last)| node == master.id && last != process);
                 // A write outage from a restart or a failed master may end before it is confirmed. Report it as
-                // confirmed for one more round, so that it is still counted.
+                // confirmed for one more probe round, so that it is still counted.
                 let was_real = |it: &NodeFailure| match it.addr == master.addr {
                     true => is_restarted && it.since_ms.is_some(),
                     false => failing.iter().any(|node| node.addr == it.addr),

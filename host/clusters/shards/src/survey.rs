@@ -1,7 +1,8 @@
-//! Chooses the successors in planned moves of masters. Both the forecast and the move itself use this module.
+//! Chooses the replicas that take over when masters are moved between sites. Both the forecast and the move itself use
+//! this module.
 //!
-//! Replicas are not ranked by sequence number, because all that keep up end with the same data. So the choice is the
-//! same under any load.
+//! For a planned change of master, replicas are not ranked by sequence number, because all that keep up end with the
+//! same data. So the choice is the same under any load.
 
 use std::collections::BTreeSet;
 
@@ -34,8 +35,8 @@ impl<'a> Survey<'a> {
         all.find(|((_, node), _)| node.id == *id).map(|(_, it)| *it).unwrap_or_default()
     }
 
-    /// The outlook of each shard whose reachable master has to leave `site`. The successor is at the site `to` if
-    /// possible.
+    /// The forecast for each shard whose reachable master has to leave `site`. The replica that takes over is at the
+    /// site `to` if possible.
     pub(crate) fn leaving(self, site: &str, to: Option<&str>) -> Vec<ShardOutlook> {
         let leaving = self.shards().filter_map(|shard| {
             let (master, _) = shard.master().filter(|(it, seen)| it.is_at(site) && seen.is_ok())?;
@@ -53,7 +54,8 @@ impl<'a> Survey<'a> {
         leaving.collect()
     }
 
-    /// The shards that get their master back when `site` returns, or have a node there that cannot return.
+    /// The shards that get their master back when the evacuation of `site` is undone, or have a node there that cannot
+    /// return to service.
     pub(crate) fn returning(self, site: &str) -> Vec<ShardOutlook> {
         let returning = self.shards().filter_map(|shard| {
             let mut replicas = shard.replicas().filter(|(_, seen)| failure(seen).is_none());
@@ -128,8 +130,8 @@ impl<'a> Survey<'a> {
         Obstacle::new(ObstacleKind::NoFailover, reason)
     }
 
-    /// Checks that a replica can take over in a planned move. One that has just lost its link counts as fit until the
-    /// leader marks it as behind, and the move waits for it.
+    /// Checks that a replica can take over in a planned move of its master to another site. One that has just lost its
+    /// link counts as fit until the leader marks it as behind, and the move waits for it.
     fn check_fit<'p>(
         self,
         shard: ProbedShard<'_>,

@@ -61,7 +61,7 @@ impl NodeAnswers {
     }
 }
 
-/// The probes of each cluster's last round. Clones share the same data.
+/// The results of each cluster's last probe round. Clones share the same data.
 #[derive(Clone, Default)]
 pub(crate) struct LastAnswers {
     surveys: Arc<Mutex<HashMap<ClusterRef, Arc<NodeAnswers>>>>,
@@ -80,7 +80,7 @@ impl LastAnswers {
         };
     }
 
-    /// The reports of the nodes of all replica sets.
+    /// What the nodes of all replica sets last reported to the leader's probes.
     pub(crate) fn instances(&self) -> HashMap<NodeId, InstanceReport> {
         let all = self.instances.lock();
         all.values().flatten().map(|(id, report)| (id.clone(), *report)).collect()

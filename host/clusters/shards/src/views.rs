@@ -137,8 +137,8 @@ pub struct NodeView {
     /// Why clients are not sent to the node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
-    /// Whether the server at the node's address has data of unknown origin, and is left alone until an operator adopts
-    /// it. Present only if the node's state was requested.
+    /// Whether the server at the node's address has data of unknown origin, and is left alone until an operator accepts
+    /// it as this node. Present only if the node's state was requested.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_adoption: bool,
     /// What would keep the node from taking part in a failover, with the remedy. Present only if the node's state was
@@ -262,7 +262,8 @@ impl NodeStatus {
 type Reveal<'a> = Option<&'a NodeSecrets>;
 
 impl ClusterView {
-    /// Builds the view of a cluster. `moving` is the running migration, and `reveals` includes the passwords.
+    /// Builds the API representation of a cluster. `moving` is the running migration, and `reveals` includes the
+    /// passwords.
     pub(crate) fn of(
         name: &str,
         cluster: &Cluster,
@@ -271,7 +272,7 @@ impl ClusterView {
         reveals: bool,
     ) -> Result<Self, ShardsError> {
         let reveal = reveals.then_some(secrets);
-        // TLS settings that cannot be decrypted do not fail the view: the error shows in the state of each node.
+        // TLS settings that cannot be decrypted do not fail the request: the error shows in the state of each node.
         let tls = secrets.tls(cluster.sealed_tls.as_ref()).transpose();
         let shards = cluster.shards.iter();
         let mut view = Self {
@@ -324,7 +325,7 @@ impl ShardView {
         self.slots().iter().map(|range| range.count()).sum()
     }
 
-    /// Adds the current state of the shard's nodes to the view.
+    /// Adds the current state of the shard's nodes to this API representation of the shard.
     pub(crate) fn add_status(&mut self, shard: ProbedShard<'_>) {
         let master = shard.master().and_then(|(node, seen)| Some((node, seen.as_ref().ok()?)));
         let sequence = master.map(|(_, probe)| probe.sequence);

@@ -14,7 +14,7 @@ use crate::nodes::{Nodes, has_timed_out};
 use crate::options::ShardsOptions;
 use crate::probed::ProbeResult;
 
-/// The running check of each node. A check returns whether the node is silent.
+/// The running checks of whether a node is silent, by node. Each task returns true if its node does not answer.
 type Asked = BTreeMap<NodeId, AbortOnDropHandle<bool>>;
 
 /// The number of missed probes after which the leader sends a node's last two probes before failover concurrently.
@@ -24,8 +24,8 @@ fn overlaps_after(options: &ShardsOptions) -> Option<u32> {
     options.failover_after.checked_sub(2).filter(|misses| *misses > 0 && are_back_to_back)
 }
 
-/// The masters that count as down if they miss this round's probe. Masters without replicas in a sharded cluster are
-/// left out.
+/// The masters that count as down if they miss their probe in this probe round. Masters without replicas in a sharded
+/// cluster are left out.
 pub(super) fn masters_in_doubt<'a>(
     cluster: &'a Cluster,
     options: &ShardsOptions,

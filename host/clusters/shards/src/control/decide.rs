@@ -61,7 +61,7 @@ use crate::model::{Cluster, Node, Rival};
 use crate::options::ShardsOptions;
 use crate::probed::ProbedShard;
 
-/// Everything that the decision of one round depends on.
+/// The inputs from which the leader decides, after one round of probes, on a cluster's failovers and repairs.
 pub(super) struct RoundInputs<'a> {
     pub(super) cluster: &'a Cluster,
     pub(super) observation: &'a RoundProbes,
@@ -103,21 +103,22 @@ impl RoundInputs<'_> {
     }
 }
 
-/// One step of the leader's decision about a shard. It reads the probe results and adds to the plan.
+/// One step of the leader's decision about a shard. It reads the probe results and adds to the `RoundPlan`: what to
+/// store, report and send to the nodes.
 type Step = fn(&RoundInputs<'_>, ProbedShard<'_>, &mut RoundPlan);
 
-/// The result of a round's decision: what to store, report and send to the nodes.
+/// What the leader has decided after one round of probes: what to store, report and send to the nodes.
 #[derive(Debug)]
 pub(super) struct RoundPlan {
-    /// The cluster to store, before anything else is done.
+    /// The updated cluster topology. It is stored before any command is sent to a node.
     pub(super) cluster: Cluster,
     /// The events to store with the cluster.
     pub(super) events: Vec<NewEvent>,
-    /// Problems to report once, however many rounds they last.
+    /// Problems to report once, however many probe rounds they last.
     pub(super) notices: Vec<NewEvent>,
     /// Why each master that is down or refuses writes is not replaced, with the index of its shard.
     pub(super) refusals: Vec<(usize, Message)>,
-    /// Masters with a new process whose data is trusted from this round on.
+    /// Restarted masters whose data the leader trusts from this probe round on.
     pub(super) trusted: Vec<(NodeId, DataReading)>,
     /// Masters that may have less data than their replicas, at present or when they return.
     pub(super) suspects: Vec<NodeId>,
@@ -131,12 +132,12 @@ pub(super) struct RoundPlan {
     /// Replicas whose full copy may have come from a master that had lost data.
     spoilt_copies: Vec<NodeId>,
     pub(super) repairs: Vec<(Node, Repair)>,
-    /// Whether a shard is changing its master, so that the next rounds should come quickly.
+    /// Whether a shard is changing its master, so that the next probe rounds should come quickly.
     pub(super) is_urgent: bool,
 }
 
 impl RoundPlan {
-    /// The plan that leaves a cluster as it is.
+    /// A decision that leaves the cluster as it is, with no events and no node commands.
     fn new(cluster: Cluster) -> Self {
         Self {
             cluster,

@@ -28,16 +28,18 @@ use crate::names::ClusterRef;
 use crate::nodes::{FenceOrder, Nodes};
 use crate::probed::ProbeResult;
 
-/// A connection is replaced after this long, before a firewall forgets it without telling either end.
+/// The idle connection to a master is replaced after this long, before a firewall forgets it without telling either
+/// end.
 const RENEW: Duration = Duration::from_secs(60);
-/// How many times a watcher connects to a live master that keeps closing the connection. After that it ends, and the
-/// next round starts a new watcher.
+/// How many times the task that watches for a master's exit connects to a live master that keeps closing the
+/// connection. After that the task ends, and the next probe round starts a new one.
 const CLOSES: u32 = 4;
 /// How often the leader checks whether an exited master is back, and for how long. By the end of that time the master
 /// has been replaced.
 const RETURN: (Duration, Duration) = (Duration::from_millis(2), Duration::from_secs(5));
 
-/// One watcher task for each master that has replicas. Dropping this value ends all the tasks.
+/// One task for each master that has replicas, which watches for the exit of the master's process. Dropping this value
+/// ends all the tasks.
 pub(super) struct ExitWatchers {
     context: Context,
     watchers: BTreeMap<NodeId, Watcher>,
@@ -50,7 +52,7 @@ struct Watcher {
     task: AbortOnDropHandle<()>,
 }
 
-/// What all watchers of a cluster share.
+/// The state shared by all tasks that watch for exits of a cluster's masters.
 #[derive(Clone)]
 struct Context {
     nodes: Nodes,

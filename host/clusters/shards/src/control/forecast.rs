@@ -24,10 +24,11 @@ use crate::patience::Patience;
 use crate::probed::{ProbeResult, ProbedShard};
 use crate::survey::Survey;
 
-/// The forecast caps `failover_after` at this value. More probes before a failover change its time but not its outcome.
+/// The forecast of a site's loss caps `failover_after` at this value. More probes before a failover change its time but
+/// not its outcome.
 const MAX_FAILOVER_AFTER: u32 = 3;
-/// The most rounds that a forecast runs. A failover settles within half as many, but a master at another site that
-/// refuses writes may never settle.
+/// The most probe rounds that the forecast of a site's loss simulates. A failover settles within half as many, but a
+/// master at another site that refuses writes may never settle.
 const MAX_ROUNDS: u32 = 12;
 
 /// The loss of a site with all its nodes and members.
@@ -74,7 +75,7 @@ struct Aftermath<'a> {
     seen: Vec<ProbeResult>,
     health: ProbeHistory,
     now: Instant,
-    /// Why the last round refused a failover, for each shard index.
+    /// Why the last simulated probe round refused a failover, for each shard index.
     refusals: Vec<(usize, Message)>,
 }
 
@@ -126,7 +127,7 @@ impl<'a> Aftermath<'a> {
         }
     }
 
-    /// Simulates one round. Returns whether the cluster or a node has changed.
+    /// Simulates one probe round. Returns whether the cluster or a node has changed.
     fn round(&mut self, options: &ShardsOptions, moving: &[Job]) -> bool {
         self.now += options.probe_interval();
         self.health.record_probes(&self.cluster, &self.seen, |_| false, options, self.now);

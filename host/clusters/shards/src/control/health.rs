@@ -14,17 +14,17 @@ pub(crate) use self::reading::DataReading;
 use crate::events::{EventKind, NewEvent};
 use crate::model::{Cluster, Node, Shard};
 
-/// The share of the interval after which a node that has missed a probe is probed again.
+/// The fraction of the probe interval after which a node that has missed a probe is probed again.
 pub(super) const RECHECK: f64 = 0.7;
 
 /// For this long after a replica has failed to take over, other replicas are preferred.
 const FAILURE_COUNTS: Duration = Duration::from_secs(30);
 
-/// Counts the consecutive rounds in which a condition held. Rounds in quick succession count as one.
+/// Counts the consecutive probe rounds in which a condition held. Rounds in quick succession count as one.
 #[derive(Debug, Clone, Copy, Default)]
 struct Streak {
     count: u32,
-    /// When the first round of the streak began, and when the last counted round did.
+    /// When the first and the latest counted probe round of the streak began.
     times: Option<(Instant, Instant)>,
 }
 
@@ -100,7 +100,8 @@ struct NodeHealth {
     resync: Option<(Instant, Option<u64>)>,
 }
 
-/// Whether a node is the master, or may be the master again because its successor has not taken over.
+/// Whether a node is the master, or a replaced master that may become the master again because its successor has not
+/// taken over.
 pub(super) fn leads(cluster: &Cluster, shard: &Shard, node: &Node) -> bool {
     let may_stay =
         cluster.uses_gossip() && shard.is_switching && shard.replaced.as_ref() == Some(&node.id);
@@ -117,7 +118,7 @@ pub(super) struct ProbeHistory {
     events: Vec<NewEvent>,
     /// The problems that were already reported, so that they are not repeated with every probe.
     reported: HashSet<Message>,
-    /// When the last round began.
+    /// When the last probe round began.
     now: Instant,
 }
 
@@ -183,12 +184,12 @@ impl ProbeHistory {
         self.of(id, |node| node.misses.count)
     }
 
-    /// How long a node had not answered when the round began.
+    /// How long a node had not answered when the current probe round began.
     pub(super) fn silence(&self, id: &NodeId) -> Duration {
         self.of(id, |node| node.misses.lasts(self.now))
     }
 
-    /// How long a node has not answered, up to a moment within the round.
+    /// How long a node has not answered, up to a given moment in the current probe round.
     pub(super) fn silence_until(&self, id: &NodeId, now: Instant) -> Duration {
         self.of(id, |node| node.misses.lasts(now))
     }
@@ -307,7 +308,7 @@ impl ProbeHistory {
         self.nodes.entry(id.clone()).or_default().resync = Some((self.now, mark));
     }
 
-    /// Forgets a node's running resynchronisation, so that a later round starts it again.
+    /// Forgets a node's running resynchronisation, so that a later probe round starts it again.
     pub(super) fn forget_resync(&mut self, id: &NodeId) {
         self.nodes.entry(id.clone()).or_default().resync = None;
     }
@@ -327,7 +328,7 @@ impl ProbeHistory {
         self.events.push((kind, text));
     }
 
-    /// Reports a problem once, however many rounds it lasts.
+    /// Reports a problem once, however many probe rounds it lasts.
     pub(super) fn report_once(&mut self, kind: EventKind, text: Message) {
         if self.reported.insert(text.clone()) {
             self.events.push((kind, text));

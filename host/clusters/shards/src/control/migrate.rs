@@ -1,4 +1,4 @@
-//! Carries out migrations step by step. Each step is stored before the next one begins.
+//! Carries out slot migrations step by step. The result of each step is stored before the next one begins.
 
 mod copies;
 mod next;
@@ -48,7 +48,7 @@ type AttemptId = (u64, Option<u64>);
 #[derive(Default)]
 struct StepResult {
     events: Vec<NewEvent>,
-    /// The cluster after the step, if it must be stored.
+    /// The updated cluster, if this step of the slot migration has changed anything that must be stored.
     cluster: Option<Cluster>,
     /// Whether the nodes need the new topology. If slots move one by one, the nodes already know it.
     needs_push: bool,
@@ -60,8 +60,8 @@ pub(super) struct Migrator<'a> {
     store: &'a ClusterStore,
     nodes: &'a Nodes,
     cluster_ref: &'a ClusterRef,
-    /// The attempt whose target has not yet reported whether the slots arrived, and since when the leader has been
-    /// waiting.
+    /// The migration attempt whose target shard has not yet reported whether the slots arrived, and since when the
+    /// leader has been waiting.
     unanswered: Mutex<Option<(AttemptId, Instant)>>,
     /// A revision of the cluster at which no node needed its topology persistence restored. While the cluster stays at
     /// that revision, the check is skipped.
@@ -87,8 +87,8 @@ impl<'a> Migrator<'a> {
     pub(super) async fn run(&self, ended: &CancellationToken, worker: Worker) {
         let mut turn = 0;
         while !ended.is_cancelled() {
-            // Retry at once after a write conflict in the store: slots may have arrived and be waiting for their
-            // topology.
+            // Retry at once after a write conflict in the store: migrated slots may have reached their target and be
+            // waiting for the topology that names their new owner.
             let stepped = until_settled(|| Box::pin(self.step(turn, &worker))).await;
             worker.report(&stepped);
             if let Ok(true) = stepped {
@@ -190,7 +190,7 @@ impl<'a> Migrator<'a> {
     }
 }
 
-/// Applies the next step to a job.
+/// Applies the next step of a slot migration to its stored state.
 fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> StepResult {
     let mut outcome = StepResult::default();
     let mut add_event = |kind, text| outcome.events.push((kind, text));
@@ -203,8 +203,8 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
         NextStep::Start { source, was_there, persists, receiver } => {
             let mut started = cluster.clone();
             started.change_node(&source, |node| node.is_volatile |= persists);
-            // Store the cluster even if it is unchanged, so that this start and a concurrent requested failover cannot
-            // both commit.
+            // Store the cluster even if it is unchanged, so that the start of this migration and a concurrently
+            // requested failover cannot both commit.
             outcome.cluster = Some(started);
             (entry.started_at_ms, entry.reason) =
                 (Some(now_ms), entry.reason.take().filter(|_| entry.attempts > 0));
@@ -262,7 +262,8 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
                 );
                 add_event(EventKind::MigrationDone, text);
             } else if !is_target {
-                // The keys were at a third shard: the migration continues from there.
+                // The keys were at a shard that is neither the source nor the target, so queue the migration again to
+                // continue from that shard.
                 entry.state = JobState::Queued;
                 let text = message!(
                     "cluster-slots-moved-shard-shard",

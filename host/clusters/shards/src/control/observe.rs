@@ -1,5 +1,5 @@
-//! Gathers the evidence on which a round decides. Beyond the probes, nodes and voters are asked only about shards that
-//! are in doubt, and about all such shards concurrently.
+//! Gathers the evidence on which the leader decides in each probe round. Beyond the probes, nodes and voters are asked
+//! only about shards that are in doubt, and about all such shards concurrently.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -39,7 +39,7 @@ pub(crate) const COMPARE: Duration = Duration::from_secs(3);
 /// If the master has lost writes, the log comparison starts this many writes before the end of the shorter log.
 const OVERLAP: u64 = 1_000;
 
-/// What one round has found out about a cluster.
+/// What one probe round has found out about a cluster.
 #[derive(Debug, Default)]
 pub(super) struct RoundProbes {
     /// The probes, in the order of [`Cluster::nodes`].
@@ -77,13 +77,13 @@ pub(super) struct Evidence {
     pub(super) awaits_new_owners: bool,
     /// Whether a silent master does not answer the pings of other nodes either.
     pub(super) is_silent_for_peers: bool,
-    /// For each replica of a replica set whose master is in doubt, why it could not take over. Replicas that could are
-    /// not listed.
+    /// For each replica of a replica set whose master may have failed, why it could not take over. Replicas that could
+    /// are not listed.
     pub(super) blockers: BTreeMap<NodeId, Message>,
     /// Counts of the commands that a restarted master has executed since its start.
     pub(super) since_start: Option<SinceStart>,
-    /// The comparison of each replica's keys with those of the restarted master. It is made only if the master's new
-    /// writes keep it from proving its data.
+    /// The comparison of each replica's keys with those of the restarted master. It is made only if the master has
+    /// accepted new writes, which hide whether it has lost data.
     pub(super) compared_keys: BTreeMap<NodeId, ComparedReplica>,
     /// Whether the comparison of keys is waiting for a replica that is about to answer.
     pub(super) is_comparison_due: bool,
@@ -103,7 +103,7 @@ impl Evidence {
     }
 }
 
-/// Gathers the evidence that a round needs beyond its probes.
+/// Gathers the evidence that failover decisions need beyond the nodes' probes.
 #[derive(Clone, Copy)]
 pub(super) struct Observer<'a> {
     pub(super) nodes: &'a Nodes,

@@ -92,8 +92,8 @@ impl Readings {
         })
     }
 
-    /// Whether this record of the masters and the `earlier` one have the same process ids, data identifiers and key
-    /// sample.
+    /// Whether these stored facts about the masters and the `earlier` ones have the same process ids, replication ids
+    /// or log digests, and key sample.
     fn continues(&self, earlier: &Self) -> bool {
         let (ours, theirs) = (self.lineages.values(), earlier.lineages.values());
         self.processes == earlier.processes
@@ -230,8 +230,8 @@ impl StoredReadings {
         let (store, cluster) = (&nodes.store, &stored.document);
         if store.is_at_level_4() {
             self.note_histories(nodes, cluster, health).await;
-            // Take no key sample in a watched cluster, so that Portolan's database user there needs no right to read
-            // keys.
+            // Take no sample of the keys in a watch-only cluster, so that Portolan's database user there needs no right
+            // to read keys.
             if !cluster.is_watched {
                 self.sampler.renew(nodes, cluster, health).await;
             }
@@ -242,8 +242,8 @@ impl StoredReadings {
             ..Readings::default()
         };
         let is_upgraded = store.is_upgraded();
-        // Keep the record of a replaced Redis or Valkey master until it is seen as a replica, so that any leader
-        // notices its restart.
+        // Keep the stored process id and sequence number of a replaced Redis or Valkey master until it is seen as a
+        // replica, so that any leader notices its restart.
         let awaits_demotion = |node: &Node| {
             cluster.engine == EngineKind::Redis && !node.has_synced && !health.was_replica(&node.id)
         };

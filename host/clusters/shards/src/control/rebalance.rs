@@ -28,7 +28,8 @@ pub(super) async fn run(
     while !ended.is_cancelled() {
         let mut result = Box::pin(balance_once(shards, cluster_ref)).await;
         if let Err(error) = result {
-            // Report the error as an event. The worker counts as failed only if the event cannot be stored.
+            // Report the error as a cluster event. The balancing task counts as failed only if the event cannot be
+            // stored.
             let text = message!(
                 "cluster-could-not-balanced",
                 "the cluster could not be balanced: {error}"
@@ -56,14 +57,15 @@ async fn balance_once(shards: &Shards, cluster_ref: &ClusterRef) -> Result<(), S
     }
     let (_, queue) = shards.store.queue(cluster_ref).await?;
     if queue.current(u64::MAX).is_some() {
-        // Make no plan while migrations are running or queued: it would count their slots twice.
+        // Do not plan slot moves while migrations are running or queued: their slots would be counted twice.
         return Ok(());
     }
     let (policy, settings) = (automatic.policy, automatic.settings);
     let binding = cluster_ref.to_string();
     let valid = shards.balancer.policies.validate(&policy, &binding, &settings).await;
     if matches!(valid, Err(PolicyFailure::Compiling(_))) {
-        // The policy is still compiling. The cluster stays due, so the next check tries again.
+        // The balancing policy's plugin is still compiling. The cluster stays due for balancing, so the next check
+        // tries again.
         return Ok(());
     }
     plans.automatic_at_ms = now;

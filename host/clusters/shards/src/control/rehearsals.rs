@@ -16,25 +16,27 @@ use crate::shards::Shards;
 /// The topic on which members ask each other for the results of their failover dry runs. The request is empty, and the
 /// answer lists all problems that would block a failover.
 const TOPIC: &str = "shards/blockers";
-/// How often a member checks which clusters are due for a rehearsal, and asks the other members for their findings.
+/// How often a member checks which clusters are due for a failover dry run, and asks the other members for the results
+/// of theirs.
 const LOOK_AGAIN: Duration = Duration::from_secs(2);
-/// The time between two rehearsals of a cluster, in probe intervals: first after a rehearsal that found no blocker,
+/// The time between two failover dry runs of a cluster, in probe intervals: first after a run that found no problem,
 /// then after one that did.
 const EVERY: (u32, u32) = (10, 3);
 const LONGEST_INTERVAL: Duration = Duration::from_secs(60);
-/// The rehearsal interval is at least this long times the total number of nodes, which limits the load with many nodes.
+/// The interval between failover dry runs is at least this long times the total number of nodes, which limits the load
+/// with many nodes.
 const PER_NODE: Duration = Duration::from_millis(20);
-/// How many clusters are rehearsed at a time.
+/// How many clusters get a failover dry run at a time.
 const AT_ONCE: usize = 16;
 
-/// The last rehearsal of a cluster.
+/// A cluster's last failover dry run.
 struct Rehearsed {
     due: Instant,
     nodes: u32,
     blockers: Vec<Blocker>,
 }
 
-/// Rehearses failovers and exchanges the findings with the other members, until the future is dropped.
+/// Runs failover dry runs and exchanges their results with the other members, until the future is dropped.
 pub(super) async fn run(member: &Member, shards: &Shards) {
     let blockers = shards.nodes.blockers.clone();
     member.on_ask(TOPIC, move |_| {
@@ -83,7 +85,8 @@ async fn rehearse_if_due(
         before => before.map(|it| it.blockers).unwrap_or_default(),
     };
     let cluster = shards.store.here(&cluster_ref).await.ok()??.document;
-    // Only the leader compares replicas with their masters, because site forecasts use only the leader's comparison.
+    // Only the leader compares replicas with their masters, because the forecast of a site's loss uses only the
+    // leader's comparison.
     let compares = leads && cluster.has_sites();
     let rehearsal = shards.nodes.rehearse(&cluster_ref, &cluster, compares).await;
     let blockers = rehearsal.blockers.clone();
@@ -102,7 +105,8 @@ async fn rehearse_if_due(
     Some((cluster_ref, rehearsed))
 }
 
-/// Fetches the other members' rehearsal findings periodically, so that a status request need not wait for them.
+/// Fetches the results of the other members' failover dry runs periodically, so that a status request need not wait for
+/// them.
 async fn ask_others(member: &Member, shards: &Shards) {
     loop {
         sleep(LOOK_AGAIN).await;

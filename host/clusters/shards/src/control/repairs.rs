@@ -22,7 +22,7 @@ use crate::nodes::{DesiredTopology, Nodes};
 /// the same time.
 const MAX_INTERRUPTIONS: u32 = 3;
 
-/// The result of a repair.
+/// The result of a repair command that the leader has sent to a node.
 #[derive(Debug)]
 enum RepairResult {
     /// The node has the right topology. The text describes its previous state, or is `None` if it had that topology
@@ -37,7 +37,7 @@ enum RepairResult {
     /// The connection broke while the topology was being sent. The text is reported as a conflict if that keeps
     /// happening.
     Interrupted(Message),
-    /// There is nothing to record; the next round sees whether more is needed.
+    /// There is nothing to record; the next probe round shows whether the node needs another command.
     Nothing,
 }
 
@@ -92,7 +92,7 @@ impl RepairTasks {
                     health.resync_began(&id, None);
                     health.report_once(EventKind::NeedsResync, text);
                 }
-                // A result for an old version no longer matters.
+                // Ignore the result of sending an old topology version: it no longer matters.
                 _ if version != current => {}
                 RepairResult::Differs(was) => differing.push(was),
                 RepairResult::Interrupted(_) if earlier + 1 < MAX_INTERRUPTIONS => {
@@ -131,7 +131,7 @@ impl RepairTasks {
         }
     }
 
-    /// Starts repairs, except at nodes whose last one is still running.
+    /// Starts a task for each node's repair command, except for nodes whose previous command is still running.
     pub(super) async fn start(
         &mut self,
         cluster: &Cluster,
@@ -139,8 +139,8 @@ impl RepairTasks {
         probed_at: Instant,
     ) {
         repairs.retain(|(node, _)| !self.busy.contains(&node.id));
-        // Check that the cluster is still managed: a round can take seconds, and nothing would undo a repair in a
-        // cluster that was deleted or set to watch-only meanwhile.
+        // Check that the cluster is still managed: a probe round can take seconds, and nothing would undo a command to
+        // a node whose cluster was deleted or set to watch-only meanwhile.
         if repairs.is_empty()
             || self.repairer.nodes.store.is_let_go(&self.repairer.cluster_ref).await
         {
@@ -159,7 +159,7 @@ impl RepairTasks {
     }
 }
 
-/// What the task of a repair needs.
+/// The context of the task that sends one repair command to a node.
 #[derive(Clone)]
 struct Repairer {
     nodes: Nodes,
@@ -184,7 +184,7 @@ impl Repairer {
                 Err(error) => RepairResult::Conflict(message!("cluster-cannot-kept-copying-master-may", "{addr} cannot be kept from copying its master, which may have lost data: it {error}")),
             },
             Repair::Fence => {
-                // A failure is ignored: without the fence, the writes that the master accepts meanwhile are still
+                // A failure to block the master's writes is ignored: the writes that it accepts meanwhile are still
                 // counted.
                 let _ = self.holder.fence(&desired.cluster, node).await;
                 RepairResult::Nothing

@@ -35,18 +35,18 @@ use crate::sightings::Lookout;
 use crate::store::ClusterStore;
 use crate::surveys::NodeAnswers;
 
-/// The shortest pause between two rounds, however long a round takes.
+/// The shortest pause between two probe rounds, however long a round takes.
 const LEAST_PAUSE: Duration = Duration::from_millis(1);
-/// The interval between rounds while a shard is changing its master, or its master has just exited. The fast pace lasts
-/// for `HURRY`.
+/// The interval between probe rounds while a shard is changing its master, or its master has just exited. The fast pace
+/// lasts for `HURRY`.
 const QUICKLY: Duration = Duration::from_millis(100);
 const HURRY: Duration = Duration::from_secs(3);
-/// How often the stored cluster is checked for changes between two rounds.
+/// How often the stored cluster is checked for changes between two probe rounds.
 const LOOK_AT_STORE: Duration = Duration::from_millis(300);
-/// Once in this many rounds, the full topology is also compared on nodes that have the right version.
+/// Once in this many probe rounds, the full topology is also compared on nodes that have the right version.
 const COMPARE_EVERY: u64 = 10;
 
-/// The state of a cluster's rounds, for as long as this member leads.
+/// The state of the loop that probes and repairs one cluster, for as long as this member leads.
 pub(super) struct Rounds<'a> {
     store: &'a ClusterStore,
     nodes: &'a Nodes,
@@ -59,15 +59,15 @@ pub(super) struct Rounds<'a> {
     what_if: WhatIf,
     first_sightings: FirstSightings,
     repairs: RepairTasks,
-    /// Notifying this starts the next round at once.
+    /// Notifying this starts the next probe round at once.
     wake_up: Arc<Notify>,
     hurry_until: Instant,
     count: u64,
-    /// Whether the cluster was in watch-only mode in the last round.
+    /// Whether the cluster was in watch-only mode in the last probe round.
     was_watched: bool,
     /// The cluster as it was last read or written.
     known: Option<Stored<Cluster>>,
-    /// The masters that the last round has probed.
+    /// The cluster's masters as of the last probe round.
     masters: Vec<NodeId>,
     /// The revision of the cluster at which the settings of its nodes were last read.
     settings_read_at: Revision,
@@ -115,7 +115,7 @@ impl<'a> Rounds<'a> {
         }
     }
 
-    /// Runs rounds until the cluster is deleted or `term` ends.
+    /// Runs probe rounds until the cluster is deleted or the leader's `term` ends.
     pub(super) async fn run(mut self, term: &CancellationToken, worker: &Worker) {
         let mut readings =
             StoredReadings::recall(self.store, self.cluster_ref, &mut self.health).await;
@@ -125,7 +125,8 @@ impl<'a> Rounds<'a> {
             match self.current().await {
                 Ok(Some(stored)) => {
                     options = self.nodes.options.with(&stored.document.settings);
-                    // Boxed, so that a cluster does not keep the memory of a round while it waits for the next.
+                    // The future of the probe round is boxed, so that its memory is freed while the loop waits for the
+                    // next round.
                     worker.report(&Box::pin(self.round(stored, &options, began)).await);
                 }
                 Ok(None) => return,
@@ -134,7 +135,8 @@ impl<'a> Rounds<'a> {
             if let Some(stored) = &self.known {
                 readings.update(self.nodes, self.cluster_ref, stored, &self.health).await;
             }
-            // The interval counts from the start of the round, so it includes the wait for a node that hangs.
+            // The probe interval counts from the start of the probe round, so it includes the wait for a node that
+            // hangs.
             let due = (began + self.pause(&options)).max(Instant::now() + LEAST_PAUSE);
             term.run_until_cancelled(self.wait(due, &options)).await;
         }
@@ -165,7 +167,7 @@ impl<'a> Rounds<'a> {
         self.hurry_until = Instant::now() + HURRY;
     }
 
-    /// The time from the start of one round to that of the next.
+    /// The time from the start of one probe round to that of the next.
     fn pause(&self, options: &ShardsOptions) -> Duration {
         let interval = options.probe_interval();
         let pause = match self.health.suspects_any() {
@@ -196,7 +198,8 @@ impl<'a> Rounds<'a> {
         self.refresh().await.map(|()| self.known.clone())
     }
 
-    /// Runs one round. Urgent repairs are made even if the store fails. The first error is returned.
+    /// Probes the cluster once, decides, and sends the resulting commands. Urgent commands are sent even if the store
+    /// fails. Returns the first error.
     async fn round(
         &mut self,
         probed: Stored<Cluster>,
@@ -250,8 +253,8 @@ impl<'a> Rounds<'a> {
             false => (decide(&inputs), watch::Successors::new()),
         };
         let compares = inputs.compares;
-        // Publish what the round has seen before storing its events, so that a reader of the events can tell which
-        // failure they belong to.
+        // Publish the probe results before storing the events that they caused, so that a reader of the events can tell
+        // which node failure they belong to.
         let (clusters, times) = ((&probed.document, &plan.cluster), (began_ms, now_ms()));
         if observation.is_settled
             && let Some(shards) = self.lookout.look(clusters, &observation.seen, times)
@@ -285,8 +288,8 @@ impl<'a> Rounds<'a> {
             !matches!(repair, Repair::Push(_) | Repair::Compare(_))
                 || !self.nodes.reserved.contains(&node.id)
         });
-        // This comes before the repairs, so that a silent, replaced master is sent the command that blocks its writes
-        // before its successor is promoted.
+        // Update the exit watchers before sending the repair commands, so that a silent, replaced master is sent the
+        // command that blocks its writes before its successor is promoted.
         self.exit_watchers.watch(&stored.document, &observation.seen, &self.health).await;
         self.repairs.start(&stored.document, plan.repairs, began).await;
         self.known = Some(stored);
@@ -299,12 +302,12 @@ impl<'a> Rounds<'a> {
         }
         self.holder.recall(&probed.document, &observation.seen).await;
         self.keep_answers(&probed, observation.seen, compares).await;
-        // A write conflict in the store is no error: the next round decides on what the other writer has stored.
+        // A write conflict in the store is no error: the next probe round decides on what the other writer has stored.
         result.or_else(|error| if error.is_lost_race() { Ok(()) } else { Err(error) })
     }
 
-    /// Keeps the probes for the Sentinel port and, if the cluster has sites, for forecasts. The nodes' settings are
-    /// read again when the cluster has changed, and in a round that `compares`.
+    /// Keeps the probe results for Portolan's Sentinel-compatible port and, if the cluster has sites, for forecasts of
+    /// a site's loss. The nodes' settings are read again when the cluster has changed, or if `compares` is true.
     async fn keep_answers(
         &mut self,
         probed: &Stored<Cluster>,
@@ -329,7 +332,8 @@ impl<'a> Rounds<'a> {
         kept.keep(self.cluster_ref, Some(NodeAnswers::new(cluster, seen, settings, reading)));
     }
 
-    /// Stores a decision together with its events, preceded by the pending events of the probe history.
+    /// Stores the leader's changes to the cluster together with their events, preceded by the pending events of the
+    /// probe history.
     async fn commit(
         &mut self,
         stored: &Stored<Cluster>,

@@ -10,7 +10,7 @@ use super::health::ProbeHistory;
 use crate::model::Cluster;
 use crate::nodes::Nodes;
 
-/// How often the sample is renewed.
+/// How often the sample of keys that identifies a replica set's data is renewed.
 const EVERY: Duration = Duration::from_secs(60);
 /// The pause before the key sample is renewed when the number of keys has doubled or halved. The pause doubles for as
 /// long as that goes on, because each renewal is a write to the store.

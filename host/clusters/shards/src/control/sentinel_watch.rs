@@ -1,4 +1,4 @@
-//! Keeps track of whether Sentinels with a quorum watch a replica set, without holding up its rounds.
+//! Keeps track of whether Sentinels with a quorum watch a replica set, without delaying the probes of its nodes.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Keeps the stored topology of a watched cluster in line with its nodes, while another controller changes its nodes
+//! Keeps the stored topology of a watch-only cluster in line with its nodes, while another controller changes its nodes
 //! and slots.
 
 use std::time::Duration;
@@ -16,7 +16,7 @@ const LOOK: Duration = Duration::from_millis(500);
 /// version.
 const COMPARE_EVERY: Duration = Duration::from_secs(5);
 
-/// Tracks the topology of a cluster whenever it is watched. Never returns.
+/// Keeps the stored topology in line with the nodes whenever the cluster is in watch-only mode. Never returns.
 pub(super) async fn run(shards: &Shards, cluster_ref: &ClusterRef, worker: Worker) {
     let mut due = Instant::now();
     loop {

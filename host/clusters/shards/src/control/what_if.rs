@@ -12,7 +12,8 @@ use super::decide::watch::Successors;
 use crate::model::{Cluster, Node};
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// The failures of masters that have not ended yet, by the id of their shard.
+/// The ongoing failures of masters in a watch-only cluster, by shard id. They are tracked to report what Portolan would
+/// have done.
 #[derive(Default)]
 pub(super) struct WhatIf(BTreeMap<u64, Failure>);
 
@@ -25,8 +26,8 @@ struct Failure {
 }
 
 impl WhatIf {
-    /// Compares the outcome of a round, which lasted from `began` until `now`, with what Portolan would have done.
-    /// Returns the texts of the resulting events.
+    /// Compares what happened to the masters in a probe round, which lasted from `began` until `now`, with what
+    /// Portolan would have done if it managed the cluster. Returns the texts of the resulting events.
     pub(super) fn compare(
         &mut self,
         cluster: &Cluster,

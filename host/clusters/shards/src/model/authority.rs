@@ -20,7 +20,8 @@ pub(crate) enum Rival {
 }
 
 impl Rival {
-    /// The message that says why Portolan does not act by itself, and how an operator can change that.
+    /// The message that says why Portolan does not act by itself while this other controller is in charge, and how an
+    /// operator can change that.
     pub(crate) fn objection(self) -> Message {
         match self {
             Self::Incumbent => message!(

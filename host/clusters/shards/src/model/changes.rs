@@ -305,7 +305,7 @@ impl Cluster {
         if let Some(sequence) = sequence {
             shard.forks.add(version, sequence);
         }
-        // No replica follows the new master yet, so it must not require any for writes.
+        // Reset `min_replicas`: no replica follows the new master yet, so requiring one would block its writes.
         if !is_sharded {
             self.min_replicas = self.min_replicas.and(Some(0));
         }

@@ -69,8 +69,8 @@ pub struct Node {
     /// What the evacuation of the node's site has changed, so that the site's return can undo it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evacuation: Option<EvacuationMark>,
-    /// The id of the server process that an operator vouched for by adding or adopting this node. Stored from feature
-    /// level 4.
+    /// The id of the server process that ran when an operator added or imported this node. That process counts as the
+    /// genuine node. Stored from feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adopted: Option<String>,
     /// The original values of the server settings that Portolan has overwritten, by name, each encrypted like the
@@ -192,7 +192,8 @@ pub struct NewNode {
     pub created_at: u64,
     /// The node's sequence number. It is above 0 if the node was emptied and is not new.
     pub sequence: u64,
-    /// The id of the server process. It becomes [`Node::adopted`].
+    /// The id of the server process that is being added. It is stored as [`Node::adopted`], so that this process counts
+    /// as the genuine node.
     pub process: Option<String>,
     /// The node's site and failover priority.
     pub placement: Placement,

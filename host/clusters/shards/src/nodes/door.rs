@@ -79,8 +79,8 @@ impl<'a> Door<'a> {
         }
     }
 
-    /// Probes a node, checks its identity, and returns an access pinned to that process together with the probe. Like
-    /// the command that follows, this probe may take longer than the probe timeout of the rounds.
+    /// Probes a node, checks its identity, and returns the probe and connection details that are valid only for that
+    /// server process. Like the command that follows, this probe may take longer than the regular probe timeout.
     async fn identify(self, node: &Node) -> Result<(NodeAccess, Probe), NodeError> {
         let (engine, access) = self.nodes.reach(self.cluster, node)?;
         let probe = self.nodes.identified(self.cluster, node, engine.probe(&access).await).await?;
@@ -105,8 +105,8 @@ impl<'a> Door<'a> {
         }
     }
 
-    /// Checks that Portolan may send the command, and that a transfer's source is the expected node. The engines check
-    /// the target's id with each batch.
+    /// Checks that Portolan may send the command, and that a migration's source master is the expected node. The
+    /// engines check the target's id with each batch of keys.
     async fn admit_source(
         self,
         transfer: &Transfer,
@@ -264,7 +264,8 @@ impl Door<'_> {
         }
     }
 
-    /// Opens the connection for [`Door::fence_early`] to a process that has answered as the node.
+    /// Opens an idle connection to a master's verified process, over which [`Door::fence_early`] can later block its
+    /// writes.
     pub(crate) async fn stand_by(
         self,
         node: &Node,
@@ -343,8 +344,8 @@ impl Door<'_> {
         self.commands()?.poll_migration(&self.admit_source(transfer, Warrant::Undo).await?).await
     }
 
-    /// Reopens the half-moved slots of a transfer, and returns the number of conflicting keys. Only Redis and Valkey
-    /// have such slots.
+    /// Restores the MIGRATING and IMPORTING states of a migration's half-moved slots, and returns the number of
+    /// conflicting keys. Only Redis and Valkey have such slots.
     pub(crate) async fn reopen(self, transfer: &Transfer) -> Result<u64, NodeError> {
         match self.cluster.uses_gossip() {
             true => {

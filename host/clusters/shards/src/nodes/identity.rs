@@ -14,7 +14,8 @@ pub(super) fn check_id(cluster: &Cluster, node: &Node, seen: ProbeResult) -> Pro
     if !cluster.mode.is_sharded() {
         check_identity(&node.id, &probe)?;
         if probe.cluster_state != ClusterState::Outside {
-            // The tag proves the identity, so use the stored id: the server's data directory may have moved.
+            // The identity tag that Portolan set on the server proves that it is this node, so use the stored node id:
+            // the server's data directory may have moved.
             probe.id = Some(node.id.clone());
         }
         return Ok(probe);

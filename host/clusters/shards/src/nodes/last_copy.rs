@@ -84,8 +84,8 @@ impl Copies<'_> {
         let (engine, access) = nodes.reach(cluster, master)?;
         let known = self.readings.of(&master.id);
         match now.lineage.as_ref().zip(replica.lineage.as_ref()) {
-            // If the master's process is the stored one, nothing is missing: the leader stores a process only after it
-            // has checked its data.
+            // If the master still runs the process whose id is stored, it lacks nothing: the leader stores a process id
+            // only after it has checked that process's data.
             Some(_) if known.as_ref().is_some_and(|it| it.process == now.process) => Ok(false),
             Some((ours, theirs)) if ours.id == theirs.id => Ok(replica.sequence > now.sequence),
             // If nothing is stored about the master, its data is proven only if its replication history continues the

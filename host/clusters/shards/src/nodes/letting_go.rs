@@ -243,7 +243,7 @@ impl Nodes {
         Ok(remaining.is_withholding.then_some(withholds).into_iter().chain(half_moved).collect())
     }
 
-    /// Names the slots that a migration has left open at a master.
+    /// Names the slots that a migration has left MIGRATING or IMPORTING at a master.
     async fn half_moved(&self, cluster: &Cluster, node: &Node) -> Option<Message> {
         if !cluster.uses_gossip() || node.role != Role::Master {
             return None;
@@ -256,7 +256,8 @@ impl Nodes {
         (!slots.is_empty()).then_some(text)
     }
 
-    /// Lets a node replicate and send full copies again, unless that puts data in a danger of at least `least`.
+    /// Lets a node replicate and send full copies again, unless the risk that this overwrites a replica's data is
+    /// `least` or higher.
     async fn lift_below(
         &self,
         least: Danger,

@@ -1,4 +1,5 @@
-//! Decides whether a server without an id or a tag is a node that has forgotten them, or somebody else's database.
+//! Decides whether a server with neither a node id nor Portolan's identity tag is a node that has forgotten them, or
+//! somebody else's database.
 //!
 //! A node forgets its id and tag if its configuration is generated at each start. Its address and its data directory
 //! prove nothing, because containers reuse both. The server is the node if one of these conditions holds:
@@ -48,7 +49,7 @@ pub(crate) fn log_mark(sequence: u64, digest: &str) -> String {
     format!("{sequence}:{digest}")
 }
 
-/// A server without an id or a tag at the address of a node.
+/// An unidentified server at the address of a node: it has neither a node id nor Portolan's identity tag.
 #[derive(Clone, Copy)]
 struct Candidate<'a> {
     nodes: &'a Nodes,
@@ -66,7 +67,7 @@ impl Nodes {
         node: &Node,
         probe: &Probe,
     ) -> Result<(), NodeError> {
-        // A node that was removed has no shard.
+        // A node that was removed from the cluster has no shard, so check it against an empty one.
         let no_shard = Shard::default();
         let shard = cluster.shard_of(&node.id).unwrap_or(&no_shard);
         match (Candidate { nodes: self, cluster, shard, node, probe }).is_the_node().await? {
@@ -76,7 +77,7 @@ impl Nodes {
     }
 }
 
-/// The error for a server with data of unknown origin, which only an operator can adopt.
+/// The error for a server with data of unknown origin. It is left alone until an operator accepts it as the node.
 pub(crate) fn unproven() -> NodeError {
     NodeError::Stranger(message!(
         "cluster-server-with-unknown-data",
@@ -134,13 +135,15 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Whether the shard's data was copied from this very server process. If so, the server is a foreign one whose
-    /// replica was promoted, and equal data proves nothing: a node that had restarted would have a new replication id.
+    /// Whether the shard's data was copied from the very process of the server being identified. If so, that server is
+    /// a foreign one whose replica was promoted, and equal data proves nothing: a node that had restarted would have a
+    /// new replication id.
     fn is_origin_of_shard(self, histories: &[String]) -> bool {
         self.has_history(histories, |id| self.is_copied_by(id))
     }
 
-    /// Whether one of the shard's replication ids matches: a stored one, or one that its master last had.
+    /// Whether the server being identified has one of the shard's replication ids: a stored one, or one that the
+    /// shard's master last had.
     fn has_history(self, histories: &[String], matches: impl Fn(&str) -> bool) -> bool {
         let master =
             self.shard.master().and_then(|it| self.nodes.known_processes.reading(&it.id)?.lineage);
@@ -215,7 +218,7 @@ impl<'a> Candidate<'a> {
         })
     }
 
-    /// Whether the candidate is linked to a foreign master, or has only foreign replicas.
+    /// Whether the server being identified is linked to a master outside the shard, or has only replicas outside it.
     async fn replicates_with_others(self) -> bool {
         for replica in &self.probe.replicas {
             if node_at(self.shard.nodes.iter(), replica).await.is_some() {
@@ -225,8 +228,8 @@ impl<'a> Candidate<'a> {
         self.probe.is_linked || !self.probe.replicas.is_empty()
     }
 
-    /// Whether the candidate's data is the shard's. `None` if there is no evidence either way. A negative result is
-    /// remembered for the candidate's process.
+    /// Whether the server being identified has the shard's data. `None` if there is no evidence either way. A negative
+    /// result is remembered for that server process.
     async fn compare_data(
         self,
         histories: &[String],
@@ -254,14 +257,14 @@ impl<'a> Candidate<'a> {
         Ok(verdict)
     }
 
-    /// Whether the candidate is small enough to have grown from `keys` known keys. Two databases of one application may
-    /// share some keys, so a few keys cannot identify a much larger database.
+    /// Whether the server being identified is small enough to have grown from `keys` known keys. Two databases of one
+    /// application may share some keys, so a few keys cannot identify a much larger database.
     fn may_have_grown_from(self, keys: u64) -> bool {
         self.probe.lineage.as_ref().is_some_and(|it| it.keys <= 2 * keys + FEW_KEYS)
     }
 
-    /// The stored key sample and the number of keys that the master had. `None` if the candidate has too many keys for
-    /// the sample to identify it.
+    /// The stored sample of the master's keys, and the number of keys that the master had. `None` if the server being
+    /// identified has too many keys for the sample to identify it.
     fn sample(self, stored: &Readings) -> Option<(KeySample, u64)> {
         let had = stored.of(&self.shard.master()?.id)?.lineage?.keys;
         let sealed = stored.sealed_sample.as_ref().filter(|_| self.may_have_grown_from(had))?;
@@ -276,7 +279,8 @@ impl<'a> Candidate<'a> {
         let (engine, access) = self.nodes.reach(self.cluster, self.node)?;
         let found = self.nodes.in_time(self.cluster, engine.find_sample(&access, &sample)).await;
         let SampleMatch { equal, different, absent } = match found {
-            // A server that refuses to show the sampled keys is rejected, even if its data size matches.
+            // A server that refuses to show the sampled keys is not accepted as the node, even if its data size
+            // matches.
             Err(NodeError::Refused(_)) => return Ok(Some(false)),
             found => found?,
         };

@@ -147,8 +147,8 @@ impl Nodes {
         let pushes = nodes.into_iter().map(|node| {
             async move {
                 if node.needs_resync && !force {
-                    // Do not send the topology to a node that needs a resync: only a probe made beforehand can show
-                    // whether it was resynchronised.
+                    // Do not send the topology to a node that needs a full copy. Whether it has got that copy shows
+                    // only in a probe made before the topology is sent.
                     let text = message!(
                         "cluster-node-has-to-be-resynchronised",
                         "node {addr} has to be resynchronised",
@@ -314,8 +314,8 @@ impl Nodes {
         // Fence the former master, which may still be accepting writes. Skip that if it has a newer topology version:
         // it may refuse the one that is sent and keep serving.
         if node.version_ahead.is_none() {
-            // A failure is ignored: without the fence, the writes that the node accepts meanwhile are counted
-            // afterwards.
+            // A failure to block the former master's writes is ignored: the writes that it accepts meanwhile are
+            // counted afterwards.
             let _ = door.fence(node).await;
             match push(&topology).await? {
                 Pushed::Strayed(last) => strayed = last,
@@ -378,9 +378,9 @@ impl Nodes {
             }
             note().await?;
         }
-        // A migration may bar the node from elections while another task lifts an earlier bar. So the stored flag is
-        // set after each bar, and the bar is lifted again after the flag is cleared. No interleaving then leaves a bar
-        // that the store does not know.
+        // A migration may bar the node from the cluster's failover elections while another task lifts an earlier bar.
+        // So the stored flag is set after each bar, and the bar is lifted again after the flag is cleared. No
+        // interleaving then leaves a bar that the store does not know.
         let bar = async || {
             self.door(cluster).bar(node, is_barred).await.map_err(ShardsError::node(&node.addr))
         };

@@ -20,13 +20,13 @@ use crate::names::ClusterRef;
 /// multiplied by the number of clusters. With many clusters, dry runs are less frequent.
 const VALID: (Duration, Duration) = (Duration::from_secs(120), Duration::from_millis(200));
 
-/// The result of one member's failover rehearsal for a cluster, made on new connections.
+/// The result of one member's failover dry run for a cluster, made on new connections.
 #[derive(Debug)]
 pub struct Rehearsal {
-    /// The cluster's topology version at the rehearsal.
+    /// The cluster's topology version at the time of the failover dry run.
     pub(crate) version: u64,
     began: Instant,
-    /// The nodes that accepted all rehearsed commands.
+    /// The nodes that accepted all commands of the failover dry run.
     answered: Vec<NodeId>,
     pub(crate) blockers: Vec<Blocker>,
     /// How each replica compares with its master. `None` if no comparison was requested.
@@ -34,13 +34,13 @@ pub struct Rehearsal {
 }
 
 impl Rehearsal {
-    /// How long ago the rehearsal began.
+    /// How long ago the failover dry run began.
     pub fn age(&self) -> Duration {
         self.began.elapsed()
     }
 
     /// Whether a node could play its part in a failover. The error says why not, as the end of a sentence about the
-    /// node. `None` if the rehearsal has no result for the node.
+    /// node. `None` if the failover dry run has no result for the node.
     pub fn outcome_at(&self, node: &NodeId) -> Option<Result<(), &str>> {
         match self.blockers.iter().find(|it| it.node == *node) {
             Some(blocker) => Some(Err(&blocker.text)),
@@ -53,7 +53,7 @@ impl Rehearsal {
         self.comparisons.iter().flatten().find(|it| it.replica == *replica)
     }
 
-    /// Whether all nodes answered and the rehearsal found no problem.
+    /// Whether all nodes answered and the failover dry run found no problem.
     pub(crate) fn is_clean(&self, cluster: &Cluster) -> bool {
         let is_equal =
             |it: &Comparison| it.link == Link::Live && it.unaccepted(cluster).next().is_none();
@@ -64,7 +64,7 @@ impl Rehearsal {
     }
 }
 
-/// This member's last rehearsal of each cluster. Clones share the same map.
+/// This member's last failover dry run of each cluster. Clones share the same map.
 #[derive(Clone, Default)]
 pub(crate) struct Rehearsals(Arc<Mutex<HashMap<ClusterRef, Arc<Rehearsal>>>>);
 
@@ -130,8 +130,8 @@ impl Nodes {
         Some(message!("{addr} {text}", addr = node.addr, text = blocker.text))
     }
 
-    /// Rehearses a failover on all nodes that have a peer in their shard and are not known to be gone, and keeps the
-    /// result.
+    /// Makes a failover dry run on all nodes that have a peer in their shard and are not known to be gone, and keeps
+    /// the result.
     pub(crate) async fn rehearse(
         &self,
         cluster_ref: &ClusterRef,
@@ -139,8 +139,8 @@ impl Nodes {
         compares: bool,
     ) -> Arc<Rehearsal> {
         let began = Instant::now();
-        // Skip a watched cluster: Portolan's database user there needs no right to these commands, and attempts would
-        // show in the servers' logs.
+        // Skip the failover dry run in a watch-only cluster: Portolan's database user there needs no right to the
+        // failover commands, and attempts would show in the servers' logs.
         let shards =
             cluster.shards.iter().filter(|shard| shard.nodes.len() > 1 && !cluster.is_watched);
         let shards = join_all(shards.map(|shard| self.rehearse_shard(cluster, &shard.nodes)));

@@ -11,7 +11,7 @@ use portolan_engine::NodeId;
 pub(crate) struct ReservedNodes(Arc<Mutex<Vec<Weak<[NodeId]>>>>);
 
 impl ReservedNodes {
-    /// Reserves nodes until the returned value is dropped.
+    /// Keeps the leader's background work from sending a topology to these nodes, until the returned value is dropped.
     #[must_use]
     pub(crate) fn reserve(&self, ids: Vec<NodeId>) -> Arc<[NodeId]> {
         let (ids, mut all) = (Arc::from(ids), self.0.lock());

@@ -11,11 +11,11 @@ use crate::model::{Cluster, Node};
 /// How the target master of a migration differs from its source master.
 #[derive(Default)]
 pub(crate) struct Suitability {
-    /// Why the target is unsuitable: clients would fail there.
+    /// Why the migration's target master is unsuitable: clients would fail there.
     pub(crate) refusal: Option<Message>,
-    /// The settings in which the target differs, which may be on purpose.
+    /// The settings in which the migration's target master differs from its source master, which may be on purpose.
     pub(crate) warning: Option<Message>,
-    /// The code of the function libraries that the target lacks.
+    /// The code of the Redis function libraries that the migration's source master has and its target master lacks.
     missing_functions: Vec<String>,
 }
 

@@ -37,8 +37,8 @@ impl Nodes {
         ours.collect()
     }
 
-    /// The slots for which a handover of `master` has to wait. Fails if the master does not report whether there are
-    /// any.
+    /// The migrated slots whose new owner must be stored before `master` can hand over to a replica. Fails if the
+    /// master does not report whether there are any.
     pub(crate) async fn unsettled_slots(
         &self,
         cluster_ref: &ClusterRef,

@@ -1,4 +1,4 @@
-//! The rules that every move must satisfy, whatever a policy proposes.
+//! The rules that every slot move must satisfy, whatever a balancing policy proposes.
 
 use std::collections::HashMap;
 
@@ -9,7 +9,7 @@ use super::PlannedMove;
 use crate::migration::Migrations;
 use crate::model::{Cluster, Node};
 
-/// The cluster state against which a policy's moves are checked.
+/// The cluster state against which a balancing policy's slot moves are checked.
 pub(crate) struct MoveChecks<'a> {
     pub(crate) cluster: &'a Cluster,
     pub(crate) queue: &'a Migrations,
@@ -21,7 +21,7 @@ pub(crate) struct MoveChecks<'a> {
 }
 
 impl MoveChecks<'_> {
-    /// Why a move is refused; none if it is accepted.
+    /// Why a proposed slot move is refused; none if it is accepted.
     pub(crate) fn refuse(&self, planned: &PlannedMove) -> Option<Message> {
         self.check(planned).err()
     }

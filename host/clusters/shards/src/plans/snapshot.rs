@@ -1,4 +1,4 @@
-//! The input of a policy: a pure function of the cluster, its queue and its nodes' statistics.
+//! The input of a balancing policy: a pure function of the cluster, its migration queue and its nodes' statistics.
 
 use std::collections::HashMap;
 
@@ -24,7 +24,7 @@ pub(crate) struct LoadSample {
     pub(crate) at_ms: u64,
 }
 
-/// Everything besides the cluster that a policy gets.
+/// Everything besides the cluster that a balancing policy gets as input.
 pub(crate) struct SnapshotInputs<'a> {
     pub(crate) cluster_ref: &'a ClusterRef,
     pub(crate) queue: &'a Migrations,
@@ -37,7 +37,7 @@ pub(crate) struct SnapshotInputs<'a> {
     pub(crate) now_ms: u64,
 }
 
-/// Builds the input of a policy.
+/// Builds the input of a balancing policy.
 pub(crate) fn snapshot(cluster: &Cluster, around: &SnapshotInputs<'_>) -> policy::Snapshot {
     let shards = cluster.shards.iter().zip(0..).map(|(shard, index)| {
         let mut labels = shard.traits.labels.clone();

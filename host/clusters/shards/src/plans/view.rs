@@ -1,4 +1,4 @@
-//! Plans as users see them, with explanations.
+//! Rebalancing plans as users see them, with explanations.
 
 use portolan_types::{Message, message};
 use schemars::JsonSchema;
@@ -9,57 +9,57 @@ use super::{Plan, PlanState, PlannedMove, RejectedMove};
 use crate::migration::Migrations;
 use crate::model::Cluster;
 
-/// A plan as users see it. Its moves name shards by their index as well as by their id.
+/// A rebalancing plan as users see it. Its slot moves name shards by their index as well as by their id.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct PlanView {
-    /// The number of the plan within its cluster.
+    /// The number of the rebalancing plan within its cluster.
     pub id: u64,
-    /// The state of the plan.
+    /// The state of the rebalancing plan.
     pub state: PlanState,
-    /// The policy that made the plan.
+    /// The balancing policy that proposed the slot moves.
     pub policy: String,
-    /// The settings of the policy.
+    /// The settings of the balancing policy.
     pub settings: Value,
-    /// What triggered the plan.
+    /// What triggered the rebalancing plan.
     pub trigger: String,
-    /// The topology version that the plan is based on.
+    /// The topology version that the rebalancing plan is based on.
     pub version: u64,
-    /// When the plan was made, in milliseconds since 1970.
+    /// When the rebalancing plan was made, in milliseconds since 1970.
     pub created_at_ms: u64,
-    /// When the plan was applied, in milliseconds since 1970.
+    /// When the rebalancing plan was applied, in milliseconds since 1970.
     pub applied_at_ms: Option<u64>,
-    /// The moves, in the order in which they are carried out.
+    /// The slot moves, in the order in which they are carried out.
     pub moves: Vec<MoveView>,
-    /// How far the cluster is from the policy's goal before the moves. 0 is best.
+    /// How far the cluster is from the balancing policy's goal before the slot moves. 0 is best.
     pub score_before: f64,
-    /// How far the cluster would be from the policy's goal after all moves. 0 is best.
+    /// How far the cluster would be from the balancing policy's goal after all slot moves. 0 is best.
     pub score_after: f64,
-    /// Why there are no moves.
+    /// Why the balancing policy proposes no slot moves.
     pub nothing_to_do: Vec<Message>,
-    /// The moves that the policy has considered and rejected.
+    /// The slot moves that the balancing policy has considered and rejected.
     pub rejected: Vec<RejectedView>,
 }
 
-/// A move as users see it.
+/// A slot move of a rebalancing plan, as users see it.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct MoveView {
     /// The index of the shard that owns the slots; none if it no longer exists.
     pub from: Option<usize>,
     /// The index of the shard that gets the slots; none if it no longer exists.
     pub to: Option<usize>,
-    /// The details of the planned move.
+    /// The details of the planned slot move.
     #[serde(flatten)]
     pub planned: PlannedMove,
 }
 
-/// A rejected move as users see it.
+/// A slot move that the balancing policy has rejected, as users see it.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct RejectedView {
     /// The index of the shard that owns the slots; none if it no longer exists.
     pub from: Option<usize>,
     /// The index of the shard that would have got the slots.
     pub to: Option<usize>,
-    /// The details of the rejected move.
+    /// The details of the slot move that the balancing policy has rejected.
     #[serde(flatten)]
     pub rejected: RejectedMove,
 }
@@ -94,16 +94,16 @@ impl PlanView {
     }
 }
 
-/// The explanation of a plan, in sentences.
+/// The explanation of a rebalancing plan, in sentences.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct Explanation {
-    /// A one-sentence summary of the plan.
+    /// A one-sentence summary of the rebalancing plan.
     pub summary: Message,
-    /// The reason for each move, and whether Portolan accepts it.
+    /// The reason for each slot move, and whether Portolan accepts it.
     pub moves: Vec<Message>,
-    /// Why there are no moves.
+    /// Why the balancing policy proposes no slot moves.
     pub nothing_to_do: Vec<Message>,
-    /// The rejected moves, and why.
+    /// The slot moves that the balancing policy has rejected, and why.
     pub rejected: Vec<Message>,
 }
 

@@ -158,7 +158,7 @@ impl Provisioner {
         Ok(PushReport { warnings, ..self.nodes.push_to_all(&cluster_ref, &cluster, false).await })
     }
 
-    /// Rehearses a failover in a cluster that was just stored, and returns a warning for each failure.
+    /// Makes a failover dry run in a cluster that was just stored, and returns a warning for each failure.
     pub(super) async fn rehearse_new(
         &self,
         cluster_ref: &ClusterRef,

@@ -1,4 +1,5 @@
-//! This member's recent failover rehearsals and disk checks, which site forecasts use as evidence.
+//! This member's recent failover dry runs and disk checks, which the forecast of a site's loss or evacuation uses as
+//! evidence.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,16 +13,17 @@ use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
 use crate::nodes::Rehearsal;
 
-/// The most nodes that one request may make this member rehearse. The routine rehearsals cover the others.
+/// The most nodes on which one request may make this member run failover dry runs. The periodic dry runs cover the
+/// others.
 pub const NODES_AT_ONCE: usize = 64;
-/// The time limit of an on-demand rehearsal. One that takes longer has no result.
+/// The time limit of a failover dry run that is made on demand. One that takes longer has no result.
 const PATIENCE: Duration = Duration::from_secs(6);
 const DISK_PATIENCE: Duration = Duration::from_secs(2);
 
 impl Inventory {
-    /// A recent rehearsal of each cluster, if one exists or can be made on the spot. With `afresh`, rehearsals that
-    /// found a problem are repeated, and so are all others if the clusters have few nodes. With `compares`, each
-    /// rehearsal includes a comparison of the replicas with their masters.
+    /// A recent failover dry run of each cluster, if one exists or can be made on the spot. With `afresh`, dry runs
+    /// that found a problem are repeated, and so are all others if the clusters have few nodes. With `compares`, each
+    /// includes a comparison of the replicas with their masters.
     pub async fn rehearsals(
         &self,
         clusters: &[(&ClusterRef, &Cluster)],

@@ -368,7 +368,8 @@ impl Failover<'_> {
             if was_restarted {
                 cluster.doubt_history(&self.master.id, 0, true);
             } else if cluster.uses_gossip() && store.is_upgraded() {
-                // The old master may be alive and still accepting writes.
+                // The old master may be alive and still accepting writes, so record that its data may diverge after the
+                // promoted replica's sequence number.
                 cluster.doubt_history(&self.master.id, sequence, true);
             }
             let mut events = self.promote(cluster, sequence, Some(had))?;

@@ -152,7 +152,7 @@ impl Failover<'_> {
     ) -> Result<Vec<NewEvent>, ShardsError> {
         let Self { index, master, .. } = self;
         let shard = fenced.shards[index].id;
-        // The leader may have already completed or aborted the handover.
+        // Do nothing if the leader has already completed or aborted the handover.
         let is_open = |at: &usize| cluster.shards[*at].handover == fenced.shards[index].handover;
         let Some(index) = cluster.index_of(shard).filter(is_open) else {
             return Ok(vec![]);

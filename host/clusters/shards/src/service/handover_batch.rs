@@ -20,16 +20,17 @@ use crate::model::{Cluster, Node, Outage};
 use crate::names::ClusterRef;
 use crate::nodes::{PushReport, Unreached};
 
-/// How many shards share a commit. Fenced masters wait for the slowest among them.
+/// How many shards' handovers share one commit to the store. Their masters accept no writes until the slowest replica
+/// among them has caught up.
 const BATCH: usize = 10;
-/// A master is stopped for a handover only if its replica has just shown a replication delay within this limit, in
-/// milliseconds.
+/// A master's writes are blocked for a handover only if its replica has just shown a replication delay within this
+/// limit, in milliseconds.
 const MAX_DELAY_MS: u64 = 500;
 
-/// The result of an attempt to move masters. Shards are named by their index.
+/// The result of an attempt to hand several masters over to replicas. Shards are named by their index.
 #[derive(Debug, Default)]
 pub struct HandoverReport {
-    /// How long each master that was stopped has kept its clients from writing.
+    /// For how long each master blocked its clients' writes during its handover.
     pub stalls: Vec<(usize, Duration)>,
     /// Why the handovers of some shards are not done. Waiting does not resolve a [`ShardsError::Conflict`].
     pub errors: Vec<(usize, ShardsError)>,

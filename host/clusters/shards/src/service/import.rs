@@ -128,9 +128,9 @@ impl Provisioner {
         Ok((cluster, report))
     }
 
-    /// What another group needs to import a cluster: the sorted addresses of its nodes, and the first node's
-    /// credentials in plain text. A password that this group's key cannot decrypt is left out, so that an apply can
-    /// still replace it.
+    /// What another Portolan group needs to import a cluster: the sorted addresses of its nodes, and the first node's
+    /// credentials in plain text. A password that this group's key cannot decrypt is left out, so that applying a
+    /// configuration can still replace it.
     pub async fn seeds(&self, namespace: &str, name: &str) -> Result<NewNodes, ShardsError> {
         let cluster = self.store.find(namespace, name).await?.1.document;
         let mut nodes = Vec::from_iter(cluster.nodes().map(|(_, node)| node));

@@ -69,7 +69,7 @@ impl Inventory {
         Ok(view)
     }
 
-    /// Adds the current state of the nodes to a cluster's view.
+    /// Adds the current state of the nodes to the API representation of a cluster.
     pub(super) async fn look(
         &self,
         cluster_ref: &ClusterRef,
@@ -115,7 +115,7 @@ impl Inventory {
             let jobs = jobs.filter(|job| job.state.is_under_way() || job.state == JobState::Queued);
             SlotSet::from(Vec::from_iter(jobs.map(|job| job.slots)))
         };
-        // Read the queue before and after asking the masters, because a migration may begin or end meanwhile.
+        // Read the migration queue before and after asking the masters, because a migration may begin or end meanwhile.
         let before = pending().await;
         let asked = cluster.probed(seen).map(|shard| async move {
             let (master, _) = shard.master().filter(|(_, seen)| seen.is_ok())?;

@@ -217,7 +217,7 @@ impl Provisioner {
         });
         let detached: Vec<NodeId> = detached.map(|node| node.id.clone()).collect();
         if let Err(error) = self.store.clear_leaving(&cluster_ref, &detached).await {
-            // The leader will detach the removed nodes again, which is harmless.
+            // Only log this failure: the leader will detach the removed nodes again, which is harmless.
             tracing::warn!(%error, cluster = %cluster_ref.cluster, "could not store that removed nodes were detached");
         }
         push.failed.extend(unreached);

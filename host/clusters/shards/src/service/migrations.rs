@@ -177,8 +177,8 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
             let job = queue.get_mut(id).ok_or_else(|| {
                 ShardsError::NotFound(message!("cluster-migration", "migration {id}"))
             })?;
-            // A watched cluster has migrations only if it was restored from a backup. They were run by the old group,
-            // so change only the stored record.
+            // Change only the stored migration and contact no node: a watch-only cluster has migrations only if it was
+            // restored from a backup, and the old Portolan group ran them.
             let is_watched = cluster.document.is_watched;
             if job.state.is_under_way()
                 && !is_watched

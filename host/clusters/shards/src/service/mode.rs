@@ -25,12 +25,12 @@ pub struct TakeoverPreview {
     pub mode: Mode,
     /// What Portolan changes on the servers while it manages them.
     pub changes: Vec<Message>,
-    /// Why Portolan cannot take the cluster over at present.
+    /// Why Portolan cannot start managing the watch-only cluster at present.
     pub obstacles: Vec<Message>,
 }
 
 impl Provisioner {
-    /// What a takeover would change. The nodes are only probed.
+    /// What Portolan would change on the cluster's servers if it started managing them. The nodes are only probed.
     pub async fn preview(
         &self,
         namespace: &str,
@@ -203,8 +203,8 @@ fn watched(managed: &Cluster) -> Cluster {
     cluster
 }
 
-/// The reasons against a takeover: a master that does not answer, a topology that is still changing, or a node whose
-/// role would change.
+/// The reasons why Portolan cannot start managing a watch-only cluster: a master that does not answer, a topology that
+/// is still changing, or a node whose role would change.
 fn obstacles(cluster: &Cluster, seen: &[ProbeResult]) -> Vec<Message> {
     let found = cluster.nodes().zip(seen).filter_map(|((index, node), seen)| {
         let (addr, shard) = (&node.addr, &cluster.shards[index]);

@@ -1,4 +1,4 @@
-//! Asks policies for plans, and applies them.
+//! Asks balancing policies for plans of slot moves, and applies the plans.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ const STATISTICS: Duration = Duration::from_secs(5);
 /// The time between the two readings of cumulative counters from which rates are computed.
 const WATCH: Duration = Duration::from_secs(1);
 
-/// A cluster, its queue, and the current state of its nodes.
+/// A cluster, its migration queue, and the current state of its nodes.
 struct PlanInputs {
     cluster_ref: ClusterRef,
     stored: Stored<Cluster>,
@@ -44,7 +44,7 @@ struct PlanInputs {
 }
 
 impl PlanInputs {
-    /// The checks for moves against this state of the cluster.
+    /// The checks that proposed slot moves must pass in this state of the cluster.
     fn checks(&self, cool_down_ms: u64) -> MoveChecks<'_> {
         MoveChecks {
             cluster: &self.stored.document,
@@ -57,7 +57,7 @@ impl PlanInputs {
     }
 }
 
-/// Asks policies for plans, and applies the plans.
+/// Asks balancing policies for plans of slot moves, and applies the plans.
 #[derive(Clone)]
 pub struct Balancer {
     pub(crate) store: ClusterStore,
@@ -68,7 +68,7 @@ pub struct Balancer {
 }
 
 impl Balancer {
-    /// Asks a policy for a plan and stores it. Applies it too if `apply` is set.
+    /// Asks a balancing policy for a plan of slot moves and stores it. Applies it too if `apply` is set.
     ///
     /// # Errors
     /// [`ShardsError`] if there is no such policy, its settings are wrong, or it fails.
@@ -119,7 +119,7 @@ impl Balancer {
         Ok(PlanView::of(&plan, cluster, &inputs.queue))
     }
 
-    /// A cluster's plans, oldest first.
+    /// A cluster's rebalancing plans, oldest first.
     pub async fn plans(&self, namespace: &str, name: &str) -> Result<Vec<PlanView>, ShardsError> {
         let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let (_, queue) = self.store.queue(&cluster_ref).await?;
@@ -128,7 +128,7 @@ impl Balancer {
         Ok(plans.map(|plan| PlanView::of(plan, &stored.document, &queue)).collect())
     }
 
-    /// The plan with this id.
+    /// The rebalancing plan with this id.
     pub async fn plan(
         &self,
         namespace: &str,
@@ -140,7 +140,7 @@ impl Balancer {
         plans.find(|plan| plan.id == id).ok_or_else(|| no_plan(id))
     }
 
-    /// The explanation of a plan, in sentences.
+    /// The explanation of a rebalancing plan, in sentences.
     pub async fn explain_plan(
         &self,
         namespace: &str,
@@ -150,7 +150,7 @@ impl Balancer {
         Ok(Explanation::of(&self.plan(namespace, name, id).await?))
     }
 
-    /// Queues the moves of a plan as migrations. Each move is checked again first.
+    /// Queues the slot moves of a rebalancing plan as migrations. Each move is checked again first.
     ///
     /// # Errors
     /// [`ShardsError::Conflict`] if the plan was already applied, has no moves, or is based on an older
@@ -250,13 +250,14 @@ impl Balancer {
             .map(drop)
     }
 
-    /// How long a slot stays where it is after it has moved, depending on what triggered the plan.
+    /// How long a slot stays where it is after it has moved, depending on what triggered the rebalancing plan.
     fn cool_down(&self, cluster: &Cluster, trigger: &str) -> u64 {
         let unseen = [Trigger::Periodic, Trigger::Hot];
         if unseen.iter().any(|unseen| unseen.to_string() == trigger) {
             self.nodes.options.with(&cluster.settings).move_cool_down_ms
         } else {
-            // Other plans need no cool-down, because an operator sees them before they are applied.
+            // Rebalancing plans that are not automatic may move a recently moved slot again, because an operator sees
+            // them before they are applied.
             0
         }
     }

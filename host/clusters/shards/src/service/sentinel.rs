@@ -1,4 +1,4 @@
-//! What the Sentinel port needs to know of replica sets beyond their documents.
+//! What Portolan's Sentinel-compatible port needs to know of replica sets beyond their stored topology.
 
 use std::collections::HashMap;
 use std::time::Duration;

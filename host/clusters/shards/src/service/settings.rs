@@ -133,7 +133,8 @@ impl Configurator {
             return self.nodes.probe(&cluster, node).await.map(drop).map_err(failed());
         }
         let process = self.nodes.ask(&cluster, node).await.map_err(failed())?.process;
-        // Adoption is refused for a server that has the id, the tag or the data directory of another node.
+        // The operator cannot accept a server as this node if it has the id, the identity tag or the data directory of
+        // another node.
         let adopted = Node { adopted: process.clone(), ..node.clone() };
         self.nodes.probe(&cluster, &adopted).await.map_err(failed())?;
         let noted = self.note(namespace, name, |cluster| {
@@ -143,7 +144,8 @@ impl Configurator {
         noted.await.map(drop)
     }
 
-    /// Accepts that a shard has lost writes. The loss stops being a trouble, and the replicas copy the master as it is.
+    /// Accepts that a shard has lost writes. The loss is no longer listed as an open problem, and the replicas copy the
+    /// master as it is.
     pub async fn accept_loss(
         &self,
         namespace: &str,

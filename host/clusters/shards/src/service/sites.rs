@@ -24,7 +24,8 @@ use crate::shards::Shards;
 use crate::survey::Survey;
 use crate::surveys::NodeAnswers;
 
-/// Makes site forecasts for one cluster, and moves its masters between sites. Masters are moved only on the leader.
+/// Forecasts how a site's loss or evacuation affects one cluster, and moves its masters between sites. Masters are
+/// moved only on the leader.
 #[derive(Clone, Copy)]
 pub struct ClusterAtSites<'a> {
     failovers: &'a Failovers,
@@ -63,7 +64,8 @@ impl<'a> ClusterAtSites<'a> {
         }
         if let Some(answers) = self.last_answers(cluster) {
             let outlooks = self.after_relocation(cluster, &answers, relocation).await;
-            // If the last round's probes show an obstacle, probe again: the problem may have been fixed since.
+            // If the cached probe results show a reason why a master cannot move, probe again: the problem may have
+            // been fixed since.
             if outlooks.iter().all(|it| it.obstacle.is_none()) {
                 return outlooks;
             }
@@ -72,9 +74,9 @@ impl<'a> ClusterAtSites<'a> {
         self.after_relocation(cluster, &answers, relocation).await
     }
 
-    /// Takes a relocation as far as it can go at the moment. It is done if `report` gets no error. The future may be
-    /// dropped at any point and the call repeated by any leader, and no write is ever given up. With `force`, masters
-    /// that cannot move are left in place.
+    /// Moves masters away from a site, or back to it, as far as is possible at the moment. The move is done if `report`
+    /// gets no error. The future may be dropped at any point and the call repeated by any leader, and no write is ever
+    /// given up. With `force`, masters that cannot move are left in place.
     pub async fn relocate(
         self,
         relocation: Relocation<'_>,
@@ -290,8 +292,8 @@ impl<'a> ClusterAtSites<'a> {
         outlooks
     }
 
-    /// Takes one step of an evacuation or return: probes the nodes, stores which nodes are drained or resumed and what
-    /// a return must undo, and tells the nodes.
+    /// Takes one step of a site's evacuation, or of undoing it: probes the nodes, stores which nodes are drained or
+    /// resumed and what must be undone later, and tells the nodes.
     async fn take_step(
         self,
         relocation: Relocation<'_>,
@@ -316,8 +318,8 @@ impl<'a> ClusterAtSites<'a> {
         Ok(step)
     }
 
-    /// Turns the probe of each possible successor that has no room for the data into an error. Even a forced relocation
-    /// does not move a master there.
+    /// Turns the probe of each replica that could be promoted but has no room for the data into an error. Even a forced
+    /// move between sites does not put a master there.
     async fn pass_over_cramped(
         self,
         cluster: &Cluster,

@@ -1,4 +1,4 @@
-//! Lists the clusters that are balanced automatically, and tries new versions of their policies.
+//! Lists the clusters that are balanced automatically, and tries new versions of their balancing policies.
 
 use std::collections::BTreeMap;
 

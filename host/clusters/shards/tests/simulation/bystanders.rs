@@ -24,12 +24,12 @@ const SEEDS: u64 = 10;
 /// The longest stall that must not cause a failover, in milliseconds. `CUT_MS` is the longest such network cut.
 pub(crate) const STALL_MS: u64 = 9_900;
 pub(crate) const CUT_MS: u64 = 4_900;
-/// The time between two incidents.
+/// The pause between two faults that the simulation injects.
 const CALM: Duration = Duration::from_secs(6);
 /// By how many topology versions the rival controller is ahead.
 const LEAD: u64 = 100;
 
-/// A defect that the checks must find.
+/// A deliberately planted defect that the simulation's checks must find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Defect {
     /// The group is at the feature level of 0.3.0, which trusts every server that is in no cluster.

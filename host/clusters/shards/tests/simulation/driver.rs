@@ -20,13 +20,13 @@ use crate::end;
 use crate::stage::Stage;
 use crate::writer::write;
 
-/// The number of steps in one run.
+/// The number of random operations and faults in one simulation run.
 const STEPS: usize = 50;
 
 /// How often each kind of event or outcome has occurred, by name.
 pub(crate) type Coverage = BTreeMap<String, u64>;
 
-/// A defect that the checks must find.
+/// A deliberately planted defect that the simulation's checks must find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Defect {
     /// No `writes-lost` event is stored.
@@ -61,7 +61,7 @@ struct Driver {
     disturbed: BTreeMap<Option<u64>, Instant>,
 }
 
-/// Runs one seed.
+/// Runs the simulation with one random seed.
 pub(crate) fn run(seed: u64, defect: Option<Defect>) -> Outcome {
     crate::simulate(async { Driver::new(seed, defect).run().await })
 }

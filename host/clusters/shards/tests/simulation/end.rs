@@ -14,10 +14,10 @@ const PATIENCE: Duration = Duration::from_secs(120);
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 /// How often a migration is resumed before it is cancelled.
 const RESUMED: usize = 3;
-/// How many checks in a row must succeed.
+/// How many checks in a row must find the cluster recovered.
 const IN_A_ROW: usize = 3;
 
-/// The start of the trace line that records an adoption.
+/// The start of the simulation's log line which says that the operator has accepted an unidentified server as a node.
 const ADOPTION: &str = "the operator adopts";
 
 /// Waits until the cluster is quiet, then runs all final checks. Returns counts of what became of the writes.
@@ -105,8 +105,8 @@ async fn comes_to_rest(stage: &Stage) -> bool {
     true
 }
 
-/// Adopts the nodes that cannot prove their data. That is safe at the end of a run, when no foreign server has a node's
-/// address.
+/// Has the operator accept, as the cluster's nodes, the servers that cannot prove the origin of their data. That is
+/// safe at the end of a run, when no foreign server has a node's address.
 async fn adopt_nodes(stage: &Stage) {
     for addr in awaiting_adoption(&stage.shards).await {
         let answer = stage.shards.configurator.adopt_node(NAMESPACE, CLUSTER, addr.as_str()).await;
@@ -139,7 +139,7 @@ async fn end_jobs(stage: &Stage, resumed: &mut Vec<u64>) -> Result<(), String> {
             resumed.push(job.id);
             let changed =
                 stage.shards.migrator.change_migration(NAMESPACE, CLUSTER, job.id, action);
-            // The migration may have changed its state just now.
+            // An error is ignored: the migration may have changed its state just now.
             let _ = changed.await;
         }
         if !matches!(job.state, JobState::Done | JobState::Cancelled) {

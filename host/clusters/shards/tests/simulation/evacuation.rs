@@ -1,4 +1,4 @@
-//! Evacuations and returns, while clients write and leaders die.
+//! Tests of evacuating a site and undoing the evacuation, while clients write and leaders die.
 
 use std::sync::Arc;
 use std::time::Duration;

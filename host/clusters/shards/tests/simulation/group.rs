@@ -39,7 +39,7 @@ pub(crate) trait Surroundings: Send + Sync {
 }
 
 pub(crate) struct MemoryGroup {
-    /// The last revision, and the records.
+    /// The simulated key-value store: its last revision, and its entries by key.
     store: Mutex<(Revision, BTreeMap<Key, Record>)>,
     surroundings: Arc<dyn Surroundings>,
     /// The `Shards` service through which the two non-leading voters probe nodes.

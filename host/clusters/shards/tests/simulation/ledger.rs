@@ -34,7 +34,7 @@ const EXPOSED: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fate {
-    /// The write must be kept, or counted as lost.
+    /// The acknowledged write must still exist at the end of the simulation, or be counted as lost by an event.
     Owed,
     /// A fault removed the write from its master while a live node held it. It must come back, or be counted as lost.
     Dropped,

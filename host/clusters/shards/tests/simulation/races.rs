@@ -41,7 +41,7 @@ async fn a_migration_that_starts_while_a_failover_waits_for_its_replica_keeps_it
     assert!(!since.contains(&EventKind::Failover), "{events:?}");
 }
 
-/// The failover is tried at every moment around the end of the migration.
+/// Replaces a migration's source master at every moment around the end of the migration, one moment in each run.
 #[tokio::test(start_paused = true)]
 async fn a_source_replaced_as_it_sends_its_last_key_ends_up_equal_to_its_master() {
     /// A key of the slot 8106, which stays in the first shard.

@@ -51,7 +51,7 @@ impl Scenario {
     }
 }
 
-/// A defect that the checks must find. None of them needs a hook in the product.
+/// A deliberately planted defect that the simulation's checks must find. None of them needs a hook in the product.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Defect {
     /// The group is at the feature level of 0.3.0, which trusts every server without a tag.

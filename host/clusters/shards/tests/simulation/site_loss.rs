@@ -22,7 +22,7 @@ const MANY_SEEDS: u64 = 1_000;
 const LOST: &str = "east";
 const SITES: [&str; 5] = ["east", "East", "west", "WEST", "north"];
 const NEVER: Duration = Duration::from_secs(3_600);
-/// The reasons for which a shard may not recover.
+/// Phrases from the forecast's reasons why a shard would not recover from a site's loss.
 const REASONS: [&str; 7] = [
     "all of its copies",
     "no quorum",

@@ -1,5 +1,5 @@
-//! Reverts a failover in a replica set if the successor does not become the master. No client was sent to the
-//! successor, and no other node was told to follow it. The next rounds try another replica.
+//! Reverts a failover in a replica set if the chosen replica does not become the master. That is safe, because no
+//! client was sent to that replica and no other node was told to follow it. The next probe rounds try another replica.
 //!
 //! In the cluster mode of Redis and Valkey, a failover is also reverted if a late takeover would destroy data: the
 //! successor was restarted, or the successor is down and the old master serves clients again.
@@ -12,7 +12,7 @@ use crate::events::EventKind;
 use crate::model::Node;
 use crate::probed::ProbedShard;
 
-/// How many probes a successor may take to become the master, unless `failover_after` is lower.
+/// Within how many probes the replica chosen in a failover must become the master, unless `failover_after` is lower.
 const LEAST_PROBES: u32 = 3;
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
@@ -34,8 +34,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         Ok(_) => message!("cluster-is-still-replica", "is still a replica"),
         Err(error) => error.to_message(),
     };
-    // Revert the failover only if there is another replica to try. A reverted successor resumes replicating, and could
-    // copy an unrelated server at the old master's address.
+    // Revert the failover only if there is another replica to try. After a revert, the chosen replica resumes
+    // replicating, and could copy an unrelated server at the old master's address.
     let has_choice = is_pending
         || shard.replicas().any(|(_, seen)| matches!(seen, Ok(_) | Err(NodeError::Stranger(_))));
     if has_choice && let Some(old) = plan.cluster.revert_failover(shard.index, id) {

@@ -33,9 +33,9 @@ enum DataFinding {
     /// The node had writes that its master lacks, and has since lost part of its data. Those writes may be in the part
     /// that remains.
     Shortened,
-    /// The node had writes of its own, and has copied its master's data since.
+    /// The node had writes that its master lacks, and has since replaced its data with a copy of the master's.
     Copied,
-    /// The node has copied another server that runs in its master's place.
+    /// The replica's data was overwritten: it has copied an unrelated server that runs at its master's address.
     Overwritten,
     /// The node is not replicating while its master imports slots.
     MissesImport,
@@ -259,7 +259,8 @@ mod tests {
         Ok(Probe::new(cluster_state, role, sequence))
     }
 
-    /// The findings about the first shard. `before` is a node's sequence number one probe ago.
+    /// What the probes show about the data of the first shard's nodes. `before` is a node's sequence number one probe
+    /// ago.
     fn findings<'a>(
         cluster: &'a Cluster,
         seen: &'a [ProbeResult],

@@ -30,15 +30,15 @@ pub(super) fn expect(
     }
 }
 
-/// Whether the successor was still a replica when it was probed. Until it takes over, it may receive more writes from
-/// the old master.
+/// Whether the replica that replaces a master had not taken over yet when it was probed. Until it does, it may receive
+/// more writes from the old master.
 pub(super) fn is_undecided(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> bool {
     let is_replica = matches!(shard.master(), Some((_, Ok(probe))) if probe.role == Role::Slave);
     inputs.cluster.uses_gossip() && is_replica
 }
 
-/// Reports the lost writes of former masters that have become replicas. The `data` step clears their `shared_up_to` in
-/// the same round.
+/// Reports the lost writes of former masters that have become replicas. `data::decide` then clears their
+/// `shared_up_to`, in the same probe round.
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     if is_undecided(inputs, shard) {
         return;
@@ -86,15 +86,17 @@ fn own_writes(
     let has_joined =
         probe.is_linked || successor.is_some_and(|it| it.id == own.id && it.parent.is_some());
     if has_joined {
-        // A node without a parent replication id has made a full copy, which only a node with writes of its own needs.
-        // A later failover sets a parent id again and hides that evidence.
+        // Writes were lost, but cannot be counted: a former master without a parent replication id has made a full
+        // copy, which it needs only if it had unreplicated writes. A later failover sets a parent id again and hides
+        // that evidence.
         let is_last = shard.shard.replaced.as_ref() == Some(&node.id);
         return (own.parent.is_none() || !is_last).then(unknown_amount);
     }
     if probe.sequence < shared {
         return Some(unknown_amount());
     }
-    // The successor may have caught up between the decision and its takeover.
+    // Count from the offset at which the new master actually took over: it may have received more writes after it was
+    // chosen.
     let forked_at = shard
         .master()
         .and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref())

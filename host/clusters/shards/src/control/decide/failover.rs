@@ -29,7 +29,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     let has_refused = health.refusals(&master.id) >= inputs.options.failover_after;
     let mut nodes = shard.shard.nodes.iter().zip(&plan.cluster.shards[shard.index].nodes);
     if nodes.any(|(was, is)| was.has_synced && !is.has_synced) {
-        // A replica has just turned out to lack data. The next round decides without that replica.
+        // Postpone the failover: a replica has just turned out to lack data. The next probe round decides without that
+        // replica.
         return;
     }
     let (state, replaced) = match seen {
@@ -63,8 +64,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Whether a replica that may have the most data cannot be chosen yet: it has missed a probe and does not count as down, it is
-/// stalled, or this round is the first to see it with the data.
+/// Whether a replica that may have the most data cannot be promoted yet: it has missed a probe and does not count as
+/// down, it is stalled, or the current probe is the first to show it with the data.
 fn has_replica_in_doubt(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> bool {
     shard.replicas().any(|(node, seen)| {
         let has_missed = seen.as_ref().is_err_and(NodeError::is_absence);
@@ -360,7 +361,7 @@ fn candidate_among<'a>(
     });
     let (barred, fit): (Vec<_>, Vec<_>) =
         copies.partition(|(node, probe)| is_barred(node, probe, views));
-    // Among equals, the replica that was added first wins.
+    // Among equally good failover candidates, the replica that was added first wins.
     let best = fit
         .into_iter()
         .min_by_key(|(node, probe)| (Reverse(probe.sequence), shard.preference(node, probe)));

@@ -54,7 +54,8 @@ pub(crate) fn complete_handover(
     let handover = shard.handover.clone()?;
     let is_fenced = matches!(master.cluster_state, ClusterState::At(at) if (handover.version..=cluster.version).contains(&at));
     let is_fenced = is_fenced && (master.is_fenced || cluster.mode.is_sharded());
-    // The sequence number of a replica that is not linked may belong to another history.
+    // Require a live replication link: without one, the replica's sequence number may belong to another replication
+    // history.
     let has_all = shard.is_followed_by(successor)
         && successor.is_linked
         && successor.has_caught_up_with(master);

@@ -41,7 +41,7 @@ pub(super) fn against_failover(
         .or_else(|| may_be_stalled(inputs, shard, master, seen))
 }
 
-/// Objects to a failover while there is a sign that the silent master is still working.
+/// Returns a reason to delay the failover while there is a sign that the silent master is still working.
 fn may_be_at_work(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -56,8 +56,8 @@ fn may_be_at_work(
             "slots are moving from or to it, and it may be busy with a large key"
         ));
     }
-    // A Kvrocks replica that is being promoted answers nobody while it stops replicating, and accepts writes right
-    // after. It has no replica yet that could confirm that it is alive.
+    // Do not replace a Kvrocks node that is just being promoted: it answers nobody while it stops replicating, and
+    // accepts writes right after. It has no replica yet that could confirm that it is alive.
     let is_taking_over =
         cluster.mode.is_sharded() && !cluster.uses_gossip() && health.was_replica(&master.id);
     if is_taking_over && silence.as_secs() < SILENT_S && may_be_busy {

@@ -75,7 +75,8 @@ fn outage(
 fn is_behind(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, node: &Node, probe: &Probe) -> bool {
     let (health, was_out) = (inputs.health, node.outage.is_some());
     if !probe.is_linked {
-        // While the master is down, no replica is linked, and readers have nowhere better to go.
+        // While the master is down, do not count a replica as behind: no replica is linked then, and readers have
+        // nowhere better to go.
         let has_lost = health.sequence_before(&node.id) > Some(probe.sequence);
         let is_master = probe.role == Role::Master && !shard.shard.has_handed_over(node);
         return was_out || has_lost || is_master || health.apart(&node.id) >= APART;

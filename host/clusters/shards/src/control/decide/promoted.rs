@@ -64,8 +64,8 @@ fn promoted_replica<'a>(
     shard: ProbedShard<'a>,
     plan: &mut RoundPlan,
 ) -> Option<(&'a Node, &'a Probe)> {
-    // A node at one of these topology versions was told to be a replica. If it reports the master role, it was promoted
-    // since and is not a former master.
+    // The topology versions since the last failover. A replica that has one of them was told to be a replica, so if it
+    // reports the master role, it was promoted since and is not a former master.
     let current = shard.shard.forks.newest()..=inputs.cluster.version;
     let is_promoted = |probe: &Probe| {
         probe.role == Role::Master
@@ -87,7 +87,8 @@ fn promoted_replica<'a>(
     has_clients.then_some((new, probe))
 }
 
-/// The node that has taken the master's place in a watched replica set, where nobody demotes a second master.
+/// The node that has taken the master's place in a replica set that Portolan only watches, where nobody demotes a
+/// second master.
 fn master_in_fact<'a>(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'a>,

@@ -26,7 +26,7 @@ const RESYNC_AGAIN: Duration = Duration::from_secs(20);
 /// is dropping them itself, so copying sooner would not help.
 const RECOPY_AGAIN: Duration = Duration::from_secs(3_600);
 
-/// A command that a round sends to a node.
+/// A command that the leader sends to a node after a round of probes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::control) enum Repair {
     /// Send the topology to the node. The argument is the node's current cluster state.
@@ -112,7 +112,8 @@ fn renew_version(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
     }
 }
 
-/// A node for which the next repair is being chosen, with its probe and the round's inputs.
+/// A node for which the leader is choosing the next repair command, with its probe result and the other inputs of that
+/// decision.
 #[derive(Clone, Copy)]
 struct Patient<'a> {
     inputs: &'a RoundInputs<'a>,
@@ -150,7 +151,7 @@ impl Patient<'_> {
         }
     }
 
-    /// The first repair that the node needs, among the repairs that the `care` level allows.
+    /// The first repair command that the node needs, among the kinds of command that `care` allows.
     fn follow_up(self, care: Care) -> Option<Repair> {
         let Self { inputs, shard, node, seen } = self;
         let probe = seen.as_ref().ok().filter(|_| care >= Care::Topology)?;

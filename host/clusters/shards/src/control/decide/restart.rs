@@ -27,17 +27,17 @@ use crate::events::{EventKind, writes_lost};
 use crate::model::{Loss, Node};
 use crate::probed::ProbedShard;
 
-/// A lead of this many log entries or more is not counted as lost writes: it is padding that a replica logs in order to
-/// get a full copy.
+/// If a replica is ahead of its restarted master by this many log entries or more, they are not counted as lost writes:
+/// they are padding that a replica logs in order to get a full copy.
 const PADDING: u64 = 50_000;
 
-/// What happens to a restarted master. The first variant that applies is chosen.
+/// The leader's decision about a restarted master that may have lost data. The first variant that applies is chosen.
 enum Verdict<'a> {
-    /// An operator has accepted the loss, so the master is trusted as it is.
+    /// An operator has accepted the data loss, so the restarted master is trusted as it is.
     Accepted,
-    /// A replica that may have more data is about to answer.
+    /// Decide later: a replica that may have more data than the restarted master is about to answer.
     Wait,
-    /// A replica has more data, and has not copied the master yet.
+    /// Fail over: a replica has more data than the restarted master, and has not copied that master yet.
     Replace,
     /// The master has lost data, and this replica, which is down, may have it.
     AwaitKeeper(&'a Node, Amount),
@@ -47,7 +47,7 @@ enum Verdict<'a> {
     Whole,
 }
 
-/// A master whose process is new, and the evidence about its data.
+/// A restarted master, and the evidence of whether it has lost data.
 struct Restart<'a> {
     inputs: &'a RoundInputs<'a>,
     shard: ProbedShard<'a>,
@@ -109,7 +109,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         }
         Verdict::Whole => {
             restart.trust(plan);
-            // Writes after the last probe cannot be counted, so every restart is reported.
+            // Report every restart of a master, even without a known loss: it may have lost writes made after the last
+            // probe, which cannot be counted.
             let (addr, index) = (&master.addr, shard.index);
             let compared = &inputs.evidence(shard).compared_keys;
             let text = match compared.is_empty() {
@@ -161,7 +162,8 @@ impl<'a> Restart<'a> {
             })
             .filter_map(replica_ahead)
             .partition(|it| it.probe.is_linked);
-        // A replica with writes of its own cannot take over, but shows what the master has lost.
+        // A replica with writes that its shard lacks cannot take over, but still shows what the restarted master has
+        // lost.
         let is_news = lost.is_some() || shard.shard.loss.is_none();
         let strayed = shard.answering().filter(|(node, _)| {
             is_news && node.needs_resync && has_its_writes(inputs, shard, node)
@@ -190,7 +192,7 @@ impl<'a> Restart<'a> {
         }
     }
 
-    /// The largest loss of the master that any of the evidence shows.
+    /// The largest data loss of the restarted master that any of the evidence shows.
     fn missing(&self) -> Option<Amount> {
         let seen_now = self.witnesses.iter().map(|it| it.missing).chain(self.lost).max();
         match self.probe.lineage {
@@ -233,7 +235,8 @@ impl<'a> Restart<'a> {
         if lost_since_takeover(shard, probe).is_some() {
             plan.cluster.shards[shard.index].forks.add(shard.shard.forks.newest(), probe.sequence);
         }
-        // A Kvrocks replica goes on from its own sequence number, even if its contents differ from its master's.
+        // Mark the replicas that may differ for a full copy: a Kvrocks replica resumes from its own sequence number,
+        // even if its contents differ from its master's.
         let doubtful =
             shard.replicas().filter(|(node, seen)| match inputs.evidence(shard).comparison(node) {
                 Some(compared) => compared != LogComparison::Contained,
@@ -284,7 +287,7 @@ impl<'a> Restart<'a> {
     }
 }
 
-/// Reports a data loss that no failover can undo. The loss is shown as a trouble until an operator accepts it.
+/// Reports a data loss that no failover can undo. The loss is listed as an open problem until an operator accepts it.
 pub(super) fn record(inputs: &RoundInputs<'_>, index: usize, loss: Loss, plan: &mut RoundPlan) {
     plan.events.push(writes_lost(index, &loss.amount(), &loss.reason));
     if inputs.is_upgraded {

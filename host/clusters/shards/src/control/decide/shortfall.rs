@@ -1,5 +1,5 @@
-//! Counts the writes that a successor lacks once it has taken over. They cannot be counted earlier: a Redis or Valkey
-//! replica that is still linked may yet receive writes that are in transit.
+//! Counts the old master's writes that a promoted replica lacks, once it has taken over. They cannot be counted
+//! earlier: a Redis or Valkey replica that is still linked may yet receive writes that are in transit.
 
 use portolan_engine::Role;
 

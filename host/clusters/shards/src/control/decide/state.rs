@@ -1,4 +1,5 @@
-//! Derives the one state of each node from the stored cluster, the round's evidence, and the decisions so far.
+//! Derives each node's `NodeState` from the stored cluster, the latest probes, and what the leader has already decided
+//! from them.
 
 use portolan_engine::{ClusterState, EngineKind, NodeError, Probe, Role};
 
@@ -15,7 +16,7 @@ pub(super) enum NodeState {
     Stranger,
     /// Another controller decides the node's role, or the role was just changed outside Portolan.
     Contested,
-    /// Sentinels decide the node's role, and the store agrees with them.
+    /// Sentinels decide the node's role, and the stored topology agrees with them.
     Delegated,
 
     /// A master with the shard's data.
@@ -70,7 +71,7 @@ impl MasterData {
             (Err(NodeError::Loading | NodeError::Stranger(_)), _) => Self::InDoubt,
             (Err(_), Some(votes)) if votes.is_majority() => Self::InDoubt,
             (Err(_), _) if evidence.has_ended => Self::InDoubt,
-            // A master that was suspected of a restart stays unknown even if other voters reach it: they may have
+            // A master that is suspected of a restart stays in doubt even if other voters reach it: they may have
             // reached a new process, whose data nobody has checked.
             (Err(_), Some(_)) if !inputs.health.is_suspect(&master.id) => Self::Elsewhere,
             _ => Self::Unknown,
@@ -79,8 +80,8 @@ impl MasterData {
 }
 
 impl NodeState {
-    /// Derives the state of a node. `shard` must be the shard as it stands in `plan`, and `rival` the other controller
-    /// of its cluster, if any.
+    /// Derives the state of a node. `shard` must include the changes already decided in `plan`. `rival` is the
+    /// controller other than Portolan that is in charge of the cluster, if any.
     pub(super) fn of(
         shard: ProbedShard<'_>,
         (node, seen): (&Node, &ProbeResult),

@@ -1,4 +1,4 @@
-//! Tests of the complete decision, over several rounds.
+//! Tests of the leader's whole decision on failovers and repairs, over several probe rounds.
 
 mod last_copy;
 mod placement;
@@ -18,7 +18,7 @@ use crate::group::DownVotes;
 use crate::model::samples::cluster;
 use crate::probed::ProbeResult;
 
-/// A test leader that runs rounds and always succeeds in storing its decisions.
+/// A test leader that runs probe rounds and always succeeds in storing its decisions.
 struct Leader {
     cluster: Cluster,
     health: ProbeHistory,
@@ -59,7 +59,7 @@ impl Leader {
         }
     }
 
-    /// Runs a round, one second after the previous one.
+    /// Simulates a probe round, one second after the previous one.
     fn round(&mut self, seen: &[ProbeResult]) -> RoundPlan {
         self.now += Duration::from_secs(1);
         let mut seen = seen.to_vec();

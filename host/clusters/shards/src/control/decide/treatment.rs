@@ -26,11 +26,11 @@ pub(super) enum Restraint {
     Fence,
 }
 
-/// Which repairs the leader may make on a node, after restricting its replication or writes as needed. Each level
-/// includes the levels before it.
+/// Which repair commands the leader may send to a node, after restricting its replication or writes as needed. Each
+/// variant also allows the commands of the variants before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Care {
-    /// The node gets no other command.
+    /// The node gets no command, apart from those that restrict its replication or writes.
     Nothing,
     /// The node gets its topology, but any restrictions on its replication or writes stay.
     Topology,
@@ -85,8 +85,8 @@ fn of_redis_set(state: NodeState) -> Treatment {
     }
 }
 
-/// The treatment of the nodes of a Redis or Valkey cluster. In cluster mode a master accepts no writes in its first two
-/// seconds, so an unproven master needs no fence.
+/// The restrictions and repairs for each state of a node in a Redis or Valkey cluster. In cluster mode a master accepts
+/// no writes in its first two seconds, so a restarted master needs no write block while its data is checked.
 #[rustfmt::skip]
 fn of_redis_cluster(state: NodeState) -> Treatment {
     use NodeState::*;

@@ -1,8 +1,8 @@
 //! The leader's decisions for a cluster that Portolan only watches. The stored topology is updated to match the nodes,
 //! and no node gets a command.
 //!
-//! The decision steps that would act run on a copy of the cluster, as if Portolan alone were in charge. Their findings
-//! about the data are kept, but the successors that they choose are only reported.
+//! In a watch-only cluster, the failover logic runs on a copy of the topology, as if Portolan alone were in charge. Its
+//! findings about the nodes' data are kept, but the replicas that it would promote are only reported.
 
 use std::collections::BTreeMap;
 
@@ -56,7 +56,7 @@ pub(in crate::control) fn decide(inputs: &RoundInputs<'_>) -> (RoundPlan, Succes
     (plan, successors)
 }
 
-/// The replica that a plan promotes, at once or by a handover.
+/// The replica that the leader has decided to promote, at once or by a lossless handover.
 fn successor(plan: &RoundPlan, shard: ProbedShard<'_>) -> Option<NodeAddr> {
     let planned = &plan.cluster.shards[shard.index];
     let promoted = planned.master().filter(|_| plan.has_new_master(shard));
@@ -64,8 +64,8 @@ fn successor(plan: &RoundPlan, shard: ProbedShard<'_>) -> Option<NodeAddr> {
     Some(node.addr.clone())
 }
 
-/// Removes an accepted loss, and clears `needs_resync` on a Redis or Valkey replica that was given a full copy outside
-/// Portolan.
+/// Removes the record of a data loss that an operator has accepted, and clears `needs_resync` on a Redis or Valkey
+/// replica that was given a full copy outside Portolan.
 fn forget_mended(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     let Some((master, Ok(_))) = shard.master() else {
         return;

@@ -1,4 +1,4 @@
-//! Adds the probes of one round to the history.
+//! Adds the results of one probe round to the cluster's probe history.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -152,7 +152,8 @@ impl ProbeHistory {
             health.has_only_ended &= probe.is_cluster_down;
             return;
         }
-        // In cluster mode, a master takes writes for a moment after its handover is stored.
+        // In cluster mode, even a master that has handed over may have unreplicated writes: it accepts writes for a
+        // moment after the handover is stored.
         let may_have_written = !health.has_only_ended
             || shard.cluster.uses_gossip() && shard.shard.has_handed_over(node);
         if is_restarted && !is_leading && !health.was_replica && may_have_written {

@@ -15,7 +15,7 @@ use crate::migration::Job;
 use crate::model::{Cluster, Node, Shard};
 use crate::probed::ProbeResult;
 
-/// How long the target's replicas may take to get the last keys.
+/// How long the replicas of a migration's target shard may take to get the last migrated keys.
 const CATCH_UP: Duration = Duration::from_secs(1);
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
@@ -80,8 +80,8 @@ impl Migrator<'_> {
         }
         let goal = match seen {
             Ok(probe) => probe.sequence,
-            // The target does not answer, so rely on `has_synced`: the leader has cleared it on the replicas that
-            // missed part of the import.
+            // The migration's target master does not answer, so `has_synced` must tell which replicas have the keys:
+            // the leader has cleared it on those that missed part of the import.
             Err(error) if source_has_keys && !replicas.iter().any(|node| node.has_synced) => {
                 let reason = message!(
                     "cluster-target-no-replica-keys",
@@ -94,7 +94,7 @@ impl Migrator<'_> {
         };
         let reached = replicas.iter().map(|node| self.reaches(cluster, shard, node, goal));
         let reached = join_all(reached).await;
-        // Check the target again: it may have exited while its replicas were catching up.
+        // Probe the migration's target master again: it may have exited while its replicas were catching up.
         if source_has_keys && reached.contains(&false) {
             let seen = self.nodes.probe(cluster, master).await;
             if let Some(reason) = self.may_have_lost_import(cluster, master, &seen).await {
@@ -105,8 +105,8 @@ impl Migrator<'_> {
         (next, ids.zip(reached).collect())
     }
 
-    /// The reason to wait if the target's process has exited since it received the keys. The last keys may be neither
-    /// on its disk nor on a replica.
+    /// The reason to wait if the process of the migration's target master has exited since it received the keys. The
+    /// last keys may be neither on its disk nor on a replica.
     async fn may_have_lost_import(
         &self,
         cluster: &Cluster,

@@ -11,41 +11,43 @@ use super::write_forbidden::{Detour, detour};
 use crate::migration::{ImportProcess, Job, JobState};
 use crate::model::{Cluster, Shard};
 
-/// The next step of a job.
+/// The next step of a slot migration.
 #[derive(Debug)]
 pub(super) enum NextStep {
-    /// Look again later; the text says what the job waits for.
+    /// Check the migration again later; the text says what it waits for.
     Wait(Message),
-    /// The job cannot start yet, for this reason. Other jobs may go first.
+    /// The migration cannot start yet, for this reason. Other migrations may go first.
     Postpone(Message),
-    /// Ask the source to start.
+    /// Ask the source shard's master to start the slot migration.
     Start {
         source: NodeId,
         /// Whether the source or the target remembers an earlier migration of the same slots. If so, their record of a
         /// finished migration does not prove that this attempt succeeded.
         was_there: bool,
-        /// Whether the source persists its topology. Persistence must be switched off during the migration.
+        /// Whether the migration's source master saves its topology to disk. That must be switched off during the
+        /// migration.
         persists: bool,
-        /// The target's process. `None` while some members run a release that cannot store it.
+        /// The server process of the migration's target master. `None` while some members run a release that cannot
+        /// store it.
         receiver: Option<ImportProcess>,
     },
-    /// Move the job to this state.
+    /// Set the migration to this state.
     State(JobState),
     /// All slots have arrived, but their new owner forbids writes to this range.
     WriteForbidden(SlotRange),
     /// The migration continues; this is its progress.
     Progress(Migration),
-    /// Move slots from one shard to another in the topology. The job is done when all of its slots are at its
-    /// target.
+    /// Move slots from one shard to another in the topology. The migration is done when its target shard owns all of
+    /// its slots.
     Move { slots: SlotSet, from: usize, to: usize, keys: Option<u64> },
-    /// This many keys existed at both ends with different values.
+    /// This many keys existed at both the migration's source and its target, with different values.
     Conflicts(u64),
-    /// This attempt has failed.
+    /// This attempt of the migration has failed, for this reason.
     Retry(Message),
-    /// Retry after moving one other slot away from the source and back. Until then the source refuses to send the slots
-    /// again.
+    /// Retry the migration after moving one other slot away from its source shard and back. Until then the source
+    /// master refuses to send the slots again.
     RetryAfter(Detour, Message),
-    /// No further attempt can help.
+    /// The migration has failed, and no further attempt can help.
     GiveUp(Message),
 }
 
@@ -135,7 +137,8 @@ impl Migrator<'_> {
         // If slots move one by one, those that moved before the failure stay where they are.
         let has_failed = matches!(next, NextStep::Retry(_) | NextStep::GiveUp(_));
         if has_failed && cluster.uses_gossip() {
-            // A slot that stays open is reported as a trouble, so a failure to close it needs no report here.
+            // Ignore a failure to close the slots: a slot that stays MIGRATING or IMPORTING is reported as a problem
+            // elsewhere.
             let _ = door.close_untouched(&ends.transfer).await;
             let moved = moved(engine, &ends.transfer).await;
             if let Ok(slots) = moved
@@ -151,7 +154,8 @@ impl Migrator<'_> {
         {
             return NextStep::Wait(reason);
         }
-        // A source that has sent the slots forbids writes to them, also if no further attempt follows.
+        // A Kvrocks master that has sent the slots forbids writes to them even after the migration fails. Lift that ban
+        // by moving another slot away and back, even if no further attempt follows.
         if let NextStep::Retry(reason) = &next
             && job.state == JobState::Running
             && !cluster.uses_gossip()
@@ -252,7 +256,7 @@ impl Migrator<'_> {
         let started = match asked.await {
             Ok(Started::Accepted) => return NextStep::State(JobState::Running),
             Ok(started) => started,
-            // Just wait if the source is down: the failover deals with that.
+            // Just wait if the migration's source master is down: a failover will replace it.
             Err(error) if error.is_absence() => {
                 return NextStep::Wait(message!("{source} {error}"));
             }
@@ -343,14 +347,15 @@ impl Migrator<'_> {
         let (status, is_silent) =
             match self.nodes.door(cluster).poll_migration(&ends.transfer).await {
                 Ok(status) => (status, None),
-                // The source has restarted without its topology. Its keys may have been sent nevertheless.
+                // The migration's source master has restarted without its topology. It may have sent the keys
+                // nevertheless.
                 Err(NodeError::Refused(_)) if !cluster.uses_gossip() => (None, None),
                 Err(NodeError::Refused(reason)) => {
                     return NextStep::Retry(message!("{source}: {reason}"));
                 }
                 Err(error) => (None, Some(error)),
             };
-        // A replica that has replaced the source may remember an earlier migration of the same slots.
+        // A replica that has replaced the migration's source master may report an earlier migration of the same slots.
         let is_same = job.source.as_ref().is_none_or(|id| *id == ends.transfer.source_id);
         let ours = match status.filter(|status| is_same && status.slots == ends.transfer.slots) {
             Some(status) if self.is_at_target(cluster, job, ends, &status.destination).await => {
@@ -426,7 +431,8 @@ impl Migrator<'_> {
             return is_master;
         };
         if job.receiver.as_ref().is_some_and(|it| it.id == *holder && it.process != probe.process) {
-            // The receiver was restarted, and no probe shows whether the last keys had reached its disk.
+            // The node that received the migrated keys was restarted, and no probe shows whether the last keys had
+            // reached its disk.
             return false;
         }
         if is_master {
@@ -479,14 +485,15 @@ impl Migrator<'_> {
         let engine = self.nodes.engine(cluster);
         match engine.write_forbidden_slots(&access, job.slots).await {
             Ok(Some(slots)) => NextStep::WriteForbidden(slots),
-            // An unreachable target counts as done: a restart clears its ban on writes.
+            // If the migration's target is unreachable, the migration counts as done: a restart clears the target's ban
+            // on writes to the slots.
             Ok(None) | Err(NodeError::Unreachable(_)) => done,
             Err(error) => NextStep::Wait(message!("{addr} {error}", addr = access.addr)),
         }
     }
 }
 
-/// Whether the slots are at their target, whatever the source remembers.
+/// Whether migrated slots have reached their target shard, whatever the source master reports.
 enum Arrived {
     Now(NextStep),
     Not { was_there: bool },
@@ -515,7 +522,7 @@ async fn arrived(engine: &dyn Engine, job: &Job, ends: &Endpoints) -> Result<Arr
     })
 }
 
-/// The slots of a transfer that its target already serves. Fails if the target does not report its topology.
+/// The slots of a migration that its target master already serves. Fails if that master does not report its topology.
 async fn moved(engine: &dyn Engine, transfer: &Transfer) -> Result<SlotSet, Message> {
     let target = &transfer.target.addr;
     let topology = engine.topology(&transfer.target).await;

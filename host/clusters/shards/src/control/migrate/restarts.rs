@@ -91,8 +91,8 @@ impl Migrator<'_> {
         }
     }
 
-    /// The current process and sequence number of the target shard's master. `None` if the master does not answer, if
-    /// the cluster uses gossip, or if some members cannot store the record.
+    /// The current process and sequence number of the master of a migration's target shard. `None` if the master does
+    /// not answer, if the cluster uses gossip, or if some members are too old to store these values.
     pub(super) async fn receiver(&self, cluster: &Cluster, index: usize) -> Option<ImportProcess> {
         let is_needed = !cluster.uses_gossip() && self.store.is_upgraded();
         let master = cluster.shards[index].master().filter(|_| is_needed)?;
@@ -104,8 +104,8 @@ impl Migrator<'_> {
         })
     }
 
-    /// Whether this step ends an attempt with a known outcome: it has succeeded, or its source reports that it has
-    /// failed.
+    /// Whether a migration attempt is ending with a known outcome: it has succeeded, or its source master reports that
+    /// it has failed.
     pub(super) async fn has_known_end(
         &self,
         cluster: &Cluster,
@@ -129,8 +129,9 @@ impl Migrator<'_> {
         }
     }
 
-    /// Checks the targets of attempts that their source has forgotten. If a target was restarted or replaced too, an
-    /// event counts the writes that it may have acknowledged. Returns whether the queue has changed.
+    /// Checks the target masters of migration attempts that the source master has forgotten. If a target was restarted
+    /// or replaced too, an event counts the writes that it may have acknowledged. Returns whether the migration queue
+    /// has changed.
     pub(super) async fn settle_attempts(
         &self,
         cluster: &Cluster,
@@ -145,8 +146,8 @@ impl Migrator<'_> {
             let Some(is) = self.receiver(cluster, to).await else {
                 continue;
             };
-            // Wait for the check of a restarted target: if it came back empty, a replica that has the acknowledged
-            // writes may still replace it.
+            // Wait until the leader has checked the data of the migration's restarted target master: if it came back
+            // empty, a replica that has the acknowledged writes may still replace it.
             if is.sequence <= was.sequence
                 && is.process != was.process
                 && self.unchecked(cluster, to).await.is_some()

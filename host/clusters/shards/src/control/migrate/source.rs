@@ -1,4 +1,5 @@
-//! Keeps a Kvrocks source from taking writes to slots whose keys have left.
+//! Keeps the Kvrocks master that is the source of a migration from accepting writes to slots whose keys it has sent
+//! away.
 //!
 //! Only the source's running process knows that the keys have left. So the source does not persist its topology during
 //! a migration, and serves nothing if it restarts. A restarted source, or a replica that replaces it, gets no topology
@@ -18,7 +19,7 @@ use crate::events::{EventKind, NewEvent};
 use crate::migration::{Job, Migrations};
 use crate::model::{Cluster, Node};
 
-/// How long a source may be left without a topology while its target does not answer.
+/// How long a migration's source master may be left without a topology while the target master does not answer.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 impl Migrator<'_> {
@@ -33,8 +34,8 @@ impl Migrator<'_> {
         let target = &transfer.target.addr;
         let reason = match engine.arrival(transfer).await {
             Ok(Arrival::Open) => {
-                // A source that was replaced may still be sending, so abort the import. The next step shows whether the
-                // abort worked.
+                // A source master that was replaced during the migration may still be sending keys, so abort the import
+                // at the target. The migration's next check shows whether that worked.
                 let _ = self.nodes.door(cluster).abort_import(transfer).await;
                 message!("cluster-target-still-importing", "its target {target} is still importing")
             }
@@ -135,8 +136,8 @@ impl Migrator<'_> {
         may_be_replica.then_some(&sender.id)
     }
 
-    /// Lets former sources persist their topology again, once they have the current one. Returns whether the cluster
-    /// has changed.
+    /// Lets masters that were the source of a migration save their topology to disk again, once they have the current
+    /// one. Returns whether the cluster has changed.
     pub(super) async fn restore_persistence(
         &self,
         stored: &Stored<Cluster>,

@@ -15,12 +15,13 @@ use crate::model::{Cluster, ShardTraits};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Detour {
     pub(super) slot: SlotRange,
-    /// The id of the shard to which the slot is sent. `back` is the id of its own shard.
+    /// The id of the shard to which the slot is sent temporarily. `back` is the id of the shard to which it returns.
     pub(super) there: u64,
     pub(super) back: u64,
 }
 
-/// The slot to send away from the shard at `index`; none if the shard has no other slot, or the cluster no other shard.
+/// Picks a slot to move from the shard at `index` to another shard and back, which lifts a Kvrocks ban on writes to
+/// other slots. `None` if the shard has no other slot, or the cluster no other shard.
 pub(super) fn detour(
     cluster: &Cluster,
     job: &Job,

@@ -29,8 +29,8 @@ impl Layout {
         use ConfigFile::{Absent, Generated, Rewritable};
         use Persistence::{AppendOnly, Nothing, Snapshots};
         let is_clustered = scenario != Scenario::Sentinels && random.random();
-        // The patience scenario needs the long node timeout: with a shorter one, the nodes would replace a stalled
-        // master by themselves.
+        // The scenario of short stalls needs the long `cluster-node-timeout`: with a shorter one, the nodes would
+        // replace a stalled master by themselves.
         let node_timeouts: &[_] = match scenario {
             Scenario::Patience => &["15000"],
             _ => &["2000", "5000", "15000"],

@@ -17,7 +17,7 @@ const LOOK_AGAIN: Duration = Duration::from_secs(1);
 const HANDS_OFF: Duration = Duration::from_secs(8);
 /// How often a migration is resumed before it is cancelled.
 const RESUMED: usize = 3;
-/// How many checks in a row must succeed.
+/// How many checks in a row must find the cluster recovered.
 const IN_A_ROW: usize = 3;
 /// The settings with which Portolan restricts a node's replication or writes, with their defaults.
 const RESTRAINTS: [(&str, &str); 4] = [
@@ -51,7 +51,8 @@ pub(super) async fn comes_to_rest(stage: &RedisStage) -> bool {
     true
 }
 
-/// Adopts the servers that Portolan treats as foreign but that are in fact the cluster's own.
+/// Has the operator accept, as nodes, the servers that Portolan treats as foreign but that are in fact the cluster's
+/// own.
 pub(super) async fn adopt_nodes(stage: &RedisStage) {
     let shards = stage.shards();
     for addr in awaiting_adoption(&shards).await {
@@ -84,7 +85,7 @@ async fn end_jobs(stage: &RedisStage, resumed: &mut Vec<u64>) {
             let often = resumed.iter().filter(|id| **id == job.id).count() >= RESUMED;
             let action = if often { JobAction::Cancel } else { JobAction::Resume };
             resumed.push(job.id);
-            // The migration may have changed its state just now.
+            // An error is ignored: the migration may have changed its state just now.
             let _ =
                 stage.shards().migrator.change_migration(NAMESPACE, CLUSTER, job.id, action).await;
         }

@@ -35,7 +35,7 @@ pub(super) async fn run(stage: &Arc<RedisStage>, mut random: StdRng) {
     sleep(up_to_ms(&mut random, 5_000)).await;
     let (mut requests, mut was_emptied) = (vec![], false);
     if random.random_ratio(1, 3) {
-        // The other two Sentinels still have a quorum.
+        // Kill one of the three Sentinels. The other two still have a quorum.
         stage.world.kill(sentinels[SENTINELS - 1]);
     }
     for _ in 0..FAULTS {
@@ -53,8 +53,8 @@ pub(super) async fn run(stage: &Arc<RedisStage>, mut random: StdRng) {
         }
     }
     if was_emptied {
-        // An emptied node that clients wrote to before the first probe looks like a foreign server, so it must be
-        // adopted.
+        // An emptied node that clients wrote to before the first probe looks like a foreign server, so the operator
+        // must accept it as the node.
         recovery::adopt_nodes(stage).await;
     }
     if random.random() {

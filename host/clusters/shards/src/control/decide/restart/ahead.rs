@@ -8,7 +8,8 @@ use crate::control::health::DataReading;
 use crate::model::Node;
 use crate::probed::ProbedShard;
 
-/// How many entries a replica may be ahead of a master that has all of its writes.
+/// By how many log entries a replica may be ahead of a master that has lost no client write. A server may log an entry
+/// of its own at each start.
 const OWN_ENTRIES: u64 = 8;
 
 /// A replica with writes that its restarted master lacks.

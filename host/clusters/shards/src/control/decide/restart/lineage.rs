@@ -95,8 +95,8 @@ impl Restarted<'_> {
             None if has_all && compared.is_some() && self.lost().is_none() => {
                 self.proven_loss(known, replica, compared?)
             }
-            // The source of a migration logs the deletion of migrated keys before its replicas receive it, so key
-            // counts prove nothing here.
+            // Key counts prove no loss after a slot migration: the sending master logs the deletion of migrated keys
+            // before its replicas receive it.
             None if self.has_migrated && self.now.log_growth(was) > Some(0) => {
                 (has_all && !self.has_logged(known, replica)).then_some(IN_DOUBT)
             }

@@ -94,8 +94,8 @@ pub(super) fn replace(
         // successor.
         None => {
             plan.cluster.doubt_history(&master.id, best.shared, inputs.is_upgraded);
-            // A replica whose replication was not stopped may have copied the writes that the master accepted after its
-            // restart.
+            // Mark replicas for a full copy unless their replication was stopped in time: they may have copied the
+            // writes that the old master accepted after its restart.
             for (node, seen) in shard.replicas() {
                 let is_witness = ahead.iter().any(|it| it.node.id == node.id);
                 let is_safe = |it: &Probe| it.is_held && it.sequence <= best.shared;
