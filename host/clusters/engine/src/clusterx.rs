@@ -42,7 +42,7 @@ pub(crate) struct Applied {
 /// Two primitives that send a topology to a node, and the [`Engine`] operations that are built on them.
 #[async_trait]
 pub(crate) trait Clusterx: Engine {
-    /// Gives a node its id and a topology, and reads its replication in the same request.
+    /// Gives a node its id and a topology, and reads the node's replication state in the same request.
     async fn set_nodes(
         &self,
         node: &NodeAccess,
@@ -119,8 +119,8 @@ pub(crate) trait Clusterx: Engine {
             }
             after => after?,
         };
-        // If the node already replicates from its new master, a sequence number beyond the limit may come from that
-        // master's writes. Only a log comparison can find writes that the master lacks.
+        // If the node already replicates from its new master, its writes beyond the last sequence number shared with
+        // the shard may come from that master. Only a log comparison can find writes that the master lacks.
         if let Some(from) =
             limit.filter(|it| after.is_linked && !is_recorded && after.sequence > *it)
             && let Some(LogComparison::Diverged { missing, .. }) =
@@ -132,12 +132,12 @@ pub(crate) trait Clusterx: Engine {
                 has_topology: true,
             }));
         }
-        // If the writes that only this node has are already recorded, check again only if it was a master: a replica
-        // cannot have taken more.
+        // If the loss of the writes that only this node has is already recorded, look for further such writes only if
+        // the node was a master: a replica cannot have taken more.
         let limit =
             limit.filter(|_| !after.is_linked && (!is_recorded || before.role == Role::Master));
-        // A replica's writes beyond the limit may be the new master's own, relayed by the old master. Compare the logs
-        // before reporting them as lost.
+        // A replica's writes beyond the last sequence number shared with its shard may be the new master's own, relayed
+        // by the old master. Compare the logs before reporting them as lost.
         let is_relayed = async |from| {
             (before.role == Role::Slave || after.was_replica)
                 && self.compare_with_master(node, id, topology, from, COMPARE_AFTERWARDS).await
@@ -203,8 +203,8 @@ pub(crate) trait Clusterx: Engine {
                 taken = self.taken_outside(node, probe).await;
             }
         }
-        // Cap the limit at a master's current sequence number: its shard will lack every write that it takes after this
-        // probe, however far behind it is.
+        // A master shares its shard's history at most up to its current sequence number: the shard will lack every
+        // write that it takes after this probe, however far behind it is.
         if probe.role == Role::Master {
             limit = limit.min(probe.sequence.saturating_sub(taken));
         }
@@ -266,7 +266,7 @@ pub(crate) trait Clusterx: Engine {
     }
 }
 
-/// The id of a probed node, or an error unless the node has the version of `topology`.
+/// The id of a probed node, or an error unless the node has applied the same topology version as `topology`.
 pub(crate) fn id_at<'a>(probe: &'a Probe, topology: &Topology) -> Result<&'a NodeId, NodeError> {
     let has_topology = probe.cluster_state == ClusterState::At(topology.version);
     let id = probe.id.as_ref().filter(|_| has_topology);

@@ -97,11 +97,11 @@ pub trait EngineCommands: Engine {
         force: bool,
     ) -> Result<Pushed, NodeError>;
 
-    /// Asks the source to send the keys of slots to the target. Idempotent.
+    /// Asks a migration's source master to send the keys of the slots to the target master. Idempotent.
     async fn migrate(&self, transfer: &Transfer) -> Result<Started, NodeError>;
 
-    /// The state of the source's last migration; none if there was none since it started. For servers that do
-    /// not move keys on their own, this call moves some of them.
+    /// The state of the last slot migration from the source master; `None` if there was none since that master started.
+    /// For servers that do not move keys on their own, this call moves some of them.
     async fn poll_migration(&self, transfer: &Transfer) -> Result<Option<Migration>, NodeError>;
 
     /// Restores the migration state of a half-moved slot at its source and its target, after the source was replaced.
@@ -112,7 +112,7 @@ pub trait EngineCommands: Engine {
         Ok(0)
     }
 
-    /// Ends an import that is [`Arrival::Open`] at the target.
+    /// Ends a slot import for which the source is still connected to the target ([`Arrival::Open`]).
     async fn abort_import(&self, _: &Transfer) -> Result<(), NodeError> {
         Ok(())
     }
@@ -129,8 +129,8 @@ pub trait EngineCommands: Engine {
     /// Makes a node forget its cluster. A master keeps its data.
     async fn reset(&self, node: &NodeAccess) -> Result<(), NodeError>;
 
-    /// Releases a node that was taken out of a cluster, whose other nodes are `rest`. From then on it follows
-    /// no master and serves no slots.
+    /// Makes a node that was taken out of a cluster follow no master and serve no slots. `rest` are the cluster's
+    /// remaining nodes.
     async fn detach(&self, node: &NodeAccess, _: &NodeId, _: &Topology) -> Result<(), NodeError> {
         self.reset(node).await
     }

@@ -66,8 +66,8 @@ pub trait Engine: Send + Sync {
         witness: &NodeAccess,
     ) -> Result<Option<bool>, NodeError> {
         let (ours, theirs) = (self.probe(candidate).await?, self.probe(witness).await?);
-        // Start the comparison a little before the end of the logs: `candidate` may have written its last entries at
-        // startup, and no other node has those entries.
+        // Start the comparison a little before the end of the write-ahead logs: the node being checked may have written
+        // its last entries at startup, and no other node has those entries.
         let from = ours.sequence.min(theirs.sequence).saturating_sub(16).max(1);
         let compared = self.compare(witness, candidate, from);
         Ok(compared.await?.map(LogComparison::is_exact))
@@ -189,7 +189,7 @@ pub trait Engine: Send + Sync {
         Ok(None)
     }
 
-    /// Whether the copy that [`EngineCommands::resync`] began has replaced the replica's data.
+    /// Whether the full copy from the master that [`EngineCommands::resync`] requested has replaced the replica's data.
     async fn has_resynced(&self, _replica: &NodeAccess, _mark: u64) -> Result<bool, NodeError> {
         Ok(true)
     }
@@ -221,13 +221,13 @@ pub trait Engine: Send + Sync {
         Ok(false)
     }
 
-    /// Whether the slots have arrived at the target. The source cannot tell for sure: it forgets a migration
-    /// when it restarts. Sending the slots again would overwrite what the target has written since.
+    /// Whether migrated slots have arrived at the migration's target. The source cannot tell for sure: it forgets a
+    /// migration when it restarts. Sending the slots again would overwrite what the target has written since.
     async fn arrival(&self, _: &Transfer) -> Result<Arrival, NodeError> {
         Ok(Arrival::No)
     }
 
-    /// Whether the source remembers that it has sent exactly these slots since it started.
+    /// Whether a migration's source master remembers that it has sent exactly these slots since it started.
     async fn was_sent(&self, _: &Transfer) -> Result<bool, NodeError> {
         Ok(false)
     }
@@ -253,6 +253,6 @@ pub trait Engine: Send + Sync {
 
     /// Whether a node checks, when it starts to replicate, that it has the same replication history as its master. If
     /// both nodes check, the replica drops the writes that only it has. If not, the replica keeps those writes, and
-    /// skips the same number of its master's writes.
+    /// misses the master's writes that have the same sequence numbers.
     async fn compares_histories(&self, node: &NodeAccess) -> Result<bool, NodeError>;
 }

@@ -1,4 +1,4 @@
-//! Selects the engine for each kind of server.
+//! Selects the engine (the driver that reads and changes nodes) for each kind of database server.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::node::{Inspection, NodeAccess, NodeError};
 use crate::redis::Redis;
 use crate::standalone::Standalone;
 
-/// One engine for each kind of server, in and outside cluster mode.
+/// One engine (the driver that reads and changes nodes) for each kind of database server, in and outside cluster mode.
 #[derive(Clone)]
 pub struct Engines {
     kvrocks: Arc<dyn EngineCommands>,

@@ -12,34 +12,37 @@ use serde::{Deserialize, Serialize};
 /// How many changes of master are remembered for a shard. Older ones are merged, not dropped.
 const KEPT: usize = 64;
 
-/// From `version` on, the shard's history continues at another master, whose data went up to `sequence`.
+/// A change of a shard's master. From topology version `version` on, the shard's replication history continues at
+/// another master, whose data went up to the sequence number `sequence`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Fork {
     version: u64,
     sequence: u64,
 }
 
-/// The forks of a shard's replication history; the first one marks its beginning. Version and sequence number both grow
-/// from one fork to the next: a fork is dropped when a later fork has the same or a lower sequence number.
+/// The forks (changes of master) of a shard's replication history; the first one marks its beginning. Topology version
+/// and sequence number both grow from one fork to the next: a fork is dropped when a later fork has the same or a lower
+/// sequence number.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Forks(Vec<Fork>);
 
 impl Forks {
-    /// Records that from `version` on the history continues from `sequence`.
+    /// Records a change of master: from topology version `version` on, the shard's replication history continues from
+    /// the sequence number `sequence`.
     pub fn add(&mut self, version: u64, sequence: u64) {
         self.0.retain(|fork| fork.sequence < sequence);
         self.0.push(Fork { version, sequence });
         if self.0.len() > KEPT {
-            // Merge the two oldest forks, keeping the lower sequence number. A node from that time may then be wrongly
-            // suspected of having writes that its shard lacks, but such writes are never missed.
+            // Merge the two oldest recorded changes of master, keeping the lower sequence number. A node from that time
+            // may then be wrongly suspected of having writes that its shard lacks, but such writes are never missed.
             let oldest = self.0.remove(0);
             self.0[0].sequence = oldest.sequence;
         }
     }
 
-    /// Up to which sequence number the data of a node that last knew `version` can belong to the shard; none
-    /// if there is no limit. A node that was never in the shard (version 0) shares nothing.
+    /// Up to which sequence number the data of a node that last knew topology version `version` can belong to the
+    /// shard; `None` if there is no limit. A node that was never in the shard (version 0) shares nothing.
     pub fn shared_since(&self, version: u64) -> Option<u64> {
         if version == 0 {
             return Some(0);
@@ -53,7 +56,7 @@ impl Forks {
         self.0.last().map_or(0, |fork| fork.sequence)
     }
 
-    /// The version of the last fork; 0 if there is none.
+    /// The topology version of the shard's last change of master; 0 if there is none.
     pub fn newest(&self) -> u64 {
         self.0.last().map_or(0, |fork| fork.version)
     }

@@ -7,7 +7,7 @@ use redis::{Value, from_redis_value_ref};
 use crate::link::{NodeConnections, command};
 use crate::node::{NodeAccess, NodeError};
 
-/// See [`Engine::functions`](crate::Engine::functions).
+/// Lists a node's function libraries with their code. Implements [`Engine::functions`](crate::Engine::functions).
 pub(crate) async fn list(
     links: &NodeConnections,
     node: &NodeAccess,

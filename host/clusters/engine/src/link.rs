@@ -284,7 +284,8 @@ impl NodeConnections {
             match answer {
                 Err(error) if error.is_connection_dropped() && attempts < ATTEMPTS => attempts += 1,
                 Err(error) => return Err(self.failed(node, &error)),
-                // No answer means that another process is at this address. The next probe identifies that process.
+                // `None` means that the server process at this address is not the expected one. The next probe
+                // identifies the new process.
                 Ok(answer) => {
                     return answer.ok_or_else(|| {
                         NodeError::unreachable(message!(

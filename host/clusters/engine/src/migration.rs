@@ -21,7 +21,7 @@ pub struct Transfer {
     pub target: NodeAccess,
     /// The node id of the master that receives the slots.
     pub target_id: NodeId,
-    /// How often this migration has failed so far.
+    /// How many attempts at this slot migration have failed so far.
     pub attempts: u32,
 }
 

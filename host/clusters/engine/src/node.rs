@@ -40,7 +40,7 @@ impl NodeAccess {
         Self { addr: addr.clone(), process: None, ..self.clone() }
     }
 
-    /// Whether both have the same user, password and TLS settings, so that they can share a connection.
+    /// Whether `self` and `other` have the same user, password and TLS settings, so that they can share a connection.
     pub(crate) fn has_login_of(&self, other: &Self) -> bool {
         (&self.username, &self.password, &self.tls)
             == (&other.username, &other.password, &other.tls)
@@ -195,7 +195,8 @@ pub struct Probe {
     pub is_alone: bool,
     /// Whether the operator has given the node the priority 0, so that it is not chosen as a master.
     pub is_barred: bool,
-    /// Whether the node is a replica that is kept from its master: see [`hold`](crate::EngineCommands::hold).
+    /// Whether the node is a replica that Portolan keeps from connecting to its master: see
+    /// [`hold`](crate::EngineCommands::hold).
     pub is_held: bool,
     /// Whether the node is a master that keeps a replica waiting for a full copy: see
     /// [`withhold`](crate::EngineCommands::withhold).

@@ -82,7 +82,8 @@ impl KeySample {
     }
 }
 
-/// Whether nearly all sampled keys of `candidate` are the same at `witness`; none if no key could be read.
+/// Whether nearly all keys sampled from the node `candidate` are the same at the node `witness`; `None` if no key could
+/// be read.
 pub(crate) async fn is_found_at(
     links: &NodeConnections,
     candidate: &NodeAccess,

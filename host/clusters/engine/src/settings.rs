@@ -52,7 +52,8 @@ pub(crate) fn set(name: &str, value: &str) -> Cmd {
     command(&["CONFIG", "SET", name, value])
 }
 
-/// See [`Engine::original_settings`](crate::Engine::original_settings).
+/// Reads the operator's own values of a node's settings. Implements
+/// [`Engine::original_settings`](crate::Engine::original_settings).
 pub(crate) async fn originals(
     links: &NodeConnections,
     node: &NodeAccess,

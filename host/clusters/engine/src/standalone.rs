@@ -69,8 +69,8 @@ impl Standalone {
         }
     }
 
-    /// A copy of the topology whose `histories` has only the entry of this node, a future Kvrocks replica. The entry is
-    /// used to check the node for writes that its shard lacks.
+    /// A copy of the topology that keeps only the replication history of this node, a future Kvrocks replica. That
+    /// history is used to check the node for writes that its shard lacks.
     async fn with_history(
         &self,
         node: &NodeAccess,
@@ -79,7 +79,8 @@ impl Standalone {
         topology: &Topology,
     ) -> Topology {
         let mut checked = topology.clone();
-        // Do not check a newly added node that already replicates from a master: it was a replica before it was added.
+        // Skip the check for writes that the shard lacks if a newly added node already replicates from a master: it was
+        // a replica before it was added.
         checked.histories.retain(|it| it.id == *id && (it.synced_at > 0 || !before.is_linked));
         if let ([history], Some(master)) = (&mut checked.histories[..], topology.master_of(id))
             && before.cluster_state == ClusterState::At(topology.version)

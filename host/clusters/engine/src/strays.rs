@@ -16,8 +16,9 @@ impl ReplicaHistory {
             }
             // Someone outside Portolan made the node a master, so none of its data is known to belong to the shard.
             ClusterState::At(_) if probe.role == Role::Master => Some(0),
-            // Always return a limit, so that the node's log is compared with its master's: the master may have lost
-            // writes while the node was in no cluster.
+            // Always return a sequence number up to which the node may share its shard's history, because that makes
+            // the caller compare the node's log with its master's. The master may have lost writes while the node was
+            // in no cluster.
             ClusterState::Outside => {
                 self.forks.shared_since(self.synced_at).or(Some(probe.sequence))
             }
@@ -41,7 +42,8 @@ pub(crate) fn refine(limit: u64, probe: &Probe, compared: Option<LogComparison>)
         && probe.cluster_state != ClusterState::Outside
         && probe.sequence < limit;
     match compared {
-        // Until the node has its topology, it may get further writes from the old master.
+        // Count the node's data as shared with its shard only up to its current sequence number: until the node has its
+        // new topology, it may get further writes from the old master.
         Some(LogComparison::Contained) => probe.sequence,
         Some(LogComparison::Diverged { shared: Some(shared), .. }) => limit.min(shared),
         _ if has_lost => 0,

@@ -44,7 +44,7 @@ pub trait Stage {
     /// The engine under test.
     fn engine(&self) -> &dyn EngineCommands;
 
-    /// The kind of server that this stage starts.
+    /// The kind of database server that this test environment starts.
     fn kind(&self) -> EngineKind;
 
     /// Whether the engine can stop a running migration.
@@ -68,7 +68,7 @@ pub trait Stage {
     async fn restart(&self, node: &NodeAccess);
 }
 
-/// Makes a test of each scenario, on the stage that an expression returns:
+/// Makes a test of each conformance scenario, run on the test servers (a `Stage`) that an expression returns:
 /// `engine_suite!(TwinStage::new());`. The expression may await.
 #[macro_export]
 macro_rules! engine_suite {

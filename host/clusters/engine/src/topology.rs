@@ -47,7 +47,7 @@ pub struct StrayWrites {
 pub struct ReplicaHistory {
     /// The replica's id.
     pub id: NodeId,
-    /// The forks in the replication history of the replica's shard.
+    /// The points at which the replica's shard changed its master, each with a topology version and a sequence number.
     pub forks: Forks,
     /// The topology version at which the replica last had its shard's data; 0 if it never had.
     pub synced_at: u64,
@@ -92,7 +92,7 @@ pub struct Topology {
     /// Masters that Portolan has chosen and that have not reported the master role yet. Where nodes hold their own
     /// elections, applying a topology promotes only these nodes, and leaves all other election results alone.
     pub appointed: Vec<NodeId>,
-    /// The histories of the replicas, for engines whose nodes do not compare them on their own.
+    /// The replication histories of the replicas, for kinds of server that do not compare histories on their own.
     pub histories: Vec<ReplicaHistory>,
     /// The `min-replicas-to-write` for the node that gets this topology, or for the master of a replica set; `None`
     /// leaves the setting unchanged.

@@ -14,8 +14,8 @@
 //! Unlike Kvrocks, the twin can stop a migration, so that tests need no second double. It is simpler in other points:
 //! keys hold strings that are never deleted, and a slot that a topology does not name has no owner.
 //!
-//! The twin runs no tasks and takes its time from Tokio: whatever is due happens when a node is next accessed. Probing
-//! a node costs a few hash table lookups, so one test can hold as many nodes as a large fleet has.
+//! This in-memory test double runs no tasks and takes its time from Tokio: whatever is due happens when a node is next
+//! accessed. Probing a node costs a few hash table lookups, so one test can hold as many nodes as a large fleet has.
 
 mod client;
 mod data;

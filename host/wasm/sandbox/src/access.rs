@@ -16,8 +16,8 @@ pub use self::{
 };
 use crate::{Grants, Plugin};
 
-/// The connection settings of a plugin binding, without their secrets. By default, the binding connects directly and
-/// uses the member's options.
+/// The connection settings of a plugin binding (a plugin configured for one account), without their secrets. By
+/// default, the binding connects directly and uses the daemon's sandbox options.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Access {
     /// The proxy for all HTTP requests and DNS messages of the binding.
@@ -29,7 +29,7 @@ pub struct Access {
     /// The TLS client certificate that the binding presents to its hosts, with its chain, in PEM.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_certificate: Option<String>,
-    /// The binding's own limits for each plugin call.
+    /// Limits for each plugin call with these connection settings. They replace the daemon's sandbox options.
     #[serde(default, skip_serializing_if = "BindingLimits::is_empty")]
     pub limits: BindingLimits,
     /// The credentials that each member reads from a local file.
@@ -41,7 +41,7 @@ pub struct Access {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{at}: {reason}")]
 pub struct AccessError {
-    /// The path of the binding's field.
+    /// The path of the invalid field in the plugin's connection settings.
     pub at: String,
     /// What is wrong, and what to do.
     pub reason: Message,

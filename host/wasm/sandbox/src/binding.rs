@@ -8,7 +8,7 @@ use crate::{
     BindingError, Grants, Plugin, expiring::Expiring, guard::Guard, zone_handles::ZoneHandles,
 };
 
-/// The state that all calls of one binding share.
+/// The state shared by all calls of one binding (a plugin with its settings and credentials).
 pub(crate) struct Binding {
     pub(crate) grants: Arc<Grants>,
     /// The settings as the JSON text that the plugin receives.

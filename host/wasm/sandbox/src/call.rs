@@ -1,4 +1,5 @@
-//! Runs one plugin call: waits for a slot, creates a fresh instance, enforces the limits and checks the result.
+//! Runs one plugin call: waits until the concurrency limits allow it, creates a fresh instance, enforces the limits and
+//! checks the result.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -56,13 +57,13 @@ pub(crate) enum Http {
     Refused,
 }
 
-/// A plugin with the grants of one binding.
+/// A plugin with the hosts, credentials and settings that an operator granted it for one use, such as one DNS account.
 #[derive(Clone)]
 pub(crate) struct BoundPlugin {
     pub(crate) plugin: Plugin,
     pub(crate) binding: Arc<Binding>,
-    /// The share of the vendor's request quotas that the plugin's requests count against. With `None`, they may use the
-    /// binding's whole quotas.
+    /// The share of the vendor's API rate limits that the plugin's requests count against. With `None`, they may use
+    /// all of the rate limits of the vendor account.
     account: Option<Arc<QuotaAccount>>,
 }
 
@@ -146,8 +147,8 @@ impl BoundPlugin {
     }
 }
 
-/// Runs the checks that need no instance, waits for a slot, and runs the call. Returns the result and the reason for
-/// the last denied request.
+/// Runs the checks that need no plugin instance, waits until the concurrency limits allow another call, and runs the
+/// call. Returns the result, and the reason for the last network request that the sandbox denied.
 async fn admitted(
     bound: &BoundPlugin,
     limits: Limits,
@@ -162,14 +163,15 @@ async fn admitted(
     let options = &inner.sandbox.options;
     let limit = ("plugin_concurrency", options.plugin_concurrency);
     let share = slot(inner, at, &binding.slots, limit).await?;
-    // Read the credentials before taking the slots shared with other bindings, because reading a file may be slow.
+    // Read the credentials before taking the concurrency permits that other callers also need, because reading a file
+    // may be slow.
     let credentials = binding.guard.credentials().await;
     let credentials = credentials.map_err(|reason| CallError::Host { at: at.clone(), reason })?;
     let own = slot(inner, at, &inner.slots, limit).await?;
     let limit = ("concurrency", options.concurrency);
     let shared = slot(inner, at, &inner.sandbox.slots, limit).await?;
     // Check the circuit breaker last. An open breaker allows a single trial call, which must not be wasted on a call
-    // that then times out waiting for a slot.
+    // that then times out waiting for a concurrency permit.
     inner.breakers.admit(at, Instant::now()).map_err(|open| CallError::Breaker {
         at: at.clone(),
         retry_in: open.retry_in,
@@ -185,7 +187,8 @@ async fn admitted(
         };
         Box::pin(async move {
             let result = instance(&inner, binding, &limits, at, budget, run).await;
-            // Release the permits only after the call, when the instance's slot in the pool is free again.
+            // Release the concurrency permits only after the call, when its instance has been returned to Wasmtime's
+            // pool.
             drop((share, own, shared));
             result
         })
@@ -194,7 +197,7 @@ async fn admitted(
     ended.map_err(|reason| CallError::Host { at: at.clone(), reason: Message::verbatim(reason) })?
 }
 
-/// Waits for a free slot, for at most the deadline of a call.
+/// Waits for a permit to run one more concurrent plugin call, for at most the time limit of a call.
 async fn slot(
     inner: &Inner,
     at: &CallSite,

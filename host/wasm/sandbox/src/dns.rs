@@ -34,8 +34,8 @@ use crate::{CallError, Grants, Plugin, legacy, zone_handles};
 pub struct DnsPlugin(BoundPlugin);
 
 impl Facts {
-    /// The default for a record set that is served exactly as it is stored: not proxied, with no other TTL and no
-    /// restriction.
+    /// The default for a DNS record set that the provider serves exactly as it is stored: not proxied, with no other
+    /// TTL and no restriction.
     pub const NONE: Self = Self { proxied: false, resolver_ttl: None, restriction: None };
 }
 
@@ -45,7 +45,7 @@ impl Plugin {
         self.inspected().export.has_attributes()
     }
 
-    /// Binds this plugin as the DNS provider of one binding. Reuse the result while the binding is unchanged, because
+    /// Binds this plugin to one DNS account. Reuse the result while the account's configuration is unchanged, because
     /// it holds the connections, tokens and cache.
     pub fn dns(&self, grants: Arc<Grants>) -> DnsPlugin {
         let fits = self.check(&grants);
@@ -54,7 +54,7 @@ impl Plugin {
 }
 
 impl DnsPlugin {
-    /// A copy of this provider whose requests count against the given quota account.
+    /// A copy of this provider whose requests count against the given share of the vendor's API rate limits.
     #[must_use]
     pub fn charged_to(&self, account: Arc<QuotaAccount>) -> Self {
         Self(self.0.charged_to(account))
@@ -78,7 +78,7 @@ impl DnsPlugin {
         self.0.call("zones", Allowed, arguments, accept).await
     }
 
-    /// The lines that records of this zone can use.
+    /// The ISP lines (groups of resolvers that get their own answers) that records of this zone can use.
     pub async fn lines(&self, zone: &str) -> Result<Vec<DnsLine>, CallError> {
         let accept = checked(|lines: &Vec<_>| check::lines(lines));
         if self.0.is_legacy() {
@@ -123,8 +123,8 @@ impl DnsPlugin {
         })
     }
 
-    /// Returns each desired set as it will read back once it is written, or why it cannot be
-    /// written. One result per set, in order, with the same key.
+    /// Returns each desired record set as the provider will return it once it is written, or why it cannot be written.
+    /// One result per set, in order, with the same key.
     pub fn normalize<'a>(
         &'a self,
         zone: &'a str,

@@ -138,14 +138,13 @@ pub enum SetupError {
     },
 }
 
-/// Why a binding does not fit its plugin.
+/// Why the settings or credentials that an operator gave a plugin do not fit its manifest.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum BindingError {
     /// The settings do not fit the manifest's schema.
     #[error("settings{path}: {reason}")]
     Settings {
-        /// The place in the settings, as a JSON pointer with a leading space; empty for the whole
-        /// document.
+        /// The place in the settings, as a JSON pointer with a leading space; empty for the settings as a whole.
         path: String,
         /// Why the settings do not fit the schema.
         reason: Message,
@@ -200,7 +199,7 @@ pub enum CallError {
         /// The plugin's error.
         error: ProviderError,
     },
-    /// The policy returned its own error.
+    /// The policy plugin returned its own error.
     #[error("{at}: {error}")]
     Policy {
         /// The plugin call that failed.
@@ -208,13 +207,13 @@ pub enum CallError {
         /// The policy's error.
         error: PolicyError,
     },
-    /// The binding does not fit the plugin's manifest; nothing was called.
+    /// The configured settings or credentials do not fit the plugin's manifest; nothing was called.
     #[error("{at}: the binding does not fit the plugin: {error}")]
     #[message("plugin-binding-not-fit")]
     Binding {
         /// The plugin call that failed.
         at: CallSite,
-        /// Why the binding does not fit the manifest.
+        /// Why the configured settings or credentials do not fit the plugin's manifest.
         error: BindingError,
     },
     /// The call did not finish in time.
@@ -305,16 +304,16 @@ pub enum CallError {
         /// The last failure.
         last: Message,
     },
-    /// The call failed after one of its requests was denied, and the denial may be the cause.
+    /// The plugin call failed after the sandbox denied one of its network requests, and the denial may be the cause.
     #[error("{error}; a request was denied: {denial}")]
     #[message("plugin-request-was-denied")]
     Denied {
         /// How the call failed.
         error: Box<CallError>,
-        /// What was denied, and the command that grants it.
+        /// The network request that the sandbox denied, and the CLI command that would allow it.
         denial: Message,
     },
-    /// No slot for a concurrent call became free in time, so the plugin was not called.
+    /// The limit on concurrent calls stayed reached for too long, so the plugin was not called.
     #[error("{at}: not called: no slot became free within {waited:?} (`{option}` is {slots})")]
     #[message("plugin-not-called")]
     Busy {
@@ -322,9 +321,9 @@ pub enum CallError {
         at: CallSite,
         /// How long the call waited.
         waited: Duration,
-        /// The option that sets the number of slots.
+        /// The option that limits the number of concurrent plugin calls.
         option: &'static str,
-        /// The number of slots.
+        /// The maximum number of concurrent plugin calls.
         slots: usize,
     },
     /// The host itself failed.

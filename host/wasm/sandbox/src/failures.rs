@@ -19,7 +19,7 @@ pub(crate) struct Failures(Mutex<BTreeMap<&'static str, LastFailure>>);
 pub struct LastFailure {
     /// The function of the plugin's interface.
     pub function: Cow<'static, str>,
-    /// The name of the binding that the call was for.
+    /// The name of the binding (the plugin's configured use, such as a DNS account) that the call was for.
     pub binding: String,
     /// When the call failed, in milliseconds since 1970-01-01T00:00:00Z.
     pub at_ms: u64,

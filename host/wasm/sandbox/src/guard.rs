@@ -54,7 +54,7 @@ pub use self::{
 use crate::{Grants, Manifest, metrics::Metrics};
 use portolan_quota::{KindRate, Priority, QuotaAccount, QuotaExhausted, Quotas, Rate};
 
-/// Checks and sends all network requests of one binding.
+/// Checks and sends all network requests of one binding (a plugin with its settings and credentials).
 pub(crate) struct Guard {
     plugin: String,
     /// The CLI subcommand that manages this kind of binding, such as `dns provider`. Denial messages use it.
@@ -63,7 +63,7 @@ pub(crate) struct Guard {
     credentials: CredentialSource,
     rates: Vec<Rate>,
     rates_by_kind: Vec<KindRate>,
-    /// The share of the vendor's request quotas that a call uses unless the caller gives it another share.
+    /// The share of the vendor's API rate limits that a plugin call uses unless the caller gives it another share.
     account: Arc<QuotaAccount>,
     setup: Arc<ClientSetup>,
     client: OnceLock<Result<Client, Message>>,
@@ -175,7 +175,7 @@ impl Guard {
             let Some(location) = response.redirection() else {
                 return Ok(response);
             };
-            // Extract tokens from redirects too: a login may answer with a cookie and a redirect.
+            // Extract session tokens from redirect responses too: a login may answer with a cookie and a redirect.
             take_tokens(&budget.credentials, &mut response);
             hop = self.redirected(&budget.credentials, hop, response.status, &location)?;
         }
@@ -187,8 +187,8 @@ impl Guard {
         )))
     }
 
-    /// Waits until the binding's quotas allow one more request. Fails if the wait would leave too
-    /// little time for the rest of the call.
+    /// Waits until the vendor's API rate limits allow one more request. Fails if the wait would leave too little time
+    /// for the rest of the plugin call.
     async fn turn(
         &self,
         budget: &Budget,
@@ -206,7 +206,7 @@ impl Guard {
         Ok(())
     }
 
-    /// Sends one hop of a request and reads its response, within the budget.
+    /// Sends one HTTP request, without following redirects, and reads its response, within the plugin call's limits.
     async fn exchange(&self, hop: &Hop, budget: &Budget) -> Result<Response, HttpError> {
         let client =
             self.client.get_or_init(|| Client::new(&self.grants, &self.setup)).as_ref().map_err(
@@ -271,7 +271,7 @@ impl Guard {
         kind(message!("{url}: {causes}", url = origin(&hop.url), causes = causes.join(": ")))
     }
 
-    /// Computes an HMAC, a hash or a signature with credentials, within the budget.
+    /// Computes an HMAC, a hash or a signature with credentials. This counts against the plugin call's limits.
     pub(crate) fn sign(
         &self,
         budget: &Budget,
@@ -298,7 +298,8 @@ fn masked(credentials: &Credentials, mut response: Response) -> Response {
     let mask = credentials.mask();
     let body = mask.apply(response.body);
     let header = |(name, value): (String, _)| match name.as_str() {
-        // Correct the length after masking, but not for an empty body: a response to HEAD has a length without a body.
+        // Correct `Content-Length` after masking credentials in the body, but not for an empty body: a response to HEAD
+        // has a length without a body.
         "content-length" if !body.is_empty() => (name, body.len().to_string().into()),
         _ => (mask.text(&name), mask.apply(value)),
     };

@@ -16,9 +16,9 @@ pub enum PluginKind {
     MigrationPolicy,
     /// Delivers alarms to a service: `portolan:notify/notifier`.
     Notifier,
-    /// Proposes which sites serve the DNS lines of a service: `portolan:steering/steering-policy`.
+    /// Proposes which sites answer for each ISP line of a service's DNS name: `portolan:steering/steering-policy`.
     SteeringPolicy,
-    /// Observes a resource that is active at one site at a time, and moves it to another site:
+    /// Observes something that is active at one site at a time, such as a database, and moves it to another site:
     /// `portolan:site/site-resource`.
     SiteResource,
     /// A kind that only a later release knows.

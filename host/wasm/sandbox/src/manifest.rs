@@ -73,7 +73,8 @@ pub struct Manifest {
     /// Additional quotas that apply only to certain kinds of request.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rates_by_kind: Vec<KindRate>,
-    /// Maps Portolan's nested DNS lines to the service's own line codes: `{"CT-gd": "cn_telecom_guangdong"}`.
+    /// Maps the codes of Portolan's ISP lines, which may name a region within an ISP, to the DNS service's own line
+    /// codes: `{"CT-gd": "cn_telecom_guangdong"}`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub lines: BTreeMap<String, String>,
     /// The optional CNAME features that the DNS service supports.
@@ -88,7 +89,7 @@ pub struct Manifest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CnameSupport {
-    /// A name can have a CNAME on one line, and addresses on others.
+    /// A name can have a CNAME on one ISP line, and addresses on others.
     PerLine,
     /// A single `apply` atomically replaces a CNAME with address records, or the reverse.
     Atomic,

@@ -118,7 +118,8 @@ impl Plugins {
                     (Some(reason), _) => NoPolicy::Broken { name, reason },
                     (None, Some(ms)) => NoPolicy::Compiling { name, seconds: ms / 1_000 },
                     (None, None) if self.is_awaited(&name) => NoPolicy::Awaited { name },
-                    // The plugin has finished loading since the first look.
+                    // The plugin was not loaded at the first lookup but has finished loading since, so tell the caller
+                    // to try again.
                     (None, None) if self.get(&name).is_some() => {
                         NoPolicy::Compiling { name, seconds: 0 }
                     }

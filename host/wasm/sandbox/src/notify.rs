@@ -126,7 +126,8 @@ impl From<Failure> for Rejection {
             Failure::Transient(text) | NoResponse(HttpError::NotSent(text)) => {
                 ProviderError::Transient(Message::verbatim(quoted(&text)))
             }
-            // After a limit error the outcome is unknown: the limit may have been hit while the response was arriving.
+            // Treat the delivery as unknown if the request hit a sandbox limit: the limit may have been hit while the
+            // response was arriving.
             Failure::UnknownOutcome(text)
             | NoResponse(HttpError::Limit(text) | HttpError::Interrupted(text)) => {
                 ProviderError::UnknownOutcome(Message::verbatim(quoted(&text)))

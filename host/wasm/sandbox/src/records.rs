@@ -38,12 +38,12 @@ enum Effect {
 pub struct RecordsPlugin(BoundPlugin);
 
 impl Facts {
-    /// The default for a record that is served exactly as it is stored.
+    /// The default for a DNS record that the provider serves exactly as it is stored.
     pub const NONE: Self = Self { proxied: false, resolver_ttl: None, restriction: None };
 }
 
 impl Plugin {
-    /// Binds this plugin as the provider of one binding. `None` unless it implements the world `records-provider`.
+    /// Binds this plugin to one DNS account. `None` unless it implements the WIT world `records-provider`.
     pub fn records(&self, grants: &Arc<Grants>) -> Option<RecordsPlugin> {
         (self.inspected().export.0 == Interface::Records).then(|| {
             RecordsPlugin(BoundPlugin::new(self, self.bind(grants.clone(), self.check(grants))))
@@ -52,7 +52,7 @@ impl Plugin {
 }
 
 impl RecordsPlugin {
-    /// A copy of this provider whose requests count against the given quota account.
+    /// A copy of this provider whose requests count against the given share of the vendor's API rate limits.
     #[must_use]
     pub fn charged_to(&self, account: Arc<QuotaAccount>) -> Self {
         Self(self.0.charged_to(account))

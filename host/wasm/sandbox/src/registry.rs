@@ -183,7 +183,7 @@ impl Plugins {
         self.shared.trusted(name).is_some() && self.get(name).is_none()
     }
 
-    /// Returns the package if it meets this member's signature requirements.
+    /// Returns the package (a plugin component with its signature) if it meets this member's signature requirements.
     ///
     /// # Errors
     /// [`LoadError::Unsigned`] if the package lacks a signature that this member accepts.
@@ -284,8 +284,8 @@ impl Shared {
         versions.find(|it| it.digest() == digest).cloned()
     }
 
-    /// The `Trust` that must approve new content of this plugin file. `None` if there is no `Trust`, or if no version
-    /// has been loaded from the file yet.
+    /// The approver (`Trust`) that must accept new content of this plugin file. `None` if there is no approver, or if
+    /// no version has been loaded from the file yet.
     fn admits(&self, file: &str) -> Option<Arc<dyn Trust>> {
         let files = self.files.lock();
         files.get(file)?.loaded.as_ref()?;
@@ -328,8 +328,8 @@ impl Shared {
                 continue;
             };
             let cached = match self.admits(&name) {
-                // Skip the code cache for a file that replaces a loaded version. The `Trust` must approve it first, and
-                // that happens in the background compile task.
+                // Skip the cache of compiled code for a file that replaces a loaded plugin version. The new version
+                // must be approved (`Trust`) first, and that happens in the background compile task.
                 Some(_) => None,
                 None => self.sandbox.cached(&checked).await.transpose(),
             };

@@ -1,4 +1,5 @@
-//! Site resources: the functions of `portolan:site/control`.
+//! Plugins for site resources (a database or the like that moves with a site): the functions of
+//! `portolan:site/control`.
 //!
 //! The types are generated from `wit/site-0.1.0/resource.wit`, which explains their fields. This module validates a
 //! plugin's results and sanitises their texts for use in messages.
@@ -32,10 +33,11 @@ const MAX_INSTANCES: usize = 64;
 const MAX_FINDINGS: usize = 32;
 const MAX_NAME_BYTES: usize = 128;
 const MAX_ADDRESS_BYTES: usize = 253;
-/// Longer notes and reasons are cut, because they are stored.
+/// The maximum length of a plugin's notes and reasons, in bytes. Longer ones are cut, because they are stored.
 const MAX_TEXT_BYTES: usize = 500;
 
-/// A plugin bound to one site resource. Every call has a fresh instance.
+/// A plugin bound to one site resource (a database or the like that moves with a site). Every call has a fresh
+/// WebAssembly instance.
 ///
 /// A `ResourcePlugin` keeps the plugin version that it was created from.
 #[derive(Clone)]
@@ -53,8 +55,8 @@ pub enum ResourceError {
 }
 
 impl Plugin {
-    /// Binds this plugin to one site resource. Reuse the result while the resource is unchanged, because it holds the
-    /// connections, tokens and cache.
+    /// Binds this plugin to one site resource (a database or the like that moves with a site). Reuse the result while
+    /// the resource is unchanged, because it holds the connections, tokens and cache.
     ///
     /// # Errors
     /// If the plugin is not a resource plugin, or the settings and credentials do not match its manifest.
@@ -65,21 +67,23 @@ impl Plugin {
 }
 
 impl ResourcePlugin {
-    /// The current state of all instances of the resource.
+    /// The current state of all instances of the site resource (a database or the like that moves with a site).
     pub async fn observe(&self) -> Result<Vec<Instance>, ResourceError> {
         let accept =
             |answer: Result<_, Failure>, _: Option<&Message>| Ok(checked_instances(answer?)?);
         Ok(self.0.call("observe", Allowed, (), accept).await?)
     }
 
-    /// Asks the plugin to assess whether the resource is ready for a scenario, such as the loss of a site.
+    /// Asks the plugin whether the site resource (a database or the like that moves with a site) is ready for a
+    /// scenario, such as the loss of a site.
     pub async fn readiness(&self, scenario: Scenario) -> Result<Assessment, ResourceError> {
         let accept =
             |answer: Result<_, Failure>, _: Option<&Message>| Ok(checked_assessment(answer?)?);
         Ok(self.0.call("readiness", Allowed, (scenario,), accept).await?)
     }
 
-    /// Makes one attempt to activate an instance. Success does not prove that the instance is now active.
+    /// Makes one attempt to activate an instance of the site resource (a database or the like that is active at one
+    /// site at a time). Success does not prove that the instance is now active.
     pub async fn move_to(&self, order: Order) -> Result<Outcome, ResourceError> {
         let accept = |answer: Result<Outcome, Failure>, _: Option<&Message>| Ok(answer?);
         Ok(self.0.call("move-to", Allowed, (order,), accept).await?)

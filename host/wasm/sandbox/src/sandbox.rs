@@ -64,7 +64,7 @@ pub struct Sandbox {
 }
 
 impl Sandbox {
-    /// Sets up the sandbox: reserves its pool, starts its threads and registers its metrics.
+    /// Sets up the sandbox: reserves Wasmtime's instance pool, starts the sandbox's threads and registers its metrics.
     pub fn new(
         options: SandboxOptions,
         registry: &prometheus::Registry,
@@ -130,7 +130,7 @@ impl Sandbox {
         }))
     }
 
-    /// Records all HTTP requests on this tape, or replays them from it. Later calls are ignored.
+    /// Records all HTTP requests of plugins in this recording, or replays them from it. Later calls are ignored.
     pub fn use_tape(&self, tape: Arc<Tape>) {
         self.http.tape.get_or_init(|| tape);
     }
@@ -159,7 +159,7 @@ impl Drop for Sandbox {
     }
 }
 
-/// How many components are compiled at the same time: half of the machine stays free.
+/// How many components are compiled at the same time: half the number of cores, so that the other half stays free.
 fn compile_at_once() -> usize {
     let cores = thread::available_parallelism().map_or(1, NonZeroUsize::get);
     (cores / 2).max(1)
@@ -259,7 +259,7 @@ struct TickerState {
     stop: AtomicBool,
 }
 
-/// Keeps the ticker running.
+/// Keeps running the thread that regularly interrupts computing plugins.
 pub(crate) struct TickerGuard(Arc<TickerState>);
 
 impl Ticker {
@@ -280,7 +280,7 @@ impl Ticker {
         Ok(Self { shared, thread: thread.thread().clone() })
     }
 
-    /// Ticks until the returned value is dropped.
+    /// Interrupts computing plugins at regular intervals, until the returned value is dropped.
     pub(crate) fn tick(&self) -> TickerGuard {
         if self.shared.running.fetch_add(1, Ordering::AcqRel) == 0 {
             self.thread.unpark();

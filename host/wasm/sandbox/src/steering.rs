@@ -101,8 +101,9 @@ impl SteeringPolicy {
         self.0.call("validate", Refused, (settings,), accept).await
     }
 
-    /// Asks the policy for a proposal and validates it. The proposal must assign each line of the snapshot once, only
-    /// to that line's candidates, with weights in range. Its texts are sanitised for display.
+    /// Asks the policy which sites should serve each ISP line, and validates the proposal. It must assign each line of
+    /// the snapshot once, only to that line's candidate sites, with weights in range. Its texts are sanitised for
+    /// display.
     pub async fn steer(
         &self,
         snapshot: &Snapshot,

@@ -1,4 +1,4 @@
-//! Caches the zone handles that `find-zone` returns for a binding.
+//! Caches the DNS provider's identifiers of zones, which the plugin function `find-zone` returns.
 
 use std::time::Duration;
 

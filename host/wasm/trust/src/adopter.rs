@@ -1,4 +1,4 @@
-//! Makes the group trust a plugin's current version when the plugin is first used.
+//! Makes the Raft group trust a plugin's current version when the plugin is first used.
 
 use portolan_consensus::Member;
 use portolan_consensus::documents::DocumentError;
@@ -18,8 +18,8 @@ impl Adopter {
         Self(self.0.as_ref().map(|it| it.through(member)))
     }
 
-    /// Makes the group trust the plugin's running version. Call it before storing `user`, such as `the provider ali`,
-    /// so that the group runs only the version that the user was checked with.
+    /// Makes the Raft group trust the plugin's running version. Call it before storing the provider or webhook that
+    /// uses the plugin (`user`, such as `the provider ali`), so that only the version with which it was checked runs.
     ///
     /// # Errors
     /// Any error of the store, or the error that `refusal` makes from a message for the operator. The plugin must not
@@ -33,8 +33,8 @@ impl Adopter {
         let Some(trust) = &self.0 else {
             return Ok(());
         };
-        // Run this as a side effect, which a dry run skips, because trusting a version also saves the component to a
-        // file and makes the sandbox run it.
+        // Run this as a side effect, which a dry run skips, because trusting a plugin version also saves its component
+        // to a file and makes the sandbox run it.
         let Some(version) = trust.member.side_effect(|| trust.plugins.get(plugin)).flatten() else {
             return Ok(());
         };

@@ -21,8 +21,8 @@ const EXTENSION: &str = "wasm";
 /// How many bytes of a component are sent to another member at once. Members share one connection for all traffic, so a
 /// large part would delay heartbeats.
 const PART_BYTES: u64 = 256 << 10;
-/// A component of up to this size, about that of an included plugin, is stored without checking the free disk space.
-/// Such a component may use the space that is reserved for failovers.
+/// A plugin component of up to this size, about that of a bundled plugin, is stored without checking the free disk
+/// space. Such a component may use the disk space that is reserved for recording failovers.
 const ALWAYS_KEPT: u64 = 1 << 20;
 
 /// The plugin components stored in this member's data directory.

@@ -42,10 +42,10 @@ pub enum PluginsError {
     InUse {
         /// The plugin's name.
         name: String,
-        /// The users of the plugin, such as `the provider ali`.
+        /// The providers, webhooks and the like that use the plugin, such as `the provider ali`.
         users: Vec<Message>,
     },
-    /// The version does not work for all users of the plugin.
+    /// The plugin version does not work for all providers, webhooks and the like that use the plugin.
     #[error("version {version} of the plugin {name} would break {broken}; the version before it goes on. Change what does \
          not fit, or accept it all the same with `--force` (`?force=true`)", broken = users(.broken))]
     #[message("plugin-version-break-version-before-goes")]
@@ -54,7 +54,7 @@ pub enum PluginsError {
         name: String,
         /// The new version.
         version: String,
-        /// The users of the plugin for which the new version does not work.
+        /// The providers, webhooks and the like that use the plugin and would not work with the new version.
         broken: Vec<BrokenUser>,
     },
     /// The plugin cannot be installed yet, because members that still run the previous release could not read its trust
@@ -82,7 +82,7 @@ pub enum PluginsError {
     /// Something else failed.
     #[error("{0}")]
     Failed(Message),
-    /// The store refused or did not answer.
+    /// The Raft store refused the request or did not answer.
     #[error(transparent)]
     Document(#[from] DocumentError),
 }

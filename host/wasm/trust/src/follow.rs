@@ -1,5 +1,5 @@
-//! Keeps each member in step with the stored trust records: it stores the trusted components and runs them. The leader
-//! adds missing records.
+//! Makes each member store and run the plugin versions that the Raft store records as trusted. The leader adds missing
+//! records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -42,7 +42,8 @@ struct Version<'a> {
 }
 
 impl VersionDiff {
-    /// The differences between the trusted version and a version with these requests and imports.
+    /// The differences between a plugin's trusted version and a version that requests these hosts, credentials and
+    /// settings (`asks`) and has these imports.
     pub(crate) fn new(trusted: Trusted, version: String, asks: &Asks, imports: &[String]) -> Self {
         let old =
             Version { version: trusted.version, asks: &trusted.asks, imports: &trusted.imports };

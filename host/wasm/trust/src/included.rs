@@ -1,5 +1,5 @@
-//! Upgrades included plugins automatically. An included plugin is as trusted as the program, so its new version takes
-//! over once all members are upgraded.
+//! Upgrades the plugins bundled with the program automatically. Such a plugin is as trusted as the program, so its new
+//! version takes over once all members are upgraded.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,11 +9,11 @@ use portolan_sandbox::{CredentialAsk, Plugin};
 
 use crate::{PluginTrust, PluginsError, Trusted, VersionDiff};
 
-/// The topic of the peer request for the digest of a plugin's included version. The answer is empty if a file overrides
-/// that version.
+/// The topic of the request that asks another member for the digest of the plugin version bundled with its program. The
+/// answer is empty if a plugin file overrides that version.
 const OFFERS: &str = "plugin-included";
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
-/// The `by` value in the trust record of an automatically accepted included version.
+/// The text recorded as the approver (`by`) when a new version of a bundled plugin is accepted automatically.
 const BY: &str = "the upgrade of all members";
 
 impl PluginTrust {
@@ -88,8 +88,8 @@ fn succeeds(new: &Plugin, old: &Plugin, trusted: &Trusted) -> bool {
         && diff.credentials.iter().all(was_granted)
 }
 
-/// Whether `new` appears to be the plugin that a trust record describes, judged by kind and credential names because
-/// the old component is lost.
+/// Whether `new` appears to be the same plugin as the version recorded as trusted, judged by kind and credential names
+/// because the old component is lost.
 fn stands_in(new: &Plugin, trusted: &Trusted) -> bool {
     let is_known =
         |ask: &CredentialAsk| new.manifest().credentials.iter().any(|it| it.name == ask.name);

@@ -1,4 +1,5 @@
-//! Collects a plugin's log from all members, because a plugin runs on whichever member leads or is asked for a plan.
+//! Collects a plugin's log from all members, because a plugin runs on the Raft leader, or on any member that an API
+//! client asks for a plan of changes.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;

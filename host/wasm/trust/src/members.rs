@@ -106,7 +106,7 @@ impl PluginTrust {
         Ok(())
     }
 
-    /// Returns the package if it meets this member's signature requirements.
+    /// Returns the package (a plugin component with its signature) if it meets this member's signature requirements.
     pub(crate) async fn check_signature(&self, package: Package) -> Result<Package, PluginsError> {
         let plugins = self.plugins.clone();
         blocking(move || Ok(plugins.check_signature(package)?)).await

@@ -29,7 +29,8 @@ pub struct Trusted {
     pub asks: Asks,
     /// The interfaces that the component imports.
     pub imports: Vec<String>,
-    /// Who accepted this version: an API client, or the first user of the plugin.
+    /// Who accepted this plugin version: an API client, or the provider, webhook or the like that first used the
+    /// plugin.
     pub by: String,
     /// When this version was accepted, in milliseconds since 1970.
     pub at_ms: u64,
@@ -44,7 +45,7 @@ pub struct Trusted {
 impl Document for Trusted {}
 
 impl Trusted {
-    /// The record of a version that `by` accepts now.
+    /// Creates the record that trusts a plugin version, accepted by `by` at the current time.
     pub(crate) fn new(version: &Plugin, digest: Digest, by: &str) -> Self {
         let manifest = version.manifest();
         Self {

@@ -146,14 +146,14 @@ impl PluginTrust {
         list
     }
 
-    /// Whether this is an included plugin that nothing uses. Members of different releases may differ in such plugins
-    /// without harm.
+    /// Whether this is a plugin that is bundled with the program and that nothing uses. Members of different releases
+    /// may differ in such plugins without harm.
     pub fn is_spare(&self, status: &PluginStatus) -> bool {
         let is_in_program = status.included && status.file.is_empty();
         is_in_program && status.error.is_none() && self.digest(&status.name).is_none()
     }
 
-    /// Whether all members run a release that has included plugins.
+    /// Whether all members run a release of Portolan that bundles plugins with the program.
     pub fn is_included_everywhere(&self) -> bool {
         self.member.has_feature(Feature::IncludedPlugins)
     }
@@ -234,7 +234,8 @@ impl PluginTrust {
     /// [`PluginsError::InUse`] if the plugin is in use. The error lists its users.
     pub async fn remove(&self, name: &str) -> Result<(), PluginsError> {
         self.check_mode()?;
-        // After this linearizable read, this member knows every user of the plugin that was acknowledged earlier.
+        // After this linearizable read, this member knows every provider, webhook or the like that was configured to
+        // use the plugin before this request.
         let trusted = self.load(name).await?.ok_or_else(|| not_trusted(name))?;
         if let Some(users) = self.all_users().await?.remove(name) {
             let name = name.to_owned();
@@ -271,7 +272,8 @@ impl PluginTrust {
                 asked: name.to_owned(),
             });
         }
-        // After this linearizable read, this member knows every user of the plugin that was acknowledged earlier.
+        // After this linearizable read, this member knows every provider, webhook or the like that was configured to
+        // use the plugin before this request.
         let before = self.load(name).await?;
         if expected.is_some() && expected != before.as_ref().map(|it| &it.document) {
             return Err(not_trusted(name));
@@ -382,7 +384,8 @@ impl PluginTrust {
         Ok(self.store.load(&key(name), consistency).await?)
     }
 
-    /// The users of each plugin that has any, as far as this member knows.
+    /// The providers, webhooks and the like that use each plugin, as far as this member knows. Unused plugins are left
+    /// out.
     pub async fn all_users(&self) -> Result<BTreeMap<String, Vec<Message>>, PluginsError> {
         match self.users.get() {
             Some(users) => users.all(&self.member).await,
@@ -444,7 +447,7 @@ mod tests {
 
     use super::*;
 
-    /// A fake user of the plugin `alidns`. It exists while the flag is true.
+    /// A fake DNS provider that uses the plugin `alidns`. It exists while the flag is true.
     struct Ali(Mutex<bool>);
 
     #[async_trait]

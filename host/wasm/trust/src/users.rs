@@ -31,9 +31,9 @@ pub trait Users: Send + Sync {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Broken")]
 pub struct BrokenUser {
-    /// A description of the user, such as `the provider ali`.
+    /// A description of the provider, webhook or the like that uses the plugin, such as `the provider ali`.
     pub user: Message,
-    /// Why the version does not work for this user.
+    /// Why the plugin version does not work for this provider, webhook or the like.
     pub reason: Message,
 }
 
@@ -45,7 +45,8 @@ impl ToMessage for BrokenUser {
 
 portolan_types::display_message!(BrokenUser);
 
-/// Lists the broken users with their reasons: `the provider ali (settings.url: …), the provider b (…)`.
+/// Lists the providers, webhooks and the like that a plugin version would break, with reasons:
+/// `the provider ali (settings.url: …), the provider b (…)`.
 pub(crate) fn list(broken: &[BrokenUser]) -> Message {
     broken.joined(", ")
 }

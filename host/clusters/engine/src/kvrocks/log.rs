@@ -57,7 +57,8 @@ impl WriteBatch {
 }
 
 impl Kvrocks {
-    /// See [`Engine::digest_at`](crate::Engine::digest_at).
+    /// A digest of the write-ahead log batch with this sequence number. Implements
+    /// [`Engine::digest_at`](crate::Engine::digest_at).
     pub(super) async fn digest_of_batch(
         &self,
         node: &NodeAccess,
@@ -111,7 +112,7 @@ impl Kvrocks {
         replica: &NodeAccess,
         mut from: u64,
     ) -> Result<Option<LogComparison>, NodeError> {
-        // Step back, in growing steps, to a point where the logs agree.
+        // Step back, in growing steps, to a sequence number at which the logs of replica and master agree.
         let (mut page, mut step) = (self.page(master, replica, from).await?, 64);
         if page.is_none() {
             return Ok(None);
@@ -142,8 +143,8 @@ impl Kvrocks {
         })
     }
 
-    /// Compares one page of the two logs, starting at `from`. `None` if a node no longer has this part of its log, or
-    /// its release cannot show the log.
+    /// Compares one page of the write-ahead logs of a replica and its master, starting at `from`. `None` if a node no
+    /// longer has this part of its log, or its release cannot show the log.
     async fn page(
         &self,
         master: &NodeAccess,
@@ -177,13 +178,13 @@ struct LogPage {
 }
 
 impl LogPage {
-    /// Compares the range that both pages of batches cover. If the master's log has ended, all of the replica's batches
-    /// are compared.
+    /// Compares a page of the replica's log with a page of the master's, over the sequence numbers that both cover. If
+    /// the master's log has ended, all of the replica's batches are compared.
     fn of(ours: &[WriteBatch], theirs: &[WriteBatch]) -> Self {
         let start = theirs.first().map_or(0, |batch| batch.first);
         let end = theirs.last().map_or(u64::MAX, WriteBatch::end);
-        // The log of a replica that was made by a full copy may begin after the master's page. Continue at its
-        // beginning.
+        // After a full copy, the replica's log may begin later than the page that was read from the master's log.
+        // Continue the comparison where the replica's log begins.
         let mut page = Self {
             next: ours.first().map(|batch| batch.first).filter(|first| *first >= end),
             ..Self::default()

@@ -1,4 +1,4 @@
-//! Migrations as the source and the target report them.
+//! Slot migrations in Kvrocks, as their source and target nodes report them.
 
 use super::{Kvrocks, text};
 use crate::keyslot::key_in;

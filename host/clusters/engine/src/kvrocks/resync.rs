@@ -13,10 +13,11 @@ use crate::engine::Engine;
 use crate::node::{ClusterState, NodeAccess, NodeError};
 use crate::topology::{Role, Topology};
 
-/// How many writes of padding put the replica ahead of its master: more than a master writes while the replica
-/// connects.
+/// How many filler writes put a replica's sequence number ahead of its master's, which forces a full copy: more than a
+/// master writes while the replica connects.
 const LEAD: u32 = 100_000;
-/// The most batches of padding that are logged to get the replica ahead of its master.
+/// The most batches of filler writes that are logged to get a replica's sequence number ahead of its master's, which
+/// forces a full copy.
 const BATCHES: usize = 50;
 /// Part of the error for a command that a release does not have.
 const NO_COMMAND: &str = "unknown command";
@@ -55,7 +56,8 @@ impl Kvrocks {
     ) -> Result<u64, NodeError> {
         for _ in 0..BATCHES {
             self.pad(replica, LEAD).await?;
-            // End with a small batch, because the check for a finished copy reads the last batch repeatedly.
+            // End the filler writes with a small batch, because the check whether the forced full copy has arrived
+            // reads the last batch repeatedly.
             self.pad(replica, 1).await?;
             let ours = self.sequence(replica).await?;
             if ours >= self.sequence(master).await? + u64::from(LEAD / 2) {
@@ -78,8 +80,8 @@ impl Kvrocks {
         self.links.ask::<redis::Value>(node, &apply).await.map(drop)
     }
 
-    /// Whether the padding at `mark` is gone from the replica's log. That shows that the full copy has arrived, because
-    /// a full copy also replaces the log.
+    /// Whether the filler write that was logged at the sequence number `mark` to force a full copy is gone from the
+    /// replica's log. That shows that the full copy has arrived, because a full copy also replaces the log.
     pub(super) async fn has_lost_padding(
         &self,
         replica: &NodeAccess,

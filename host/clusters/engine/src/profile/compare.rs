@@ -109,8 +109,8 @@ impl Profile {
         found
     }
 
-    /// The `users`, `modules` and `commands` that clients of `source` would miss at this node, the master of another
-    /// shard. Each part comes with the missing names.
+    /// The users, modules and commands that the node `source` has and this node, the master of another shard, lacks.
+    /// Each of the three categories comes with the missing names.
     pub fn lacks_of(&self, source: &Self) -> Vec<(&'static str, Message)> {
         let is_same_release = self.version == source.version;
         let missing = |ours: &Option<Named>, theirs: &Option<Named>| {

@@ -42,7 +42,7 @@ pub(super) struct SlotProgress {
 }
 
 impl Redis {
-    /// Moves keys of `slots` (all or some of the transfer's slots) for one time slice.
+    /// Moves keys of `slots` (all or some of a migration's slots) with `MIGRATE`, until a short time limit is reached.
     pub(super) async fn key_by_key(
         &self,
         transfer: &Transfer,
@@ -51,8 +51,8 @@ impl Redis {
         let (source, target) = self.both_views(transfer).await?;
         let deadline = Instant::now() + SLICE;
         let (mut moved, mut keys) = (SlotSet::default(), 0);
-        // If `slots` is only part of the transfer, the server's atomic migration moves the rest, so the transfer is not
-        // finished here.
+        // If `slots` is only part of this migration's slots, the server's atomic migration moves the rest, so the
+        // migration is not finished here.
         let mut state = match *slots == transfer.slots.into() {
             true => MigrationState::Succeeded,
             false => MigrationState::Running,

@@ -127,7 +127,8 @@ impl Redis {
         Ok(())
     }
 
-    /// See [`EngineCommands::close_untouched`](crate::EngineCommands::close_untouched).
+    /// Clears the migrating and importing marks of slots that have no key at the target yet. Implements
+    /// [`EngineCommands::close_untouched`](crate::EngineCommands::close_untouched).
     pub(super) async fn close_empty_slots(&self, transfer: &Transfer) -> Result<(), NodeError> {
         let (source, target) = self.both_views(transfer).await?;
         for slot in open_slots(transfer, &source, &target).common(&source.me().slots).iter() {
@@ -135,8 +136,8 @@ impl Redis {
             if self.is_under_way(transfer, &only).await? {
                 continue;
             }
-            // Close the slot at the target first, and then check again for keys: until the close, clients could create
-            // keys there.
+            // Clear the slot's importing mark at the target first, and then check again for keys: until the mark is
+            // cleared, clients could create keys there.
             let number = slot.to_string();
             let stable = ["CLUSTER", "SETSLOT", &number, "STABLE"];
             self.execute(&transfer.target, &stable).await?;

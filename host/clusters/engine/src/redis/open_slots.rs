@@ -23,7 +23,8 @@ use crate::topology::{Pushed, Role, Topology, TopologyNode};
 
 /// How many keys one request asks about.
 const KEYS_AT_ONCE: usize = 1_000;
-/// How long a migration may take from marking its target to marking its source.
+/// How long a slot migration may take from marking a slot as importing at its target to marking it as migrating at its
+/// source.
 const MARK_SOURCE: Duration = Duration::from_secs(1);
 
 impl Redis {
@@ -95,7 +96,8 @@ impl Redis {
         marked_by: Instant,
     ) -> Result<bool, NodeError> {
         if self.keys_in(node, 0, &slot.into()).await? == 0 {
-            // A migration that is just beginning marks its target first, so give it time to mark its source.
+            // A migration that is just beginning first marks the slot as importing at its target, so give it time to
+            // mark the slot as migrating at its source.
             sleep_until(marked_by).await;
         }
         let theirs = self.view_beside(node, owner).await;
@@ -157,7 +159,8 @@ impl Redis {
         self.links.ask_all::<Value>(target, &commands).await.map(|_| true)
     }
 
-    /// See [`EngineCommands::reopen`](crate::EngineCommands::reopen).
+    /// Marks a half-moved slot as migrating and importing again after its source was replaced. Implements
+    /// [`EngineCommands::reopen`](crate::EngineCommands::reopen).
     pub(super) async fn reopen_slots(&self, transfer: &Transfer) -> Result<u64, NodeError> {
         let (source, target) = self.both_views(transfer).await?;
         let open = target.me().importing.common(&transfer.slots.into()).common(&source.me().slots);
@@ -172,14 +175,16 @@ impl Redis {
             if moved.is_empty() {
                 continue;
             }
-            // Mark the slot as migrating first, so that clients cannot create any more moved keys again at the source.
+            // Mark the slot as migrating first, so that clients can no longer recreate at the source the keys that have
+            // already moved to the target.
             let mark = set_slot(slot, "MIGRATING", &transfer.target_id);
             self.links.ask::<Value>(&transfer.source, &mark).await?;
             match self.set_conflicts_aside(transfer, slot, &moved).await {
                 Ok(count) => conflicts += count,
                 Err(error) => {
-                    // The conflicting keys could not be set aside, so clear the slot's migrating state again. This
-                    // keeps the migration from overwriting the target's keys with the source's copies.
+                    // The keys that exist at both source and target could not be saved under other names, so clear the
+                    // slot's migrating state again. This keeps the migration from overwriting the target's keys with
+                    // the source's copies.
                     let _ = self
                         .execute(
                             &transfer.source,

@@ -87,8 +87,8 @@ impl Redis {
         let is_given_up = has_given_up_master(view, topology);
         let is_gone = async { is_given_up && self.is_silent(addr).await };
         let (found, is_gone) = tokio::join!(self.who_is_at(addr, &old.id, node), is_gone);
-        // A rebooted machine accepts connections, as a busy master does. The difference is that the reboot has broken
-        // the replica's link.
+        // A master whose machine has rebooted accepts connections, as a busy master does. Tell them apart by the
+        // replica's replication link, which a reboot breaks.
         let is_lost = is_gone
             || is_given_up && found == OldMaster::Silent && !self.probe(node).await?.is_linked;
         match found {
@@ -139,7 +139,8 @@ impl Redis {
         topology: &Topology,
     ) -> Result<Pushed, NodeError> {
         let (ours, theirs) = (self.probe(node).await?, self.probe(old).await);
-        // Do not ask a restarted master to hand over: the replica would first copy it, with whatever data it has left.
+        // Do not ask a restarted master to hand over to its replica: the replica would first copy the master's data,
+        // however little is left.
         let has_restarted = match theirs {
             Err(NodeError::Loading) => true,
             theirs => !ours.shares_history_with(&theirs?),
@@ -257,8 +258,8 @@ impl Redis {
                 return Err(replaced_by(addr.unwrap_or(&old.addr)));
             }
             let has_all = ours.has_caught_up_with(&theirs);
-            // Having caught up counts only while the old master is still a master: once it steps down, its replicas
-            // leave it a moment later.
+            // A replica that has all of the old master's writes is ready only while that node is still a master: once
+            // it steps down, its replicas leave it a moment later.
             if has_all && theirs.role == Role::Master || ours.role == Role::Master {
                 return Ok(());
             }

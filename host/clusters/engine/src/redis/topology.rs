@@ -108,7 +108,7 @@ impl Redis {
         })
     }
 
-    /// Gives a node the role and the slots of `member`.
+    /// Gives a node the role and the slots that its entry in the topology (`member`) specifies.
     async fn place(
         &self,
         node: &NodeAccess,

@@ -8,11 +8,11 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::names::NodeId;
 
-/// The kinds of permit that a handover acquires, in this order.
+/// The kinds of permit that a handover from a master to its replica acquires, in this order.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Turn {
-    /// One handover at a time for each replica. An API request and a repair may both attempt one, and the first to give
-    /// up would end the pause on which the other relies.
+    /// The permit that allows one handover of the master role at a time for each replica. An API request and a repair
+    /// may both attempt one, and the first to give up would end the master's write pause, on which the other relies.
     Replica,
     /// At most two paused masters at a time in a cluster, so that a paused master waits for at most one other handover.
     Pause,
@@ -30,8 +30,8 @@ type Queues = HashMap<(Turn, NodeId), Weak<Semaphore>>;
 pub(super) struct Turns(Arc<Mutex<Queues>>);
 
 impl Turns {
-    /// Waits for a permit. For a permit per replica, `id` is the replica's id. For a permit per cluster, it is the
-    /// lowest node id in the cluster.
+    /// Waits for a permit to hand a master's role over to a replica. For a permit per replica, `id` is the replica's
+    /// id. For a permit per cluster, it is the lowest node id in the cluster.
     pub(super) async fn take(&self, turn: Turn, id: &NodeId) -> Option<OwnedSemaphorePermit> {
         // Acquiring cannot fail, because these semaphores are never closed.
         self.queue(turn, id).acquire_owned().await.ok()

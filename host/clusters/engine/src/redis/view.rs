@@ -19,11 +19,11 @@ pub(super) struct GossipEntry {
     /// Whether the peer has the flag `fail?` or `fail`: the reporting node suspects that it is down, or knows that most
     /// masters do.
     pub(super) is_failing: bool,
-    /// See [`Peer::has_failed`].
+    /// Whether a majority of the masters agrees that the peer is down, as in [`Peer::has_failed`].
     has_failed: bool,
     /// The host name that the peer announces, with its port.
     name: Option<NodeAddr>,
-    /// See [`Peer::pinged_ms`].
+    /// When the ping was sent that the peer has not answered yet, as in [`Peer::pinged_ms`].
     pinged_ms: Option<u64>,
     /// Whether the reporting node has a connection to this peer.
     pub(super) is_connected: bool,

@@ -22,7 +22,7 @@ const FORGET_AFTER: Duration = Duration::from_secs(3_600);
 
 struct LastWrite {
     state: DataState,
-    /// The sequence number at which `state` was first seen.
+    /// The node's replication offset when a probe first saw this fingerprint of its data (`state`).
     sequence: u64,
     probed_at: Instant,
 }
@@ -32,7 +32,7 @@ struct LastWrite {
 pub(super) struct LastWrites(Arc<Mutex<HashMap<NodeAddr, LastWrite>>>);
 
 impl LastWrites {
-    /// Records a probe, and returns its [`Probe::last_write`].
+    /// Records a probe, and returns the replication offset of the node's last write ([`Probe::last_write`]).
     pub(super) fn note(&self, addr: &NodeAddr, probe: &Probe) -> Option<u64> {
         let data = probe.lineage.as_ref()?;
         let state = (probe.process.clone(), data.keys, data.log_bytes, data.unsaved);

@@ -244,7 +244,8 @@ impl State {
         if is_free(sentinel) && agreeing >= sentinel.setup.quorum && has_majority {
             let others = self.servers.iter_mut().filter_map(|server| server.sentinel.as_mut());
             others.for_each(|other| other.voted_at = Some(now));
-            // If no replica is suitable, the Sentinel tries again when the votes have expired.
+            // Ignore a failure for lack of a suitable replica: the Sentinel tries again when its votes for this
+            // failover have expired.
             let _ = self.begin_failover(at, sentinel);
         }
     }

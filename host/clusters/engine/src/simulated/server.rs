@@ -199,7 +199,7 @@ impl Server {
         self.pass_on(entry);
     }
 
-    /// Carries out an entry, whether it comes from a client or from the master.
+    /// Applies a replicated command, such as a write, whether it comes from a client or from the master.
     pub(super) fn apply(&mut self, entry: &Entry) {
         let process = &mut self.process;
         entry.apply_to(&mut process.keys);
@@ -219,7 +219,7 @@ impl Server {
         }
     }
 
-    /// Adds an entry to the history, and to the buffers of the replicas.
+    /// Adds a command to the replication backlog, and to the output buffers of the replicas.
     pub(super) fn pass_on(&mut self, entry: Entry) {
         let Process { followers, history, settings, .. } = &mut self.process;
         for follower in followers.iter_mut().filter(|it| it.is_online) {

@@ -82,7 +82,7 @@ pub(super) struct State {
     pub(super) routes: Routes,
     pub(super) names: BTreeMap<String, IpAddr>,
     pub(super) changes: Vec<ReceivedChange>,
-    /// The time of the current step.
+    /// The current simulated time.
     pub(super) now: Instant,
     pub(super) began_at: Instant,
     pub(super) random: StdRng,

@@ -177,7 +177,7 @@ impl World {
         self.change(|state| state.routes.0[id.0] = cut);
     }
 
-    /// Delays the stream that a server gets from its master.
+    /// Delays the replication stream that a server gets from its master.
     pub fn set_lag(&self, id: ServerId, lag: Duration) {
         self.change(|state| state.servers[id.0].lag = lag);
     }

@@ -27,8 +27,8 @@ impl Standalone {
 
         let shared = match probe.cluster_state {
             ClusterState::At(version) => match history.forks.shared_since(version) {
-                // Use the offset only if a replica has followed this process. If none has, the offset says nothing
-                // about which writes the shard has.
+                // Count lost writes by the replication offset only if a replica has followed this process. If none has,
+                // the offset says nothing about which writes the shard has.
                 Some(shared) => Some(shared)
                     .filter(|_| since_start.was_followed && history.shared_up_to.is_none()),
                 // The node knew that it was a replica, so someone other than Portolan has promoted it.
@@ -60,7 +60,8 @@ impl Standalone {
         };
         Ok((writes > 0).then_some(StrayWrites {
             writes,
-            // Add the number of writes, because the offset of a master without replicas does not advance.
+            // Add the number of executed write commands to the replication offset, because the offset of a master
+            // without replicas does not advance.
             sequence: probe.sequence + calls,
             has_topology: false,
         }))

@@ -25,7 +25,7 @@ use crate::topology::{Role, Topology};
 
 /// The name of these connections in `CLIENT LIST`.
 const CLIENT_NAME: &str = "portolan-change";
-/// How many times a change is attempted if other changes close its connection.
+/// How many times a change to a node is attempted if concurrent changes to that node close its connection.
 const ATTEMPTS: usize = 4;
 /// The length of a fence's `CLIENT PAUSE`, in milliseconds. A fence should last until Portolan lifts it, but a pause
 /// needs a timeout, so this is a year.
@@ -82,8 +82,8 @@ impl Standalone {
         let mut asked = pin!(read_while_loading(self.kind(), &link, node));
         let reading = match timeout(SLOW_START, &mut asked).await {
             Ok(reading) => reading,
-            // Let this brief pause expire, because `CLIENT UNPAUSE` would also end any other pause. A refusal can be
-            // ignored: the longer pause below would be refused too.
+            // Let this brief `CLIENT PAUSE` of the restarted server expire, because `CLIENT UNPAUSE` would also end any
+            // other pause. A refusal can be ignored: the longer pause that follows would be refused too.
             Err(_) => tokio::join!(pause_briefly(), asked).1,
         };
         let Reading { mut mark, probe, info } = reading?;
@@ -103,8 +103,8 @@ impl Standalone {
         let pause = command(&["CLIENT", "PAUSE", RESTART_PAUSE_MS, "WRITE"]);
         let name = command(&["CLIENT", "SETNAME", CLIENT_NAME]);
         match link.run(node, [pause, name].into_iter().chain(mark.commands())).await {
-            // While Redis 6 loads its data, it accepts the pause but refuses the setting that records the pause. A
-            // topology update needs that record to end the pause, so have the caller retry.
+            // While Redis 6 loads its data, it accepts `CLIENT PAUSE` but refuses the setting in which Portolan flags
+            // the node as paused. A topology update needs that flag to end the pause, so have the caller retry.
             Err(NodeError::Refused(_)) if field(&info, "loading") == Some("1") => {
                 Err(NodeError::Loading)
             }
@@ -228,7 +228,7 @@ impl Session<'_> {
         }
     }
 
-    /// Has a replica follow `other` for an instant, and then its own master again.
+    /// Makes a replica reconnect to its master, by having it follow the address `other` for an instant.
     async fn reconnect_by(&self, other: [&str; 2]) -> Result<(), NodeError> {
         let Some(master) = &self.before.follows else {
             return Ok(());
@@ -305,9 +305,10 @@ impl Session<'_> {
     async fn fence(&mut self) -> Result<(), NodeError> {
         self.engine.check_fence(self.node).await?;
         if !self.before.is_fenced {
-            // Before fencing, write the new topology version and close the connections of other changes. The controller
-            // completes a handover as soon as it sees the fence, so a concurrent update to an older topology, which
-            // would lift the fence, must be stopped first. When that update retries, it finds the new version.
+            // Before fencing the master, write the new topology version and close the connections on which Portolan is
+            // making other changes to this node. The controller completes a handover as soon as it sees the fence, so a
+            // concurrent update to an older topology, which would lift the fence, must be stopped first. When that
+            // update retries, it finds the new version.
             self.send(self.mark.commands()).await?;
             self.close_other_sessions().await?;
         }
@@ -337,7 +338,7 @@ impl Session<'_> {
         }
     }
 
-    /// Closes the connections of all other changes at this node. Returns whether there were any.
+    /// Closes the other connections on which Portolan is changing this node. Returns whether there were any.
     async fn close_other_sessions(&self) -> Result<bool, NodeError> {
         let mut commands = Pipeline::new();
         commands.cmd("CLIENT").arg("ID").cmd("CLIENT").arg("LIST");

@@ -80,7 +80,7 @@ impl Dataset {
         self.record(Mutation::Start, 1);
     }
 
-    /// Logs padding up to a sequence number.
+    /// Logs writes that change nothing, up to a sequence number.
     pub(super) fn pad(&mut self, sequence: u64) {
         self.record(Mutation::Padding, sequence.saturating_sub(self.sequence()));
     }

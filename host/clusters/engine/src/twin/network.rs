@@ -1,4 +1,4 @@
-//! All nodes of the twin, and the replication and migrations between them.
+//! All nodes of the in-memory Kvrocks test double, and the replication and migrations between them.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::net::Ipv4Addr;

@@ -1,4 +1,4 @@
-//! The state of one node of the twin.
+//! The state of one node of the in-memory Kvrocks test double.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::node::{ClusterState, NodeAccess, NodeError, Probe, WriteRefusal};
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::{Pushed, Role, Topology, TopologyNode};
 
-/// The behaviour of a twin node that depends on the release and configuration of Kvrocks.
+/// The behaviour of a simulated Kvrocks node that depends on its release and configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TwinSettings {
     /// Whether the node supports `CLIENT PAUSE`, as Kvrocks does from 2.16 on.

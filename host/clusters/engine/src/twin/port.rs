@@ -1,4 +1,4 @@
-//! The twin as an [`Engine`](crate::Engine).
+//! Implements [`Engine`](crate::Engine) for the in-memory Kvrocks test double.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Pushes topologies to the twin's nodes, with injected faults.
+//! Sends topologies to the nodes of the in-memory Kvrocks test double, with injected faults.
 
 use async_trait::async_trait;
 
@@ -11,7 +11,7 @@ use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
 use crate::topology::{Pushed, Role, Topology};
 
-/// How far a replica gets ahead of its master in order to get a full copy.
+/// By how many filler writes a replica's sequence number gets ahead of its master's, which forces a full copy.
 const LEAD: u64 = 100_000;
 
 impl Twin {

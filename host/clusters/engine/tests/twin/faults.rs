@@ -1,4 +1,4 @@
-//! Tests that each injected fault of the twin has its effect, and can be ended.
+//! Tests that each fault injected into the in-memory Kvrocks test double has its effect, and can be ended.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The real engine passes its suite on simulated Redis and Valkey servers, as it does on real ones.
+//! Runs the conformance suite on the real Redis engine, against simulated Redis and Valkey servers.
 
 use async_trait::async_trait;
 use portolan_engine::simulated::{Release, Reply, ServerId, Setup, World};

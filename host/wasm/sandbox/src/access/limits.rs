@@ -1,4 +1,4 @@
-//! The limits that an operator sets for one binding.
+//! The limits that an operator sets for one binding (a plugin with its settings and credentials).
 
 use portolan_types::message;
 use schemars::JsonSchema;
@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::AccessError;
 use crate::{LimitAsks, Limits};
 
-/// The highest time limit that a binding may set, because a running call occupies one of the member's call slots.
+/// The highest time limit that an operator may set for a plugin's calls, because a running call counts against the
+/// daemon's limit on concurrent calls.
 const LONGEST_MS: u64 = 300_000;
 const MOST_REQUESTS: u64 = 10_000;
 const LEAST_MEMORY: u64 = 1 << 20;

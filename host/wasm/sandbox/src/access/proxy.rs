@@ -1,4 +1,4 @@
-//! The proxy settings of a binding.
+//! The proxy settings of a binding (a plugin with its settings and credentials).
 
 use std::{fmt, str::FromStr};
 
@@ -15,7 +15,7 @@ use crate::{Grants, server::DnsServer};
 const LONGEST_SOCKS_WORD: usize = 255;
 const LONGEST_LOGIN: usize = 4096;
 
-/// A proxy through which a binding connects. The binding's grants still decide which hosts it may reach.
+/// A proxy through which a plugin connects. The plugin can still reach only the hosts that the operator has granted it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(
     deny_unknown_fields,

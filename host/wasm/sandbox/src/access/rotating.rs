@@ -1,4 +1,4 @@
-//! Which credentials of a binding come from a file on each member.
+//! Which of a plugin's credentials come from a local file on each Raft member.
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path};

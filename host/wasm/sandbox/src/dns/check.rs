@@ -56,7 +56,7 @@ pub(super) fn same_keys(
 }
 
 impl fmt::Display for RecordKey {
-    /// Formats the key as `name type`, or with a line or set id as `name type (line CT, set blue)`.
+    /// Formats the key as `name type`, or with an ISP line or set id as `name type (line CT, set blue)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.name, self.rtype)?;
         match (self.line.as_str(), self.set_id.as_str()) {

@@ -1,4 +1,4 @@
-//! The record sets of `portolan:dns` before its version 0.3.0, which have neither attributes nor facts.
+//! The record set types of `portolan:dns` before its version 0.3.0, which lack the fields `attributes` and `facts`.
 
 use wasmtime::component::{ComponentType, Lift, Lower};
 

@@ -35,7 +35,8 @@ pub(super) type Answers<T> = Answer<Vec<Answer<T>>>;
 /// One result per item.
 pub(super) type Each<T> = Vec<Result<T, ProviderError>>;
 
-/// Checks that there are `count` results, and adds the reason for the call's last denied request to each error.
+/// Checks that a plugin returned `count` results. If the sandbox denied a network request during the call, adds the
+/// reason for the last denial to each error.
 pub(super) fn each<T>(
     answer: Answers<T>,
     count: usize,

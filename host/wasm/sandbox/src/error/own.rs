@@ -5,7 +5,7 @@ use std::time::Duration;
 use portolan_types::{Message, ToMessage};
 use serde::{Deserialize, Serialize};
 
-/// Why a policy returned no plan. The texts come from the policy.
+/// Why a policy plugin returned no plan, such as for slot moves. The texts come from the plugin.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error, ToMessage)]
 #[serde(rename_all = "kebab-case")]
 pub enum PolicyError {
@@ -13,7 +13,7 @@ pub enum PolicyError {
     #[error("invalid: {0}")]
     #[message("record-invalid", reason)]
     Invalid(Message),
-    /// No plan can be made from this snapshot.
+    /// The policy plugin can make no plan from the snapshot of the state that it was given.
     #[error("unusable snapshot: {0}")]
     #[message("plugin-unusable-snapshot", reason)]
     Unusable(Message),

@@ -104,7 +104,8 @@ impl Budget {
         Ok(())
     }
 
-    /// Takes one signature from the budget, which allows two per request. No signing scheme needs more.
+    /// Counts one signature against the plugin call's limit, which is two for each allowed request. No signing scheme
+    /// needs more.
     pub(crate) fn signature(&self) -> Result<(), HttpError> {
         let (mut spent, most) = (self.spent.lock(), self.requests.saturating_mul(2));
         if spent.signatures >= most {

@@ -55,8 +55,8 @@ impl CredentialSource {
     fn with(&self, state: &FileState) -> Credentials {
         let mut given = self.grants.credentials.clone();
         for (age, values) in state.contents.iter().enumerate() {
-            // Keep replaced credentials so that they are still masked in responses. Their name contains a space, which
-            // no manifest can declare, so a plugin cannot use them.
+            // Keep replaced credentials so that they are still masked in responses. They are stored under names with a
+            // space, which no manifest can declare, so a plugin cannot use them.
             let key = |name: &String| match age {
                 0 => name.clone(),
                 _ => format!("{name} {age}"),

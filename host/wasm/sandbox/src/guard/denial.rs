@@ -12,12 +12,12 @@ use crate::options::DEFAULT_SERVER;
 use crate::server::DnsServer;
 
 impl Guard {
-    /// Whether a grant covers a URL.
+    /// Whether the operator has allowed the plugin to send requests to this URL.
     pub(super) fn is_granted(&self, url: &Url) -> bool {
         self.grants.hosts.iter().any(|grant| grant.covers(url))
     }
 
-    /// Refuses a URL that no grant covers.
+    /// Refuses a URL whose host the operator has not granted to the plugin.
     pub(super) fn check(&self, url: &Url) -> Result<(), HttpError> {
         match self.is_granted(url) {
             true => Ok(()),
@@ -51,7 +51,7 @@ impl Guard {
         })
     }
 
-    /// Refuses a DNS server that no grant covers.
+    /// Refuses a DNS server that the operator has not granted to the plugin.
     pub(super) fn check_server(&self, server: &DnsServer) -> Result<(), DnsError> {
         let mut grants = self.grants.hosts.iter();
         if grants.any(|grant| grant.covers_server(server)) {
@@ -62,7 +62,8 @@ impl Guard {
         Err(DnsError::Denied(denial))
     }
 
-    /// Keeps a denial for the error of the call, and logs the first one of each call.
+    /// Remembers why a plugin's network request was denied, for the call's error message. Logs only the first denial of
+    /// each call.
     pub(super) fn denied(&self, budget: &Budget, what: &str, reason: &Message) {
         let line = one_line(reason);
         let reason = if *reason == *line { reason.clone() } else { Message::verbatim(line) };
@@ -94,7 +95,7 @@ impl Guard {
         )
     }
 
-    /// Explains an unusable credential to the operator.
+    /// Builds the message that tells the operator why a plugin cannot use a credential.
     pub(super) fn explain(&self, error: &CredentialError) -> HttpError {
         match error {
             CredentialError::Invalid(text) => HttpError::Invalid(Message::verbatim(text.clone())),

@@ -219,7 +219,7 @@ impl Guard {
 }
 
 impl DnsError {
-    /// Adds the server's name to the text.
+    /// Adds the DNS server's address to the error's text.
     fn at(mut self, server: &DnsServer) -> Self {
         match &mut self {
             DnsError::Limit(text)
@@ -233,7 +233,7 @@ impl DnsError {
     }
 }
 
-/// Sends the bytes and reads the response messages, within the budget.
+/// Sends an encoded DNS message and reads the response messages, within the plugin call's limits.
 async fn exchange(
     stream: &mut Stream,
     bytes: &[u8],

@@ -26,7 +26,8 @@ const OWN_HEADERS: [HeaderName; 8] =
 const LONGEST_HEADER: usize = 64 << 10;
 
 impl Guard {
-    /// Builds the first hop of a request: checks the URL and headers, and inserts the credentials.
+    /// Turns a plugin's request into the HTTP request to send first, before any redirect: checks the URL and headers,
+    /// and inserts the credentials.
     pub(super) fn fill(&self, held: &Credentials, request: &Request) -> Result<Hop, HttpError> {
         let (shown, url) = self.url(held, &request.url)?;
         Ok(Hop {

@@ -1,4 +1,4 @@
-//! The HTTP requests, responses and errors that pass through the guard.
+//! The HTTP requests, responses and errors of plugins, as the sandbox checks and sends them.
 
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method, StatusCode};

@@ -14,7 +14,7 @@ use super::{
 };
 
 impl Guard {
-    /// The next hop after a redirect, checked like the first one.
+    /// The HTTP request that follows a redirect, checked like the original request.
     pub(super) fn redirected(
         &self,
         credentials: &Credentials,

@@ -103,8 +103,8 @@ impl Tape {
 
     /// The recorded response to a request. `None` if the tape is not replaying.
     ///
-    /// A replay may skip recorded requests that repeat earlier ones, such as a second login. The plugin may not repeat
-    /// them, because a replay is too fast for its tokens to expire.
+    /// A replay may skip recorded requests that repeat earlier ones, such as a second login. The plugin might not send
+    /// them again, because a replay is too fast for its tokens to expire.
     pub(super) fn play(&self, request: &Request) -> Option<Result<Response, HttpError>> {
         let mut state = self.0.lock();
         let from = state.position?;

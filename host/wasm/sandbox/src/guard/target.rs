@@ -55,7 +55,7 @@ pub(super) fn exact_url(text: &str) -> Result<Url, HttpError> {
     Ok(url)
 }
 
-/// For fuzzing: the URL that the guard would send a request to, if the grant allows it.
+/// For fuzzing: the URL to which the sandbox would send a plugin's request, if the given host grant allows it.
 #[cfg(feature = "fuzzing")]
 pub fn admitted_url(text: &str, grant: &crate::HostGrant) -> Option<Url> {
     exact_url(text).ok().filter(|url| grant.covers(url))

@@ -19,7 +19,7 @@ pub struct LogLine {
     pub at_us: u64,
     /// `error`, `warn`, `info`, `debug` or `trace`.
     pub level: String,
-    /// The binding that the call was for.
+    /// The binding (the plugin's configured use, such as a DNS account) that the call was for.
     pub binding: String,
     /// The function that was called.
     pub function: String,

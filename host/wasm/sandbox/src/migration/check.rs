@@ -5,8 +5,8 @@ use super::{Budget, Description, Move, Plan, SlotRange, Snapshot};
 /// The number of slots in a cluster.
 const SLOTS: usize = 16_384;
 
-/// The maximum number of rejected moves in a plan, which is about as many as a person can read. The WIT file states the
-/// same limit.
+/// The maximum number of rejected slot moves that a policy may list in its migration plan, which is about as many as a
+/// person can read. The WIT file states the same limit.
 const MOST_REJECTED: usize = 100;
 const MOST_REASONS: usize = 100;
 const LONGEST_TEXT: usize = 2_000;
@@ -21,7 +21,8 @@ pub(super) fn description(description: &Description) -> Result<(), String> {
     text("`score`", &description.score)
 }
 
-/// Checks a plan against the snapshot and the budget that it was made from.
+/// Checks a policy's plan of slot moves against the cluster snapshot and the limits (`budget`) that the policy was
+/// given.
 pub(super) fn plan(plan: &Plan, snapshot: &Snapshot, budget: &Budget) -> Result<(), String> {
     within("moves", plan.moves.len(), budget.max_moves as usize)?;
     within("rejected moves", plan.rejected.len(), MOST_REJECTED)?;

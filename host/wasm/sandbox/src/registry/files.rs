@@ -196,7 +196,8 @@ pub(super) fn version<'a>(files: &'a BTreeMap<String, File>, digest: &str) -> Op
     file.loaded.as_ref().map(|loaded| &loaded.plugin)
 }
 
-/// The plugins that run when no `Trust` overrides the files.
+/// The plugins that run if the files in the plugin directory alone decide, without a list of trusted versions
+/// (`Trust`).
 pub(super) fn running(files: &BTreeMap<String, File>) -> impl Iterator<Item = &Plugin> {
     let holders = holders(files).into_iter();
     holders.filter_map(move |(name, file)| files.get(file)?.plugin(name))

@@ -39,7 +39,7 @@ pub struct IncludedComponent {
     pub read: fn() -> io::Result<Vec<u8>>,
 }
 
-/// An included plugin.
+/// A plugin that is bundled with the program.
 pub(super) struct Included {
     component: &'static IncludedComponent,
     outline: Outline,
@@ -85,7 +85,7 @@ impl Plugins {
         Ok(())
     }
 
-    /// The digest of the included version of a plugin.
+    /// The digest of the version of a plugin that is bundled with the program.
     pub fn included_digest(&self, name: &str) -> Option<&'static str> {
         let included = self.shared.included_as(name)?;
         Some(included.component.digest)
@@ -96,7 +96,7 @@ impl Plugins {
         Some(self.shared.standing_in(&self.shared.files.lock(), name)?.component.digest)
     }
 
-    /// The included component with this digest.
+    /// The plugin component with this digest that is bundled with the program.
     pub fn included_package(&self, digest: &str) -> Option<Package> {
         let component = self.shared.included_with(digest)?.component.bytes().ok()?;
         Some(Package { component, signature: None })
@@ -137,7 +137,8 @@ impl Shared {
         self.all_included().find(|it| it.component.digest == digest)
     }
 
-    /// The included component with this digest, unless a plugin file has the same component and is loaded instead.
+    /// The component with this digest that is bundled with the program, unless a plugin file has the same component and
+    /// is loaded instead.
     pub(super) fn only_source(
         &self,
         files: &BTreeMap<String, File>,
@@ -147,7 +148,7 @@ impl Shared {
         self.included_with(digest).filter(|_| !is_in_file)
     }
 
-    /// The included plugin of this name, unless a plugin file overrides it.
+    /// The plugin of this name that is bundled with the program, unless a plugin file overrides it.
     pub(super) fn standing_in(
         &self,
         files: &BTreeMap<String, File>,

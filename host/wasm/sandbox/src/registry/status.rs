@@ -126,7 +126,7 @@ pub struct BreakerStatus {
 }
 
 impl PluginStatus {
-    /// The state of an included plugin that nobody has used yet.
+    /// The status of a plugin that is bundled with the program and has not been used yet.
     pub(super) fn unloaded(outline: &Outline, component: &IncludedComponent) -> Self {
         let manifest = &outline.manifest;
         Self {

@@ -42,7 +42,7 @@ impl dns_message::Host for State {
         request: dns_message::Request,
     ) -> Result<Vec<u8>, dns_message::Error> {
         let messages = self.converse(request, Expect::Answer).await?;
-        // A successful exchange has exactly one message.
+        // The response to a successful DNS request consists of exactly one message.
         Ok(messages.into_iter().next().unwrap_or_default())
     }
 

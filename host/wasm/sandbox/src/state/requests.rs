@@ -128,8 +128,8 @@ impl WasiHttpHooks for Outgoing {
     }
 }
 
-/// The `wasi:http` error for an invalid or over-limit request. The plugin cannot distinguish it from a denial, so it is
-/// recorded as a denial.
+/// The `wasi:http` error for an invalid or over-limit request. The plugin cannot distinguish it from a request to a
+/// forbidden host, so the sandbox records it as a denied request too.
 fn refused(budget: &Budget, text: Message) -> WasiHttpError {
     budget.deny(&Message::verbatim(quoted(&text)));
     WasiHttpError::InternalError(Some(text.as_str().into()))

@@ -6,16 +6,16 @@ use std::ops::RangeInclusive;
 use super::{Assignment, Line, Proposal, Snapshot};
 use crate::log::{quoted, shortened};
 
-// The limits on a proposal. The WIT file states the same values.
+// The limits on a steering policy's proposal. The WIT file states the same values.
 const WEIGHTS: RangeInclusive<u32> = 1..=100;
 const LONGEST_TEXT: usize = 200;
 const MOST_WARNINGS: usize = 16;
 
-/// The maximum number of characters shown of an unknown line or site code in a proposal.
+/// The maximum number of characters shown of an unknown ISP line code or site code in a steering policy's proposal.
 const LONGEST_CODE: usize = 64;
 
-/// Validates a proposal against the snapshot that it was made for. Returns the proposal with its texts sanitised for
-/// display.
+/// Validates a steering policy's proposal (which sites serve each ISP line) against the snapshot that the policy was
+/// given. Returns the proposal with its texts sanitised for display.
 pub(super) fn proposal(mut proposal: Proposal, snapshot: &Snapshot) -> Result<Proposal, String> {
     let mut open = BTreeMap::from_iter(snapshot.lines.iter().map(|it| (it.code.as_str(), it)));
     for assignment in &mut proposal.assignments {

@@ -48,7 +48,7 @@ impl PluginTrust {
         Ok(Some(version))
     }
 
-    /// Fails if the version would break any user of its plugin.
+    /// Fails if this plugin version would break any provider, webhook or the like that uses the plugin.
     pub async fn check_users(&self, version: &Plugin) -> Result<(), PluginsError> {
         let broken = self.broken_by(version).await?;
         if broken.is_empty() {
