@@ -17,8 +17,8 @@ use crate::summary::AuditChange;
 
 /// The key prefix of the audit log. Each entry is a separate key.
 pub const PREFIX: &str = "audit/";
-/// The id suffix of audit entries for refused requests. Each suffix has its own retention quota, so that a client that
-/// may change nothing cannot push real changes out of the audit.
+/// The id suffix of audit entries for refused requests. Entries with each suffix have their own retention quota, so
+/// that a read-only client cannot push real changes out of the audit log with its refused requests.
 pub(crate) const REFUSED: &str = "-refused";
 /// The id suffix of audit entries for reads of many keys or records, which have their own retention quota.
 pub(crate) const EXPORT: &str = "-export";
@@ -52,7 +52,7 @@ pub struct AuditEntry {
     pub method: String,
     /// The path, without its query.
     pub path: String,
-    /// The decoded query. `***` replaces parameters that the audit does not know.
+    /// The request's decoded query string. `***` replaces parameters that the audit log does not know.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub query: Option<String>,
     /// The changes that the request made, up to 2 KiB. For a failed request, the changes that it asked for or may have
@@ -143,7 +143,7 @@ impl Access {
             }
         }
         let mut follower = Follower {
-            // A placeholder watch, which `read_again` replaces.
+            // This watch of the audit log's keys is only a placeholder: `read_again` replaces it before it is used.
             changes: self.member.watch(Space::System, PREFIX, Revision::ZERO),
             member: self.member.clone(),
             last: last_seen,
@@ -197,14 +197,16 @@ impl Follower {
                     let position = (event.revision, Some(event.key));
                     self.ready.extend(entry.map(|entry| (position, entry)));
                 }
-                // The watch has fallen too far behind. The entries are still in the store, so read them from there.
+                // The watch of the audit log has fallen too far behind. The missed entries are still in the store, so
+                // read them from there.
                 Err(WatchError::Compacted { .. }) => self.read_again().await.ok()?,
                 Err(WatchError::Closed) => return None,
             }
         }
     }
 
-    /// Reads the entries that were stored after the last one returned, and restarts the watch from there.
+    /// Reads the audit entries that were stored after the last one returned, and restarts the watch for new entries
+    /// from there.
     async fn read_again(&mut self) -> Result<(), AccessError> {
         let scan = Scan::prefix(PREFIX);
         let page = self.member.scan(Space::System, scan, Consistency::Stale);

@@ -28,8 +28,8 @@ const RETRY: Duration = Duration::from_secs(1);
 const FLUSHED_WITHIN: Duration = Duration::from_secs(3);
 /// The maximum length in bytes of the path, and of the query, in an audit entry.
 const MAX_PATH: usize = 512;
-/// The time during which an identical export is not audited again, and the number of exports that are remembered for
-/// that.
+/// The time during which an identical export (a read of many keys or records) is not audited again, and the number of
+/// exports that are remembered for that.
 const REPEATED_AFTER: Duration = Duration::from_secs(60);
 const REMEMBERED: usize = 1_024;
 /// The group's feature level (the version of the stored formats that all members can read) from which audit entries
@@ -44,13 +44,13 @@ pub(crate) struct AuditLog {
     dropped: AtomicU64,
     /// A counter that distinguishes the ids of entries from the same millisecond.
     number: AtomicU64,
-    /// When each export was last recorded.
+    /// When each export (a read of many keys or records) was last recorded in the audit log.
     exports: parking_lot::Mutex<HashMap<String, Instant>>,
 }
 
 struct PendingEntries {
     receiver: mpsc::Receiver<AuditEntry>,
-    /// The entries that were taken from the receiver but are not in the store yet.
+    /// The audit entries that were taken from the queue but are not in the store yet.
     batch: Vec<AuditEntry>,
 }
 
@@ -80,7 +80,7 @@ impl PendingEntries {
 }
 
 impl Access {
-    /// Records a request. The id and the time are set here.
+    /// Records a request in the audit log. The entry's id and time are set here.
     pub fn record(&self, entry: AuditEntry) {
         let share = match entry.method.as_str() {
             _ if entry.role.starts_with(SITE_ROLE) => PUSH,
@@ -131,7 +131,8 @@ impl Access {
             code = entry.code,
             "request"
         );
-        // Entries other than changes may fill only half of the queue, so that changes always find room.
+        // Audit entries that record no change, such as refusals, may fill only half of the queue, so that those for
+        // changes always find room.
         let has_room = share.is_empty() || self.audit.sender.capacity() > WAITING / 2;
         if !has_room || self.audit.sender.try_send(entry).is_err() {
             self.audit.dropped.fetch_add(1, Ordering::Relaxed);
@@ -187,7 +188,8 @@ impl Access {
         }
     }
 
-    /// Stores the batch and clears it. A retry after an error writes no entry twice.
+    /// Writes the batch of pending audit entries to the store, and clears the batch. A retry after an error writes no
+    /// entry twice.
     async fn store(&self, batch: &mut Vec<AuditEntry>) -> Result<(), StoreError> {
         let dropped = self.audit.dropped.swap(0, Ordering::Relaxed);
         if dropped > 0 {
@@ -238,7 +240,8 @@ fn move_details_to_note(entry: &mut AuditEntry) {
     entry.changes_left_out = 0;
 }
 
-/// Drops changes from entries that exceed the group's size limit for values. Returns whether any entry was shortened.
+/// Drops listed changes from audit entries that exceed the store's size limit for values. Returns whether any entry was
+/// shortened.
 fn shorten(batch: &mut [AuditEntry], limit: u64) -> bool {
     let mut is_shorter = false;
     for entry in batch {

@@ -20,7 +20,7 @@ pub(crate) const ROLES: &str = "access/roles/";
 pub(crate) const TOKENS: &str = "access/tokens/";
 /// The key prefix of the documents that record when each token was last used.
 pub(crate) const USES: &str = "access/uses/";
-/// A key that exists once the group has stored its first administrator's token.
+/// A key in the store that marks that the first administrator's token has been stored.
 pub(crate) const FIRST: &str = "access/first";
 
 /// The tokens and roles of the group, as of one revision.

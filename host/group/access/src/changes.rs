@@ -154,7 +154,8 @@ impl Access {
         let key = format!("{TOKENS}{name}");
         let mut txn = guarded_put(&key, Revision::ZERO, &holder);
         if built_in(&holder.role).is_none() {
-            // Guard the role's revision, so that it cannot be deleted concurrently.
+            // Make the transaction conditional on the role's revision, so that no token is created for a role that is
+            // deleted concurrently.
             let role = self.own_role(&holder.role).await?;
             let role_key = format!("{ROLES}{}", holder.role);
             txn = txn.guard(Space::System, role_key, role.modified);
@@ -217,8 +218,8 @@ impl Access {
                 );
                 AccessError::NotFound(message)
             })?;
-            // Put the token's deletion first in the transaction. The cache reports a transaction's revision as soon as
-            // it has applied the first change, and the token must be gone by then.
+            // Put the token's deletion first in the transaction. The token cache counts as up to date with a
+            // transaction as soon as it has applied the first change, and the token must be gone by then.
             let txn = Txn::new()
                 .guard(Space::System, key.as_str(), stored.modified)
                 .delete(Space::System, key.as_str())
@@ -286,7 +287,8 @@ impl Access {
         }
         let key = format!("{ROLES}{name}");
         let set = until_settled(|| async {
-            // Read the current revision and guard it, so that the audit shows the version that is really replaced.
+            // Make the write conditional on the role's current revision, so that the audit log shows the version of the
+            // role that is really replaced.
             let old = self.member.get(Space::System, &key, Consistency::Linearizable);
             let old = old.await?.map_or(Revision::ZERO, |record| record.modified);
             check_revision(message!("access-role", "the role {name}"), expected, old)?;

@@ -102,7 +102,8 @@ impl Clearance {
         Ok(())
     }
 
-    /// Why the client lost its right, if a transaction of the request was refused for that reason.
+    /// Why the client is no longer authorized, if a transaction of the request was refused because its token or role
+    /// had changed.
     pub fn lost(&self) -> Option<ClearanceError> {
         match &*self.status.lock() {
             Status::Lost(error) => Some(error.clone()),
@@ -119,7 +120,8 @@ impl Clearance {
         let who = match &*self.status.lock() {
             Status::Granted(who) => Some(who.clone()),
             Status::Used => None,
-            // The request has already been refused, so this write comes from work that outlived it.
+            // The request has already been refused as no longer authorized. This write comes from a task that outlived
+            // the request, so refuse it too.
             Status::Lost(_) => return Err(StoreError::ShuttingDown),
         };
         let Some(mut who) = who else {
@@ -158,8 +160,8 @@ impl Clearance {
         }
     }
 
-    /// Re-identifies the client with its role as of `revision`. Fails unless the new role still has all rules of the
-    /// old one.
+    /// Reloads the client's role as of `revision`, after the role has changed during a request. Fails unless the new
+    /// role still has all rules of the old one.
     async fn renew(&self, who: &Identity, revision: Revision) -> Result<Identity, ClearanceError> {
         let changed = || ClearanceError::RoleChanged(who.role_name().to_owned());
         let mut caches = self.access.cache.subscribe();

@@ -28,8 +28,8 @@ pub struct FirstToken {
     created_ms: u64,
 }
 
-/// A marker that the group has stored the first token. It remains after the token is revoked, so that a file left by a
-/// crash cannot restore the token.
+/// A marker that the first administrator's token was moved from its file into the store. It remains after the token is
+/// revoked, so that a file left by a crash cannot restore the token.
 #[derive(Serialize, Deserialize)]
 struct FirstTokenMark {
     at_ms: u64,

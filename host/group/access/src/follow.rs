@@ -28,7 +28,8 @@ impl Access {
 
     /// Loads all tokens and roles, and then applies each change, until the watch falls too far behind.
     async fn load(&self) -> Result<(), AccessError> {
-        // Load the local copy first, so that known clients are admitted even without a leader.
+        // Load the tokens from this member's own copy of the store first, so that known clients are admitted even
+        // without a leader.
         let was_current = self.cache.borrow().is_current;
         let page = self.read(Consistency::Stale).await?;
         self.publish(AccessCache::new(&page, was_current));
@@ -39,7 +40,7 @@ impl Access {
             self.warn_if_nobody_can_administer();
         }
         let mut watch = self.member.watch(Space::System, PREFIX, page.revision);
-        // An error means that the watch missed changes, or that the member stops.
+        // An error means that the watch of tokens and roles has missed changes, or that the member is stopping.
         while let Ok(event) = watch.next().await {
             let mut cache = AccessCache::clone(&self.cache.borrow());
             cache.revision = event.revision;

@@ -55,8 +55,8 @@ impl Budget {
         Self::new([16 * MIB, 16 * MIB, 64 * MIB, 64 * MIB])
     }
 
-    /// The semaphore and the number of permits for a reservation. A reservation larger than the share takes the whole
-    /// share.
+    /// The semaphore and the number of permits for a memory reservation. One that exceeds the part of the budget for
+    /// its use takes that whole part.
     fn permits(&self, usage: MemoryUse, bytes: usize) -> (&Semaphore, u32) {
         let (free, all) = &self.0[usage as usize];
         (free, kib(bytes).min(*all))
@@ -107,7 +107,8 @@ impl RequestMemory {
         Self(Arc::new(Account { own, all, taken }))
     }
 
-    /// A new, empty set of reservations on the same budgets, for memory that outlives this one, such as a response.
+    /// A new, empty set of reservations on the same memory budgets, for data that outlives the request's own
+    /// reservations, such as a response.
     #[must_use]
     pub fn successor(&self) -> Self {
         Self::new(Arc::clone(&self.0.own), Arc::clone(&self.0.all))

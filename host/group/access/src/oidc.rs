@@ -150,8 +150,8 @@ impl RelyingParty {
             .iter()
             .find(|it| claims.has("aud", &it.audience) && it.subject.matches(claims.subject()));
         let mut job = claims.principal(claims.subject(), rule.map(|it| it.role.clone()));
-        // Include the token's audience in the CI job's id, because one subject can have a different role for each
-        // audience.
+        // Include the ID token's audience in the CI job's id, because the same subject can have a different role for
+        // each audience.
         job.id = format!("{} for {}", job.id, rule.map_or("", |it| &it.audience));
         Ok(job)
     }

@@ -29,8 +29,8 @@ pub(crate) fn remedy(identity: &Identity, scope: Scope, verb: Verb, target: Targ
         (Scope::Push, _) => {
             return new_token(&format!("portolan token create NAME --role {SITE_ROLE}CODE"));
         }
-        // Every role has the scope `Own` except those of routers that report addresses. So suggest `metrics`, the least
-        // privileged role that has it.
+        // The refused route is open to every role (scope `Own`) except those of dyndns routers. So suggest `metrics`,
+        // the least privileged role that may use it.
         (Scope::Own, _) => return new_token("portolan token create NAME --role metrics"),
         _ => {}
     }

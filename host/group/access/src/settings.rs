@@ -136,7 +136,7 @@ impl Settings {
 
     /// Whether this member applies the group-wide settings. In a group that an older release founded, the default is
     /// not to: such a group relies on its configuration files to keep clients out of private networks, and the settings
-    /// could open them.
+    /// could allow access to those networks.
     fn follows(&self) -> bool {
         self.is_permitted.unwrap_or_else(|| self.member.was_founded_with(Feature::GroupSettings))
     }

@@ -48,7 +48,8 @@ impl PendingUses {
             self.noted.notified().await;
             let waiting = std::mem::take(&mut *self.waiting.lock());
             for (name, (token, at_ms)) in waiting {
-                // Guard the token's revision, so that no use is written for a token that was revoked meanwhile.
+                // Write the time of last use only if the token's document is unchanged, so that none is written for a
+                // token that was revoked meanwhile.
                 let txn = Txn::new().guard(Space::System, format!("{TOKENS}{name}"), token).put(
                     Space::System,
                     format!("{USES}{name}"),

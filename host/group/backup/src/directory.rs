@@ -77,7 +77,7 @@ impl BackupDirectory {
             "wrote a backup"
         );
         if let Err(error) = self.thin_out(keep, &name) {
-            // Only warn, because the new backup was written successfully.
+            // A failure to remove old backups is only a warning, because the new backup was written successfully.
             tracing::warn!(%error, directory = %self.directory.display(), "cannot remove old backups");
         }
         Ok(())

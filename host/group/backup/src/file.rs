@@ -55,7 +55,7 @@ impl BackupFile {
 
 impl Drop for BackupFile {
     fn drop(&mut self) {
-        // This fails harmlessly for a finished file, which has been renamed.
+        // Removing the temporary file fails harmlessly for a finished backup, whose file has been renamed.
         let _ = fs::remove_file(&self.temporary);
     }
 }

@@ -31,10 +31,10 @@ pub(crate) const NAME: &[u8; 7] = b"PTLBACK";
 /// The version of the format.
 pub(crate) const FORMAT: u8 = 1;
 
-/// The length of a part's head.
+/// The length in bytes of the header (kind, length and checksum) that precedes each part of a backup file.
 pub(crate) const HEAD: usize = 9;
-/// The size limit of a part's body, in bytes. It leaves room for the largest transaction (8 MiB) and the rows before
-/// it.
+/// The size limit in bytes for the body of one part of a backup file. It leaves room for the largest transaction (8
+/// MiB) and the rows before it.
 pub(crate) const LONGEST: usize = 16 << 20;
 
 pub(crate) const HEADER: u8 = b'h';
@@ -79,7 +79,7 @@ pub(crate) fn begin() -> Vec<u8> {
     vec![0; HEAD]
 }
 
-/// Fills in the head of a part: kind, length and checksum. `None` if the body is too long.
+/// Fills in the header of one part of a backup file: kind, length and checksum. `None` if the part's body is too long.
 pub(crate) fn complete(kind: u8, mut part: Vec<u8>) -> Option<Vec<u8>> {
     let length = part.len().checked_sub(HEAD)?;
     if length > LONGEST {
@@ -93,7 +93,7 @@ pub(crate) fn complete(kind: u8, mut part: Vec<u8>) -> Option<Vec<u8>> {
     Some(part)
 }
 
-/// The CRC-32 of a part: of its kind and length, and of its body.
+/// The CRC-32 of one part of a backup file: of its kind and length, and of its body.
 pub(crate) fn checksum(start: &[u8], body: &[u8]) -> u32 {
     let mut crc = crc32fast::Hasher::new();
     crc.update(start);

@@ -72,9 +72,9 @@ pub struct Summary {
 /// Checks a backup while its bytes arrive, in pieces of any length.
 #[derive(Default)]
 pub struct Reader {
-    /// The bytes of the next part that have arrived so far.
+    /// The bytes of the backup file's next part that have arrived so far.
     pending: Vec<u8>,
-    /// The byte offset at which the next part begins.
+    /// The byte offset in the backup file at which its next part begins.
     offset: u64,
     hash: Sha256,
     header: Option<Header>,

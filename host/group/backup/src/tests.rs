@@ -81,7 +81,8 @@ async fn any_damage_is_detected_and_its_offset_is_reported() {
         match read(&flipped, whole.len()).unwrap_err() {
             BackupError::Damaged { offset, .. } => assert!(offset <= at as u64, "{offset} {at}"),
             BackupError::Stranger | BackupError::Newer { .. } => assert!(at < 8, "{at}"),
-            // A flipped bit can enlarge a part's length so that it reaches beyond the end.
+            // A flipped bit can enlarge the length field of a part of the backup, so that the part seems to reach
+            // beyond the end of the file.
             BackupError::CutShort { .. } => {}
             error => panic!("byte {at}: {error}"),
         }

@@ -18,7 +18,7 @@ use crate::format::{
     ATTACHMENTS, END, FORMAT, HEADER, Header, NAME, ROWS, Trailer, begin, complete,
 };
 
-/// About how many bytes of rows go into one part.
+/// About how many bytes of rows go into one checksummed part of a backup file.
 const PART_BYTES: usize = 256 << 10;
 /// A backup is abandoned if its reader fetches no data for this long, because the backup's snapshot of the store stays
 /// in memory until it ends.

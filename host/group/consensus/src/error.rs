@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 /// For compatibility, variants never change, and new ones go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage, Serialize, Deserialize)]
 pub enum Error {
-    /// This member is a standby that no group has added yet.
+    /// This daemon is a standby: it waits to be added to a group, and no group has added it yet.
     #[error(
         "member {id} belongs to no group yet: add it with `portolan member add {id} {addr}` (`/add-learner`) on a \
          member of the group"
@@ -59,15 +59,15 @@ pub enum Error {
         /// How long the request waited.
         waited_ms: u64,
     },
-    /// A transaction's guard did not hold; nothing was changed.
+    /// A key did not have the revision that the transaction required; nothing was changed.
     #[error(
         "{space}/{key} is at revision {actual}, not {expected}: somebody changed it meanwhile; read it again"
     )]
     #[message("group-revision-not-somebody-changed-meanwhile-read")]
     GuardFailed {
-        /// The guard's space.
+        /// The keyspace of the key whose revision the transaction checked.
         space: Space,
-        /// The guard's key.
+        /// The key whose revision was not the one that the transaction expected.
         key: Key,
         /// The revision that the transaction's guard expected.
         expected: Revision,
@@ -446,7 +446,7 @@ pub enum StartError {
         /// The data directory.
         data: PathBuf,
     },
-    /// A standby without an id.
+    /// A daemon that waits to be added to a group (a standby) was started without a member id.
     #[error("--standby needs --id: the group will add this member under the id that it runs with")]
     StandbyWithoutId,
     /// This daemon's release is older than the group requires.
@@ -488,7 +488,8 @@ pub enum StartError {
         /// The data directory.
         data: PathBuf,
     },
-    /// The checkpoint is lost, and the log does not reach back to the beginning.
+    /// The checkpoint (the on-disk copy of the state) is lost, and the Raft log does not reach back far enough to
+    /// rebuild it.
     #[error(
         "the checkpoint in {} is lost and the log begins after entry {purged}; no other member could give \
          a snapshot ({reason}). Start it again when another member is up; alone: restore {} from a backup",

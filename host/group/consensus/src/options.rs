@@ -124,7 +124,8 @@ impl RaftOptions {
         }
         openraft::Config {
             cluster_name: "portolan".into(),
-            // This only sets how long the reply to a heartbeat may take. `heartbeats.rs` sends the heartbeats.
+            // Despite its name, `heartbeat_interval` only sets how long the reply to a heartbeat may take here.
+            // `heartbeats.rs` sends the heartbeats.
             heartbeat_interval: heartbeat_ms.max(election_min_ms / 4 * 3),
             enable_heartbeat: false,
             election_timeout_min: election_min_ms,
@@ -147,7 +148,8 @@ impl RaftOptions {
             // A restarted leader must be elected again. It has lost its latest commit index, so it would serve reads
             // without entries that it has acknowledged.
             enable_leader_restore: Some(false),
-            // The leader sends the missing entries again to a member whose disk lost the end of its log.
+            // Allow a follower's log to shrink, so that the leader sends the missing entries again to a member whose
+            // disk lost the end of its log.
             allow_log_reversion: Some(true),
             ..openraft::Config::default()
         }

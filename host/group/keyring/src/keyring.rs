@@ -42,7 +42,7 @@ pub struct Keyring {
     store: Documents,
     pub(crate) sealed: Vec<SealedDocuments>,
     options: KeyOptions,
-    /// On the leader: since when all members are known to seal with the new key.
+    /// On the leader: since when all members are known to encrypt secrets with the new cluster key.
     switched: Arc<Mutex<Option<Instant>>>,
 }
 
@@ -76,7 +76,8 @@ impl Keyring {
             }
             loop {
                 if let Err(error) = self.step().await {
-                    // The cause is usually a leader election. The next step tries again.
+                    // A failure here is usually caused by a leader election. The next pass of the key rotation loop
+                    // tries again.
                     tracing::debug!(%error, "cannot rotate the cluster key yet");
                 }
                 sleep(INTERVAL).await;
@@ -170,7 +171,7 @@ impl Keyring {
                 keys = keys.and(&found);
             }
         }
-        // Drop no key until all keys of the plan have been fetched.
+        // Drop no cluster key until this member has fetched all keys that the store says it must have.
         let keys = keys.only(&wanted).unwrap_or(keys);
         if keys.ids() != held {
             self.member.replace_keys(&keys)?;
@@ -244,7 +245,8 @@ impl Keyring {
                 let Some(renewed) = renewed else { continue };
                 outdated += 1;
                 let txn = Txn::new().guard(space, name.clone(), record.modified);
-                // Ignore a lost race: the next pass checks the changed document's secrets again.
+                // Ignore a conflict with a concurrent write: the next pass of re-encryption checks the changed
+                // document's secrets again.
                 match self.store.commit(txn.put(space, name, renewed)).await {
                     Err(error) if !error.is_lost_race() => return Err(error.into()),
                     _ => {}

@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 /// group still has the key that it was founded with.
 pub(crate) const KEY: &str = "cluster-key";
 
-/// The stored plan of which cluster keys all members must hold, with the state of a rotation.
+/// The stored list of the cluster keys that all members must hold, with the state of a key rotation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KeyPlan {
     /// The ids of the keys, in the order of [`portolan_consensus::ClusterKey::ids`]. The first one seals new secrets.
@@ -70,16 +70,16 @@ impl RotationStep {
 /// The keys that each member holds, or why that is not known.
 pub(crate) type MemberKeys = BTreeMap<MemberId, Result<Vec<KeyId>, Message>>;
 
-/// What the leader does next.
+/// What the leader does next in a rotation of the cluster key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Next {
     /// Do nothing: the members are still fetching the keys, or no rotation is in progress.
     Wait,
-    /// A key in the plan was lost with all members that had it, so continue with the remaining keys.
+    /// A cluster key that members must hold was lost with all members that had it, so continue with the remaining keys.
     Forget,
     /// Generate a new key.
     Draw,
-    /// Have the members seal with the new key.
+    /// Have the members encrypt new secrets with the new cluster key.
     Switch,
     /// Re-encrypt the secrets that the old key has sealed. `by_all` says whether all members already seal with the new
     /// key.
@@ -89,7 +89,7 @@ pub(crate) enum Next {
 }
 
 impl KeyPlan {
-    /// The plan of a group that has not rotated its key yet.
+    /// The list of required cluster keys for a group that has not rotated its key yet.
     pub(crate) fn new(keys: Vec<KeyId>) -> Self {
         Self { keys, rotation: None, rotated_ms: None }
     }
@@ -100,7 +100,7 @@ impl KeyPlan {
         rotation.is_none_or(|rotation| !rotation.without.contains(&id))
     }
 
-    /// Decides what to do when the members hold these keys.
+    /// Decides the next step of a key rotation, given the cluster keys that each member holds.
     pub(crate) fn next(&self, held: &MemberKeys) -> Next {
         let awaited = held.iter().filter(|(id, _)| self.awaits(**id));
         let awaited: Vec<_> = awaited.map(|(_, keys)| keys).collect();
@@ -120,25 +120,27 @@ impl KeyPlan {
         }
     }
 
-    /// Adds a new key to the plan. Members fetch it, but do not seal with it yet.
+    /// Adds a new cluster key to the list of keys that members must hold. Members fetch it, but do not encrypt with it
+    /// yet.
     pub(crate) fn spread(&mut self, new: KeyId) {
         self.keys.push(new);
         self.go_to(RotationStep::Spreading);
     }
 
-    /// Moves the new key to the front, so that members seal with it.
+    /// Moves the new cluster key to the front of the list of keys, so that members encrypt with it.
     pub(crate) fn switch(&mut self) {
         self.keys.rotate_right(1);
         self.go_to(RotationStep::Renewing);
     }
 
-    /// Removes the old keys from the plan, so that members drop them.
+    /// Removes the old cluster keys from the list of keys that members must hold, so that members drop them.
     pub(crate) fn drop_old(&mut self) {
         self.keys.truncate(1);
         self.go_to(RotationStep::Dropping);
     }
 
-    /// Replaces the plan's keys with those that are left after a key was lost. A rotation in progress starts again.
+    /// Replaces the list of required cluster keys with those that are left after a key was lost. A rotation in progress
+    /// starts again.
     pub(crate) fn forget(&mut self, left: Vec<KeyId>) {
         self.keys = left;
         self.go_to(RotationStep::Requested);

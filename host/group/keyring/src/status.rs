@@ -67,7 +67,7 @@ impl Keyring {
         let mut secrets = Secrets::new(&key);
         for documents in &self.sealed {
             let (space, scan) = (documents.space, Scan::prefix(documents.prefix));
-            // A local read is current enough, because the plan was just read linearizably.
+            // A local read is current enough, because the stored list of cluster keys was just read linearizably.
             let page = self.member.scan(space, scan, Consistency::Stale).await?;
             for (name, record) in page.items {
                 secrets.visit_row(&self.sealed, (space, &*name), &record.value);

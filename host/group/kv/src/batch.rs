@@ -14,8 +14,8 @@ use crate::position::Position;
 
 /// About how many bytes a watcher gets at a time.
 const PIECE_BYTES: usize = 256 << 10;
-/// The changes that a batch caches for watchers of different prefixes may total this multiple of the batch's own size.
-/// They can exceed the batch because nested prefixes overlap.
+/// A batch of key changes caches a selection for each watched prefix. Together, these selections may take this multiple
+/// of the batch's size; they can exceed the batch because nested prefixes overlap.
 const SHARED: usize = 4;
 /// About what a change costs besides its key and value, in bytes.
 const OVERHEAD: usize = 128;
@@ -23,7 +23,7 @@ const OVERHEAD: usize = 128;
 /// A change of one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyChange {
-    /// The position in the history right after this change.
+    /// The position in the store's history of changes right after this change, from which a watch can resume.
     pub position: Position,
     pub key: Key,
     /// The new value; none if the key was deleted.
@@ -60,7 +60,7 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// Adds a change, and says whether the piece is full.
+    /// Adds a key change, and returns whether this piece of the batch has reached its size limit.
     pub(crate) fn push(&mut self, change: KeyChange) -> bool {
         self.bytes += change.bytes();
         self.all.push(change);
@@ -83,8 +83,8 @@ impl Changes {
     }
 }
 
-/// Changes that are queued for a watcher. Shared pieces are held weakly and dropped with their batch, so that a stalled
-/// watcher keeps none alive.
+/// Key changes that are queued for a watcher. Those shared with other watchers are held by weak reference and dropped
+/// with their batch, so that a stalled watcher does not keep them in memory.
 pub(crate) enum Piece {
     Shared(Weak<Changes>),
     Own(Arc<Changes>),

@@ -35,7 +35,7 @@ pub(crate) struct RecentBatches {
     pub(crate) first: usize,
     /// The revision that the batches reach. Later batches have the changes after it.
     pub(crate) up_to: Revision,
-    /// The error that has ended the feed, once no more batches will come.
+    /// The error that has ended the shared reader of key changes, once no more batches will come.
     pub(crate) end: Option<KvError>,
     bytes: usize,
 }

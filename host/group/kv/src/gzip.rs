@@ -66,7 +66,7 @@ impl GzipStream {
     /// The gzip header of every stream: no file name, no time, an unknown system.
     pub const HEADER: &[u8] = &[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
 
-    /// The bytes to send for the next piece.
+    /// The bytes to send in order to add a precompressed piece of text to this gzip stream.
     pub fn add(&mut self, piece: &Deflated) -> Bytes {
         self.crc.combine(&Hasher::new_with_initial_len(piece.crc, piece.text_bytes));
         self.text_bytes += piece.text_bytes;

@@ -57,19 +57,20 @@ impl LeaseId {
         format!("{RENEWED}{self}")
     }
 
-    /// The key prefix of the records that list this lease's keys.
+    /// The key prefix of the store's internal records that list the keys attached to this lease.
     pub(crate) fn keys(self) -> String {
         format!("leases/keys/{self}/")
     }
 
-    /// The lease that a key with this record is attached to, if any.
+    /// The lease that a user's key is attached to, if any, given the key's current record in the store.
     pub(crate) fn of(state: &State, key: &str, record: &Record) -> Option<Self> {
         let mark = state.get(Space::System, &lease_of(key));
         let mark = mark.filter(|mark| mark.modified == record.modified)?;
         str::from_utf8(&mark.value).ok()?.parse().ok()
     }
 
-    /// Adds the records that attach `key` to this lease. The same transaction must put the key.
+    /// Adds to a transaction the internal records that attach `key` to this lease. The same transaction must put the
+    /// key.
     pub(crate) fn attach(self, txn: Txn, key: &str) -> Txn {
         txn.put(Space::System, self.keys() + key, "").put(
             Space::System,
@@ -79,7 +80,7 @@ impl LeaseId {
     }
 }
 
-/// The key of the record that names a key's lease.
+/// The store key of the internal record that says which lease a user's key is attached to.
 pub(crate) fn lease_of(key: &str) -> String {
     format!("leases/of/{key}")
 }

@@ -32,7 +32,8 @@ pub struct Watcher {
     queue: VecDeque<Piece>,
     /// A progress update to deliver before the queued changes.
     progress: Option<Position>,
-    /// A reader of the store's history, and the revision up to which it is used before the shared feed takes over.
+    /// A reader of the store's past changes, and the revision up to which it is used. After that, the watcher uses the
+    /// reader that all watchers share.
     past: Option<(Watch, Revision)>,
     last_update: Instant,
     recent: watch::Receiver<RecentBatches>,
@@ -78,7 +79,7 @@ impl Kv {
         Ok(watcher)
     }
 
-    /// The running feed of changes, or a new one that starts at `revision`.
+    /// The running reader of changes that all watchers share, or a new one that starts at `revision`.
     fn feed_from(&self, revision: Revision) -> Arc<Feed> {
         let mut known = self.feed.lock();
         let running = known.upgrade().filter(|feed| feed.recent.borrow().end.is_none());

@@ -32,12 +32,12 @@ pub struct Revisions {
 #[derive(Clone, Default)]
 pub(crate) struct Sample {
     key: Box<[u8]>,
-    /// The sample's value, used as the compression dictionary; `None` if values are not compressed.
+    /// The reference row's value, used as the compression dictionary; `None` if values are not compressed.
     value: Option<Box<[u8]>>,
 }
 
-/// The header of a cell: the lengths of the three parts of its key. The middle of the key follows, then [`Meta`], and
-/// the value if it is inline.
+/// The header of an encoded row: the lengths of its key's prefix and suffix, which a reference row supplies, and of the
+/// middle between them. The middle of the key follows, then [`Meta`], and the value if it is inline.
 #[derive(Serialize, Deserialize)]
 struct KeyLengths {
     /// The length of the prefix that the key shares with the key of its leaf's reference row.
@@ -157,7 +157,7 @@ impl Cell<'_> {
         String::from_utf8(self.key()).expect("keys are text")
     }
 
-    /// Compares the cell's key with another key.
+    /// Compares this encoded row's key with another key.
     pub(crate) fn compare(&self, mut other: &[u8]) -> Ordering {
         for part in self.key {
             let (facing, rest) = other.split_at(part.len().min(other.len()));

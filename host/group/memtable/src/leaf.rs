@@ -45,7 +45,7 @@ pub(crate) struct Leaf {
     fingerprints: [u8; MAX_ROWS + 1],
     sample: Sample,
     cells: Box<[u8]>,
-    /// The offset in `cells` at which each cell ends.
+    /// The offset in `cells` at which each encoded row ends.
     ends: Box<[u32]>,
     /// For each row, its value unless that is stored inline. Empty if all values are inline.
     apart: Box<[Option<Bytes>]>,

@@ -81,9 +81,9 @@ impl Leaves {
 #[derive(Clone)]
 struct Branch<T> {
     children: Vec<Arc<T>>,
-    /// The least key that each child but the first may have.
+    /// The separator keys of this tree node: the least key that each child but the first may have.
     bounds: Vec<SmolStr>,
-    /// The length of the prefix that all bounds share.
+    /// The length of the prefix that all separator keys in `bounds` share.
     shared: usize,
     /// For each separator key in `bounds`, the eight bytes after the common prefix, as a number. Searching these
     /// touches few cache lines, and calls no comparison function.

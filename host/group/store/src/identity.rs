@@ -1,4 +1,4 @@
-//! Identities of groups, data directories and boots.
+//! Identities of groups, of data directories, and of each start of a daemon.
 
 use std::fmt;
 use std::str::FromStr;

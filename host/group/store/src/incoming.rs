@@ -58,7 +58,7 @@ impl IncomingSnapshot {
         Ok(())
     }
 
-    /// Ends a transfer, and returns its image.
+    /// Ends a snapshot transfer, and returns the assembled snapshot.
     ///
     /// # Errors
     /// When the transfer's last chunk has not arrived.

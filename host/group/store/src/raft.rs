@@ -34,11 +34,11 @@ impl fmt::Display for Command {
 pub enum Outcome {
     /// All changes were made (or the entry held none).
     Applied,
-    /// A guard did not hold; nothing was changed.
+    /// A key did not have the revision that the transaction required; nothing was changed.
     GuardFailed {
-        /// The guard's space.
+        /// The keyspace of the key whose revision the transaction checked.
         space: Space,
-        /// The guard's key.
+        /// The key whose revision was not the one that the transaction expected.
         key: Key,
         /// The revision that the transaction's guard expected.
         expected: Revision,

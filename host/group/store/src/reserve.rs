@@ -12,7 +12,7 @@ use rustix::fs::{FallocateFlags, fallocate};
 use crate::machine::size_and_free;
 
 const NAME: &str = "portolan.reserve";
-/// The full size of the reserve file.
+/// The full size in bytes of the file that reserves emergency disk space.
 pub const BYTES: u64 = 8 << 20;
 /// The space that a file system may need for its own metadata with each write.
 const OVERHEAD: u64 = 64 << 10;
@@ -22,13 +22,13 @@ pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
-/// How much is left of the reserve in a data directory.
+/// How many bytes are left in a data directory's file that reserves emergency disk space.
 pub fn left(data: &Path) -> u64 {
     fs::metadata(data.join(NAME)).map_or(0, |it| it.len())
 }
 
-/// Restores the reserve file to its full size, if as much space again stays free. On a file system without `fallocate`,
-/// there is no reserve.
+/// Restores the file that reserves emergency disk space to its full size, if as much space again stays free. On a file
+/// system without `fallocate`, no space is reserved.
 pub fn refill(data: &Path) -> io::Result<()> {
     let missing = BYTES.saturating_sub(left(data));
     if missing > 0 && size_and_free(data)?.1 >= missing + BYTES {
@@ -39,8 +39,8 @@ pub fn refill(data: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Shrinks the reserve file to free `bytes` for `dir`, which is a data directory or directly in one. Returns whether
-/// any reserve was left.
+/// Shrinks the file that reserves emergency disk space, to free `bytes` for `dir`, which is a data directory or
+/// directly in one. Returns whether any reserved space was left.
 pub fn draw(dir: &Path, bytes: u64) -> bool {
     let Some(data) = dir.ancestors().take(2).find(|it| left(it) > 0) else { return false };
     let rest = left(data).saturating_sub(bytes + OVERHEAD);
@@ -58,7 +58,7 @@ pub fn shortfall(dir: &Path, bytes: u64) -> u64 {
     size_and_free(dir).map_or(0, |(_, free)| (bytes + OVERHEAD).saturating_sub(free))
 }
 
-/// Draws on the reserve before a write that must not fail, if the disk lacks room for it.
+/// Frees reserved emergency disk space before a write that must not fail, if the disk lacks room for it.
 pub fn provide(dir: &Path, bytes: u64) {
     if let missing @ 1.. = shortfall(dir, bytes) {
         draw(dir, missing);

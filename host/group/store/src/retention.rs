@@ -9,8 +9,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// How long the log is kept for the receiving member's next step: to take a chunk, to write its checkpoint, or to catch
-/// up.
+/// How long the log is kept from being purged while a member that receives a snapshot takes its next step: to take a
+/// chunk, to write its checkpoint, or to catch up.
 const KEPT_FOR: Duration = Duration::from_secs(30);
 
 /// Says whether the log may be purged. Clones share it.

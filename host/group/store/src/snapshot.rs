@@ -61,7 +61,7 @@ fn row_hash(space: Space, key: &Key, record: &Record) -> u64 {
     hasher.digest()
 }
 
-/// Splits an image into chunks.
+/// Splits a snapshot into chunks.
 pub struct Chunker {
     image: Image,
     after: Option<(Space, Key)>,
@@ -117,7 +117,7 @@ pub enum SnapshotError {
     Incomplete,
 }
 
-/// Rebuilds an image from its chunks.
+/// Rebuilds a snapshot from its chunks.
 #[derive(Default)]
 pub struct Assembler {
     state: State,
@@ -167,7 +167,7 @@ impl Assembler {
         }
     }
 
-    /// The image, once all of it has arrived.
+    /// The assembled snapshot, once all of it has arrived.
     ///
     /// # Errors
     /// When the last chunk has not arrived.

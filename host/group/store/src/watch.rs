@@ -34,7 +34,7 @@ struct EventRing {
     bytes: usize,
     /// The sequence number of the first event in `events`.
     first: u64,
-    /// The ring has every change after this revision.
+    /// The ring buffer holds every change after this revision.
     complete_after: Revision,
     closed: bool,
 }
@@ -163,8 +163,8 @@ impl Watch {
         self.take_next(|ring, offset| ring[offset].clone())
     }
 
-    /// Like `try_next`, and also returns the change's position among all changes of its revision, counted from 1;
-    /// `None` for the last one.
+    /// Returns the next change if there is one already, with its position among all changes of its revision, counted
+    /// from 1. The position is `None` for the revision's last change.
     ///
     /// # Errors
     /// As [`Watch::next`].

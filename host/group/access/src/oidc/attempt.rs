@@ -43,8 +43,8 @@ impl SignInAttempt {
         authorization_url
     }
 
-    /// Reads the query of the provider's redirect, and returns the proof or the provider's refusal. Returns `None` if
-    /// the query belongs to another attempt.
+    /// Reads the query of the identity provider's redirect, and returns the authorization code for the sign-in or the
+    /// provider's refusal. Returns `None` if the query belongs to another sign-in attempt.
     pub fn finish(&self, query: &BTreeMap<String, String>) -> Option<Result<SignIn, Message>> {
         query.get("state").filter(|it| **it == challenge(&self.verifier))?;
         let Some(code) = query.get("code").cloned() else {

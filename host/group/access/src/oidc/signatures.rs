@@ -14,7 +14,7 @@ pub(super) fn install() {
         verifier_factory: |algorithm, key| Ok(Box::new(RingVerifier(*algorithm, key.clone()))),
         key_utils: KeyUtils::new_unimplemented(),
     };
-    // Ignore the error: it means that the provider is installed already.
+    // Ignore the error: it means that `jsonwebtoken` already has a cryptography backend installed.
     let _ = RING.install_default();
 }
 
@@ -32,7 +32,7 @@ impl Verifier<Vec<u8>> for RingVerifier {
         let verified = match key.kind() {
             _ if key.family() != algorithm.family() => None,
             DecodingKeyKind::RsaModulusExponent { n, e } => {
-                // Some providers write the modulus with a sign byte.
+                // Some identity providers write the RSA modulus with a leading sign byte.
                 let key = RsaPublicKeyComponents {
                     n: n.strip_prefix(&[0]).unwrap_or(n),
                     e: e.as_slice(),

@@ -20,7 +20,7 @@ pub struct Authorities {
     /// The id of the group that the authorities belong to. `portolan recover` gives the group a new id, which then
     /// differs from this one.
     pub(crate) cluster: ClusterId,
-    /// The authority that issues certificates.
+    /// The certificate authority that currently issues members' certificates.
     pub(crate) signing: Fingerprint,
     /// The authorities that members trust, oldest first; never empty. There are two during a rotation.
     trusted: Vec<SealedAuthority>,
@@ -58,8 +58,8 @@ impl Authorities {
     /// The key of the only document of this kind, in the space `system`.
     pub const KEY: &'static str = "tls/authority";
 
-    /// The sealed private keys as Base64, each with the context that it was sealed for. They are sealed again when
-    /// the cluster key is rotated.
+    /// The authorities' encrypted private keys as Base64, each with the associated data of its encryption. They are
+    /// encrypted again when the cluster key is rotated.
     pub fn sealed_keys(&mut self) -> impl Iterator<Item = (String, &mut String)> {
         let authorities = self.trusted.iter_mut();
         authorities.map(|it| (context(it.fingerprint), &mut it.key))
@@ -94,7 +94,7 @@ impl Authorities {
         self.trusted.len() > 1
     }
 
-    /// The authority that issues certificates, with its key.
+    /// The certificate authority that currently issues certificates, with its private key.
     pub(crate) fn signer(&self, key: &ClusterKey) -> Result<Authority, StartError> {
         let sealed = self.trusted.iter().find(|it| it.fingerprint == self.signing);
         let broken = |reason: Message| StartError::Certificates { reason };
@@ -150,7 +150,7 @@ impl SealedAuthority {
     }
 }
 
-/// The context to which an authority's private key is bound when it is sealed.
+/// The associated data with which a certificate authority's private key is encrypted.
 fn context(fingerprint: Fingerprint) -> String {
     format!("{}/{fingerprint}", Authorities::KEY)
 }

@@ -80,7 +80,8 @@ impl Group {
         info.is_some_and(|info| is_current(&info, now_ms()))
     }
 
-    /// The authority with which this member has founded its group. It is kept in a file until the store has it.
+    /// The certificate authority that this member created when it founded its group. It is kept in a file until the
+    /// store has it.
     pub(crate) fn founded(&self) -> Result<Option<Authorities>, StartError> {
         let founded = self.dir.tls()?.founded()?;
         Ok(founded.filter(|it| Some(it.cluster) == self.cluster()))

@@ -11,11 +11,11 @@ use crate::error::Error;
 /// Why a request about the group's certificates, or an invitation, failed.
 #[derive(Debug, thiserror::Error, ToMessage)]
 pub enum TrustError {
-    /// The leader has not founded the authority yet.
+    /// The leader has not created the group's certificate authority yet.
     #[error("the group has no certificate authority yet; try again in a moment")]
     #[message("group-no-authority")]
     NoAuthority,
-    /// A rotation is in progress.
+    /// A rotation of the group's certificate authority is in progress.
     #[error(
         "the authority is being rotated already, and the rotation waits for members {waits_for:?}: start \
          them, or remove them with `portolan member delete`"
@@ -45,7 +45,7 @@ pub enum TrustError {
         /// When the invitation expired, in milliseconds since 1970.
         at_ms: u64,
     },
-    /// The clocks of a standby and of its group are too far apart.
+    /// The clocks of a standby (a daemon that waits to be added) and of the group that adds it are too far apart.
     #[error("{0}")]
     Clocks(Message),
     /// Another daemon has used the invitation.
@@ -61,7 +61,8 @@ pub enum TrustError {
         /// When the invitation was used, in milliseconds since 1970.
         at_ms: u64,
     },
-    /// The daemon is not a standby, or its standby code differs from the one given.
+    /// The daemon is not a standby (a daemon that waits to be added to a group), or the code given for adding it is not
+    /// its own.
     #[error("this daemon is no standby, or the code is not its own")]
     #[message("group-not-standing-by")]
     NotStandingBy,

@@ -37,7 +37,8 @@ impl TlsDir {
         Ok(Self(path))
     }
 
-    /// The path of the file with the code that allows a group to add this standby.
+    /// The path of the file with the code that an operator needs in order to add this waiting daemon (a standby) to a
+    /// group.
     pub(crate) fn standby_path(&self) -> PathBuf {
         self.0.join("standby.code")
     }

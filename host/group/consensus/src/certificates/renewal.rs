@@ -105,7 +105,7 @@ async fn run(member: WeakMember, stop: CancellationToken) {
     }
 }
 
-/// The state that the certificate task keeps from one round to the next.
+/// The state that the certificate renewal task keeps from one pass of its loop to the next.
 #[derive(Default)]
 struct Renewal {
     /// The revision of the stored authorities that this member applied last.
@@ -135,19 +135,22 @@ impl Renewal {
     }
 
     fn follow(&mut self, group: &Group, stored: &Stored<Authorities>) {
-        // Check the certificate's validity in every round, because the system clock may have been changed.
+        // Check the certificate's validity in every pass of the renewal loop, because the system clock may have been
+        // changed.
         if self.followed == Some(stored.modified) && group.has_current_certificate() {
             return;
         }
         let followed = group.trust(&stored.document);
-        // The store has the authority, so the founder's file copy of it can be removed.
+        // The store has the group's certificate authority, so the file in which the founding member kept it can be
+        // removed.
         match followed.and_then(|()| group.dir.tls()?.forget_founded()) {
             Ok(()) => self.followed = Some(stored.modified),
             Err(error) => self.log(error.to_string()),
         }
     }
 
-    /// Founds the group's authority, continues a rotation, and removes what has expired.
+    /// The leader's work on certificates: creates the group's certificate authority, continues its rotation, and
+    /// removes expired invitations.
     async fn lead(
         &mut self,
         member: &Member,
@@ -173,8 +176,8 @@ impl Renewal {
                 "the group's certificates are issued by this authority"
             );
             if !next.is_rotating() {
-                // Delete all invitations: they name the authority that was dropped, and the reason for the rotation may
-                // be a leaked invitation.
+                // Delete all invitations to join the group once the certificate authority is rotated: they name the old
+                // authority, and the reason for the rotation may be a leaked invitation.
                 delete(member, invitation::ending_by(member, u64::MAX).await?).await?;
             }
         }

@@ -18,8 +18,8 @@ use portolan_types::unix_ms;
 use crate::member::Member;
 use crate::transport::dial;
 
-/// Reads the system clock of the member `id`, in milliseconds since 1970. `None` if that fails, or unless the members
-/// use the group's own certificates.
+/// Reads the system clock of the member `id`, in milliseconds since 1970. `None` if that fails, or if the members do
+/// not use certificates from the group's own authority.
 pub(super) async fn read(member: &Member, id: MemberId) -> Option<u64> {
     let group = &member.core().group;
     let addr = member.core().effective_membership().get_node(&id)?.addr.clone();

@@ -24,7 +24,8 @@ const INTERVAL: Duration = Duration::from_secs(3);
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 /// How long the first clock comparison may delay a member's start.
 const AT_START: Duration = Duration::from_millis(500);
-/// How long deletions by age are suspended after a start, a clock jump or a disagreement between clocks.
+/// How long the deletion of old data by its age is suspended after a start, a clock jump or a disagreement between
+/// clocks, because the time may be wrong.
 const SETTLES: Duration = Duration::from_secs(24 * 3_600);
 /// Corrections of the member's time up to this many milliseconds are ignored as measurement noise. The first value
 /// applies when the member follows its own system clock, the second when it follows another member's.
@@ -145,7 +146,8 @@ async fn adjust(member: &Member, within: Duration) {
     state.skew = skew(id, &clocks, shift_ms);
 }
 
-/// Describes the clock skew of this member, if there is any. `time_ms` is the reading that the member uses as its time.
+/// Describes the clock skew of this member, if there is any. `time_ms` is the clock reading that the member has adopted
+/// as the group's time.
 fn skew(id: MemberId, clocks: &Comparison, time_ms: i64) -> Option<Message> {
     let from = |other_ms: i64| span(clocks.own_ms.abs_diff(other_ms) / 1_000);
     if !agree(clocks.own_ms, time_ms) {

@@ -40,7 +40,7 @@ pub(crate) struct MemberFile {
     /// The id of the member's group; `None` until a group has added the member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterId>,
-    /// True until the founded group has its first membership.
+    /// True while this member is founding a new group, until that group has its first Raft membership.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub founding: bool,
     /// Whether this member founded its group, and nobody has joined it yet.
@@ -50,7 +50,8 @@ pub(crate) struct MemberFile {
     /// removed.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub admitted: bool,
-    /// The addresses to ask until the group has added this member in its role; empty afterwards.
+    /// The addresses of members that this joining member asks until the group has added it as a voter or learner; empty
+    /// afterwards.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub joining: Vec<String>,
     /// Whether the member was invited as a learner, so that it never asks to become a voter.
@@ -73,7 +74,7 @@ pub(crate) struct MemberFile {
     /// stored must be among them, or the directory is an old copy ([`crate::history::boots`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reported: Vec<Boot>,
-    /// Set once the group is known to have two diverged histories.
+    /// Set once members of the group are known to have committed different Raft entries (diverged histories).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub divergence: Option<Divergence>,
     /// The group's feature level (which data formats it may write), once that level was raised. A daemon must support
@@ -238,7 +239,8 @@ impl DataDir {
         let mut member: MemberFile = serde_json::from_str(&text).map_err(unreadable)?;
         if format < FORMAT {
             member.format = FORMAT;
-            // Write the file back, to keep the incarnation that was just generated for a file of format 1.
+            // Write `member.json` back, to keep the random identity of the data directory that was just generated
+            // because format 1 has none.
             self.write_member(&member)?;
         }
         Ok(Some(member))

@@ -163,7 +163,8 @@ impl<K: Kind> Follower<K> {
                     Ok(change) if change.record.is_none() => return None,
                     Ok(_) => {}
                     Err(WatchError::Closed) => return None,
-                    // The watch has missed changes. Restart it; the journal itself still has the missed events.
+                    // The watch of the journal's key has missed changes. Restart the watch; the stored journal still
+                    // has the missed events.
                     Err(WatchError::Compacted { oldest }) => {
                         let (space, key) = (self.documents.space, self.key.clone());
                         self.changes = self.documents.member.watch(space, key, oldest);

@@ -20,8 +20,8 @@ pub(crate) fn may_vote(core: &Core) -> bool {
 /// Fails with `Error::Removed` if `caller` is not in the membership and the group has a leader without it.
 pub(crate) fn check_member(core: &Core, caller: MemberId) -> Result<(), Error> {
     let membership = core.effective_membership();
-    // Trust the membership only if this member leads or hears the leader: one that lags does not know which members
-    // were added later.
+    // Refuse a caller that is missing from the membership only if this member leads or hears the leader: a member that
+    // lags does not know which members were added later.
     let goes_on = core.leadership.borrow().is_self || core.hears_leader(SILENCE);
     if membership.get_node(&caller).is_some() || !goes_on {
         return Ok(());
@@ -89,8 +89,8 @@ fn is_admitted(membership: &Membership, group: &Group) -> bool {
     node.is_some_and(|node| node.is(group.incarnation())) && group.pending_move().is_none()
 }
 
-/// Whether this member may campaign: it is admitted as a voter, and the history checks have found neither missing
-/// committed entries nor a divergence.
+/// Whether this member may campaign: it is admitted as a voter, is not known to lack committed entries, and knows of no
+/// members that have committed different entries.
 pub(crate) fn may_campaign(membership: &Membership, group: &Group) -> bool {
     is_admitted(membership, group)
         && membership.voter_ids().any(|voter| voter == group.id)

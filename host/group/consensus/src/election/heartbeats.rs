@@ -27,7 +27,8 @@ const TIMEOUTS: u64 = 3;
 pub(crate) async fn run(raft: Raft, (heartbeat_ms, (_, election_ms)): (u64, (u64, u64))) {
     let mut server = raft.server_metrics();
     let mut beats = interval(Duration::from_millis(heartbeat_ms.max(1)));
-    // Count unanswered heartbeats and not elapsed time, because a suspended process has sent none.
+    // To decide when the leader steps down, count unanswered heartbeats and not elapsed time, because a suspended
+    // process has sent none.
     beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut answered, mut unanswered) = (None, 0);
     loop {
@@ -58,7 +59,7 @@ pub(crate) async fn run(raft: Raft, (heartbeat_ms, (_, election_ms)): (u64, (u64
             true => resign(&raft).await,
             false => raft.trigger().heartbeat().await.ok(),
         };
-        // The end of the Raft core is reported elsewhere.
+        // Stop sending heartbeats if the Raft core has ended. Its end is reported elsewhere.
         if done.is_none() {
             return;
         }

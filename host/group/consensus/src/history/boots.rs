@@ -53,7 +53,7 @@ pub(crate) struct BootRecord {
 }
 
 impl BootRecord {
-    /// Whether both records come from the same write.
+    /// Whether both records of a member's start come from the same write to the store.
     pub(crate) fn is(&self, other: &Self) -> bool {
         self.revision == other.revision && self.last.boot == other.last.boot
     }

@@ -15,8 +15,8 @@ pub(crate) struct Divergence {
     pub other: MemberId,
     /// The last entry that the member `other` is known to have committed.
     pub other_entry: u64,
-    /// Whether the history summaries of both members were compared. If not, `keep` is the member that has refused its
-    /// leader's entries.
+    /// Whether the two members have compared summaries of their Raft histories. If not, the divergence was found when
+    /// the member `keep` refused entries from its leader.
     pub compared: bool,
 }
 

@@ -19,7 +19,7 @@ use crate::options::RaftOptions;
 use crate::peers::{Link, LinkError, RpcRequest};
 
 const TOPIC: &str = "history";
-/// The pause between two rounds of exchanging summaries, unless an election may be near.
+/// The pause between two exchanges of Raft history summaries with the other members, unless an election may be near.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// How another member has answered an exchange of history summaries.
@@ -63,7 +63,8 @@ pub(crate) async fn check(
         outcome == ExchangeOutcome::LaterBoot
             || match_index::has_forgotten(last, log.was_torn(), confirmed)
     });
-    // After a divergence, start anyway, so that the operator can inspect every directory.
+    // If members are known to have committed different entries, start even from an old copy of the data directory, so
+    // that the operator can inspect every directory.
     match is_old && group.divergence().is_none() {
         true => Err(group.old_copy()),
         false => Ok(()),

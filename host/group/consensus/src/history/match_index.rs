@@ -104,7 +104,8 @@ pub(crate) fn rpc_timeout(raft: &RaftOptions) -> Duration {
     TIMEOUT_HEARTBEATS * Duration::from_millis(heartbeat_ms)
 }
 
-/// Whether a directory whose log ends with entry `last` is a copy from before an entry that its member has confirmed.
+/// Whether a data directory whose log ends with entry `last` is an old copy: it lacks an entry that its member has
+/// acknowledged to a leader.
 pub(crate) fn has_forgotten(last: u64, was_torn: bool, confirmed: Option<u64>) -> bool {
     let forgiven = if was_torn { TORN } else { 0 };
     confirmed.is_some_and(|confirmed| confirmed > last + forgiven)

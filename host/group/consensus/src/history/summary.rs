@@ -52,8 +52,8 @@ impl StateSummary {
         Self { applied: state.applied, boots: boots::records(state) }
     }
 
-    /// Whether this state lacks the record of a member's start that `other` has, although this state is past the
-    /// revision at which the record was written.
+    /// Whether this member's state lacks the record of a daemon start that `other` has, although it has applied the log
+    /// beyond that record. The two histories have then diverged.
     fn has_missed(&self, other: &Self) -> bool {
         let applied = self.applied.map_or(0, |id| id.index);
         other.boots.iter().any(|(id, theirs)| {
@@ -105,8 +105,8 @@ impl HistoryChecker {
         let state = StateSummary::of(&self.store.state());
         let ends = [state.applied, self.log.last()].into_iter().flatten();
         let entries = ends.filter_map(|id| self.log.entry(id.index));
-        // If a leader was elected since this member started, count that start too: it may not be recorded in the state
-        // yet.
+        // For the time of the latest member start, also count this member's own start if a leader was elected since:
+        // the store may not have recorded that start yet.
         let leader = |id: Option<LogId>| id.map(|id| *id.committed_leader_id());
         let has_gone_on = leader(state.applied) > leader(self.started_with);
         let starts = state.boots.values().map(|boot| boot.last.began_ms);

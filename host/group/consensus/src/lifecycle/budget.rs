@@ -89,7 +89,8 @@ impl DiskBudget {
     /// and returns the disk usage.
     pub(crate) fn settle(&self, live: u64) -> io::Result<DiskRoom> {
         self.live.store(live, Ordering::Relaxed);
-        // A failure to refill is ignored, because a member also works without a reserve file.
+        // Ignore a failure to refill the file that reserves emergency disk space, because a member also works without
+        // that file.
         let _ = reserve::refill(&self.data);
         let (room, needed) = (self.measure()?, space_for(live));
         if room.free > PLENTY + 2 * needed {
@@ -110,7 +111,8 @@ impl DiskBudget {
         }
         let (room, live) = (self.measure()?, self.live.load(Ordering::Relaxed));
         let afterwards = (space_for(live) + bytes).saturating_sub(room.free + room.used + replaced);
-        // While the new file is written, also leave room for a rewrite of the checkpoint.
+        // While the new file is written, also leave room for rewriting the checkpoint (the store's on-disk copy of its
+        // state).
         let meanwhile = (bytes + live + 2 * reserve::BYTES).saturating_sub(room.free);
         Ok(afterwards.max(meanwhile))
     }

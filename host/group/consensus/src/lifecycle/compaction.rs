@@ -23,8 +23,8 @@ pub(crate) async fn follow(member: WeakMember) {
         let due = purge_point(&member, applied);
         if let Some(index) = due {
             let covered = member.core().raft_metrics().snapshot;
-            // Both triggers return at once. Their errors mean that the Raft core has ended, which is reported
-            // elsewhere.
+            // The calls that trigger a snapshot and a log purge return at once. Their errors mean that the Raft core
+            // has ended, which is reported elsewhere.
             if covered.is_none_or(|id| id.index < index) {
                 let _ = raft.trigger().snapshot().await;
             }

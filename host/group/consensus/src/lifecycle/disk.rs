@@ -17,12 +17,12 @@ use crate::member::WeakMember;
 
 /// How often the directory is checked.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Trouble that passes within this time is not reported.
+/// A fault of the data directory is reported only once it has lasted this long.
 const SUSTAINED: Duration = Duration::from_secs(10);
 /// How many bytes the test write to the data directory has: enough for a full file system to refuse it.
 const PROBE_BYTES: usize = 4_096;
 
-/// Trouble with a member's data directory that has lasted for at least ten seconds.
+/// A fault of a member's data directory that has lasted for at least ten seconds.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum DiskTrouble {
     /// The data directory was removed, replaced or unmounted while the member runs. Anything that the member writes
@@ -67,7 +67,7 @@ impl Directories {
         Ok(Self { data: data.to_path_buf(), known: known.collect::<io::Result<_>>()? })
     }
 
-    /// Checks the data directory for trouble at this moment. Does blocking I/O.
+    /// Checks whether the data directory is gone or unwritable at this moment. Does blocking I/O.
     fn probe(&self) -> Option<DiskTrouble> {
         for (path, known) in &self.known {
             match identity(path) {
@@ -98,7 +98,7 @@ fn identity(path: &Path) -> io::Result<(u64, u64)> {
     Ok((metadata.dev(), metadata.ino()))
 }
 
-/// Passes disk trouble on only once it has lasted for [`SUSTAINED`].
+/// Reports a fault of the data directory only once it has lasted for [`SUSTAINED`].
 #[derive(Default)]
 struct Debounce {
     since: Option<Instant>,
@@ -115,7 +115,8 @@ impl Debounce {
     }
 }
 
-/// Keeps `trouble`, the measured disk space and the log's inventory up to date until the member stops.
+/// Until the member stops, keeps three things up to date: any fault of the data directory (`trouble`), the measured
+/// disk space, and the file that says what the Raft log must contain.
 pub(crate) async fn follow_disk(
     member: WeakMember,
     directories: Directories,
@@ -131,7 +132,8 @@ pub(crate) async fn follow_disk(
         let mut probe = tokio::task::spawn_blocking(move || {
             let room = budget.settle(live).ok();
             if !room.is_some_and(|it| it.is_full()) {
-                // Ignore an error here: the probe below reports whatever keeps the inventory from being written.
+                // Ignore a failure to write `log.json`, the list of the log's files: the disk check that follows
+                // reports the cause.
                 let _ = log.write();
             }
             (here.probe(), room)

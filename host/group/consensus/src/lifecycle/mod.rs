@@ -105,7 +105,7 @@ impl Lifecycle<'_> {
         self.core.removed()
     }
 
-    /// The trouble with the data directory, if it has lasted for ten seconds or more.
+    /// The fault of the data directory (gone, unwritable or hanging), if it has lasted for ten seconds or more.
     pub fn disk_trouble(self) -> Option<DiskTrouble> {
         self.state.disk.borrow().clone()
     }
@@ -115,7 +115,7 @@ impl Lifecycle<'_> {
         self.state.rooms.own()
     }
 
-    /// The budget that all other files of the member share with its store.
+    /// The disk space budget that the member's other files, such as backups and plugins, share with its store.
     pub fn disk_budget(self) -> Arc<DiskBudget> {
         Arc::clone(&self.state.budget)
     }
@@ -127,7 +127,7 @@ impl Lifecycle<'_> {
         let reason = failure.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());
         match reason {
             Some(reason) => reason,
-            // Only the end of the member closes the channel, and the member is borrowed here.
+            // This cannot happen: the channel closes only when the member is dropped, and the member is borrowed here.
             None => std::future::pending().await,
         }
     }
@@ -158,7 +158,8 @@ impl Lifecycle<'_> {
         }
         self.core.store.close();
         let log = self.core.log.inventory();
-        // A failure to write the inventory loses nothing: the log's entries are on disk in any case.
+        // A failure to write `log.json`, the list of the log's files, loses nothing: the log's entries are on disk in
+        // any case.
         let _ = tokio::task::spawn_blocking(move || log.write()).await;
         let stopped = self.state.checkpointer.stop().await;
         self.core.group.dir.release();

@@ -24,7 +24,7 @@ const RESERVE: u64 = 16 << 20;
 pub(super) const PLENTY: u64 = 1 << 30;
 /// The daemon's own writes of at most this size are never refused.
 const SMALL: u64 = 64 << 10;
-/// How long a write waits for the log to be purged.
+/// How long a large write waits for an oversized Raft log to be purged.
 const PURGED_WITHIN: Duration = Duration::from_secs(5);
 
 /// The space on the file system of a member's data directory, in bytes.

@@ -108,7 +108,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     let old_address = match checked.await {
         Ok(old_address) => old_address,
         Err(error) => {
-            // A failed shutdown does no harm, because the member has taken no part in the group yet.
+            // Ignore a failed shutdown of Raft: it does no harm, because the member has taken no part in the group yet.
             let _ = raft.shutdown().await;
             return Err(error);
         }

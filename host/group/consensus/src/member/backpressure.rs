@@ -33,7 +33,7 @@ const POLL: Duration = Duration::from_millis(5);
 /// The sets of members to which a write is sent. The write must reach a majority of each set.
 struct Route {
     sets: Vec<BTreeSet<MemberId>>,
-    /// The links to all members in `sets`, except this member.
+    /// The connections to all members in `sets`, except this member.
     links: Vec<(MemberId, Arc<Link>)>,
 }
 
@@ -115,7 +115,8 @@ pub(crate) async fn check(leader: &Member, bytes: u64) -> Result<(), Error> {
     }
     let membership = leader.core().effective_membership();
     let voters = membership.get_joint_config().clone();
-    // Boxed, because otherwise the future of every write would have to hold this rarely used one.
+    // Box the future that checks the links' capacity. It is rarely used, and the future of every write would otherwise
+    // have to hold it.
     Box::pin(Route::new(leader, voters).check(bytes, waiting)).await
 }
 

@@ -65,7 +65,7 @@ impl Member {
 }
 
 impl StoreDraft {
-    /// The handle that reads and writes this draft.
+    /// The `Member` handle whose reads and writes go to this private copy of the store.
     pub fn member(&self) -> Member {
         Member(Arc::clone(&self.1), Destination::Draft(self.clone()))
     }
@@ -74,7 +74,7 @@ impl StoreDraft {
         self.0.lock().apply(txn)
     }
 
-    /// Takes a savepoint of the draft's current state.
+    /// Captures the current state of this private copy of the store, so that later transactions can be undone.
     pub fn savepoint(&self) -> Savepoint {
         self.0.lock().now.clone()
     }
@@ -86,13 +86,13 @@ impl StoreDraft {
         versions.now = savepoint;
     }
 
-    /// The approximate size of the draft's transactions, in bytes.
+    /// The approximate size in bytes of the transactions made on this private copy of the store.
     pub fn bytes(&self) -> u64 {
         self.0.lock().now.bytes
     }
 
-    /// Merges the draft's transactions into one. The result fails on commit if any guarded key has changed since the
-    /// draft was created.
+    /// Merges the transactions made on this private copy of the store into one. The result fails on commit if any
+    /// guarded key has changed since the copy was made.
     pub fn transaction(&self) -> Txn {
         let versions = self.0.lock();
         let (mut guarded, mut last) = (BTreeMap::new(), BTreeMap::new());
@@ -167,7 +167,7 @@ mod tests {
         let data = tempfile::tempdir().unwrap();
         let member = start_ready(data.path()).await;
         let draft = member.draft().await.unwrap();
-        // Write from a separate task, as domain code may do.
+        // Write to the private copy of the store from a separate task, as the crates that use it may do.
         let put = async |key: &str, read: Revision| {
             let txn = Txn::new().guard(Space::User, key, read).put(Space::User, key, "v");
             let drafted = draft.member();

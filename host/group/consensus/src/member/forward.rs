@@ -48,7 +48,7 @@ impl Member {
         };
         let deadline = started + timeout;
         let mut leadership = self.leadership();
-        // Since when there has been no leader.
+        // `waiting` is the time since which this request has found no leader.
         let mut waiting = started;
         loop {
             if let Some(removed) = self.core().removed() {
@@ -81,7 +81,7 @@ impl Member {
             if waiting.elapsed() > LEADER_WAIT {
                 return Err(Error::NoLeader { waited_ms: waiting.elapsed().as_millis() as u64 });
             }
-            // A change of leadership ends the wait early.
+            // Pause before the next attempt, but retry at once if the leader changes.
             let _ = tokio::time::timeout(RETRY, leadership.changed()).await;
         }
     }

@@ -18,7 +18,7 @@ pub trait WriteHook: Send + Sync {
     fn write<'a>(&'a self, txn: Txn, next: Committer<'a>)
     -> BoxFuture<'a, Result<Revision, Error>>;
 
-    /// The client on whose behalf the handle writes.
+    /// The client on whose behalf the hooked `Member` handle writes.
     fn author(&self) -> Option<Author> {
         None
     }
@@ -56,7 +56,7 @@ impl Committer<'_> {
 }
 
 impl Member {
-    /// A handle whose transactions pass `hook`.
+    /// A copy of this handle whose transactions go through `hook` on their way to the leader.
     #[must_use]
     pub fn with_hook(&self, hook: Arc<dyn WriteHook>) -> Self {
         Self(Arc::clone(&self.0), Destination::Hook(hook))

@@ -40,8 +40,8 @@ impl Member {
             Forward::HandOver(to) => {
                 transfer::hand_over_as_leader(self.core(), to).await.map(ForwardReply::HandedOver)
             }
-            // Use a handle that is not bound to the client's request: a membership change continues after its client
-            // has left, and must behave the same whichever member was asked.
+            // Use a `Member` handle without the write hook of the client's request: a membership change continues after
+            // its client has left, and must behave the same whichever member was asked.
             change => self.direct().membership().change_as_leader(change).await,
         }
     }

@@ -1,8 +1,9 @@
-//! Delays a round of replication briefly, so that the writers answered by the last round can join it.
+//! Delays the replication of a batch of writes briefly, so that the writers of the previous batch can add their next
+//! writes to it.
 //!
-//! Busy writers send their next write as soon as they have an answer. A round that began with the first of them would
-//! leave the others to wait for a second round, which costs as much. If waiting does not pay, it is tried less often,
-//! with exponential backoff.
+//! Busy writers send their next write as soon as they have an answer. If replication began with the first of these
+//! writes, the others would wait for a second batch, which costs as much. If waiting for them does not pay, it is tried
+//! less often, with exponential backoff.
 
 use std::time::Duration;
 

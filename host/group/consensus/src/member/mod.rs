@@ -63,13 +63,13 @@ const MAX_TXN_BYTES: u64 = 8 << 20;
 
 /// A handle to this daemon's member; clones share it.
 ///
-/// A handle also says where its reads and writes go: through a [hook](Member::with_hook), or to a
-/// [draft](StoreDraft::member). Each domain has a method `through`, which returns a copy of the domain that is bound to
-/// such a handle. The binding stays with that copy, even in a task that it spawns.
+/// A `Member` handle also says where its reads and writes go: through a [hook](Member::with_hook), or to a [private
+/// copy of the store](StoreDraft::member). Each service built on the store has a method `through`, which returns a copy
+/// of the service that is bound to such a handle. The binding stays with that copy, even in a task that it spawns.
 #[derive(Clone)]
 pub struct Member(pub(crate) Arc<Inner>, Destination);
 
-/// Where the transactions of a handle go.
+/// Where the transactions of a `Member` handle go.
 #[derive(Clone)]
 enum Destination {
     Leader,
@@ -363,12 +363,12 @@ impl Member {
         self.confirm_as_leader().await.map(drop)
     }
 
-    /// The group's key for secrets at rest; none on a standby that no group has added.
+    /// The group's key for secrets at rest; `None` while this daemon waits to be added to a group.
     pub fn cluster_key(&self) -> Option<ClusterKey> {
         self.core().group.key()
     }
 
-    /// Replaces the keys of this member, in its directory and in all clones of [`Member::cluster_key`].
+    /// Replaces this member's cluster keys, in its data directory and in all clones of [`Member::cluster_key`].
     ///
     /// # Errors
     /// When `cluster.key` cannot be written. Nothing has changed then.
@@ -376,7 +376,7 @@ impl Member {
         self.core().group.replace_keys(keys)
     }
 
-    /// The group's id, in hexadecimal digits; none on a standby that no group has added.
+    /// The group's id, in hexadecimal digits; `None` while this daemon waits to be added to a group.
     pub fn group_id(&self) -> Option<String> {
         self.core().group.cluster().map(|id| id.to_string())
     }

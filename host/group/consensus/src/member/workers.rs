@@ -140,7 +140,7 @@ impl Member {
                 () = shutdown.cancelled() => return,
                 led = leadership.wait_for(|now| now.is_self) => led.map(|now| now.term),
             };
-            // The channel is closed, so the member was dropped.
+            // Return on an error: the channel that reports leadership closes only when the member was dropped.
             let Ok(led) = led else { return };
             tracing::info!(what, term = led, "work of the leader starts");
             let term = shutdown.child_token();

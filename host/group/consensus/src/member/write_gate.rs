@@ -109,7 +109,8 @@ async fn round(raft: Raft, waiters: Vec<PendingWrite>) {
         }
     }
     for (reply, _) in replies {
-        // The Raft core has ended. The stream of results does not say why, but any other call does.
+        // A write got no result, so the Raft core has ended. Make another call to the core to get the reason, which the
+        // stream of results does not give.
         let fatal = raft.is_initialized().await.err().unwrap_or(Fatal::Stopped);
         let _ = reply.send(Err(fatal.into()));
     }

@@ -5,7 +5,7 @@ use portolan_store::raft::{LogId, Membership, schema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A membership as it was committed, in the KV contract's shape:
+/// A Raft membership as it was committed, in the JSON shape that the simple key-value API promises:
 /// `{"log_id":{"leader_id":{"term","node_id"},"index"},"data":{"value":null},"membership":{"configs":[[1]],"nodes":{"1":{"addr":".."}}}}`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct MembershipChange {
@@ -29,7 +29,7 @@ impl MembershipChange {
     }
 }
 
-/// A membership change carries no data; the contract shows that as `{"value":null}`.
+/// A membership change carries no data; the HTTP response shows that as `{"value":null}`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 struct NoData {
     value: Option<()>,

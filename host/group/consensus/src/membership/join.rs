@@ -109,7 +109,8 @@ pub(crate) async fn take_role(member: WeakMember) {
             () = member.core().stop.cancelled() => return,
         };
         match result {
-            // Stop the member. After an upgrade, it continues joining from this point.
+            // This daemon's release is too old for the group, so stop the member. After an upgrade, it continues
+            // joining from this point.
             Err(LinkError::Remote(error @ Error::TooOld { .. })) => {
                 return member.lifecycle().fail(error.to_string());
             }
@@ -118,7 +119,7 @@ pub(crate) async fn take_role(member: WeakMember) {
             }
             _ => {}
         }
-        // Drop the handles before sleeping, because they keep the data directory locked.
+        // Drop `group` and `member` before sleeping, because they keep the data directory locked.
         drop((group, member));
         tokio::time::sleep(RETRY).await;
     }

@@ -262,7 +262,7 @@ impl<'a> MembershipManager<'a> {
         let known = is_member_at(&membership, id, &addr, None)?;
         let incarnation = match self.identify(id, &addr).await {
             Ok(incarnation) => incarnation,
-            // A member that is already in the group need not answer: it may be down.
+            // If the learner to add is already in the group, succeed even though it does not answer: it may be down.
             Err(_) if known => return self.as_change().await,
             Err(error) => return Err(error),
         };
@@ -287,7 +287,8 @@ impl<'a> MembershipManager<'a> {
     async fn promote_as_leader(self, id: MemberId) -> Result<ForwardReply, Error> {
         let membership = self.membership_with(id).await?;
         if !membership.voter_ids().any(|voter| voter == id) {
-            // Wait before taking the permit, so that a learner that has died does not hold up its own removal.
+            // Wait for the learner to catch up before taking the lock for membership changes, so that a learner that
+            // has died does not hold up its own removal.
             progress::wait_for_learner(self.core, id).await?;
             let wanted = membership.voter_ids().chain([id]).collect();
             progress::wait_until_fit(self.core, &membership, &wanted).await?;

@@ -107,8 +107,8 @@ impl MembershipManager<'_> {
             return Err(Error::StillThere { id, addr: node.addr.clone() });
         }
         let is_vouched_for = self.core.group.address_of(id, node) == addr;
-        // If the moved member is this leader, no further majority is needed: the others have already elected it at its
-        // new address.
+        // A move normally needs a majority without the moved member. That is unnecessary if the moved member is this
+        // leader: the others have already elected it at its new address.
         let leads = id == self.core.id();
         if is_vouched_for || leads || progress::has_majority_without(self.core, id).await {
             return Ok(());
@@ -145,7 +145,7 @@ impl MembershipManager<'_> {
                 )
             }
             (Err(_), Some(refusal)) => refusal,
-            // Usually nothing answers at the new address yet.
+            // No other daemon answers at the member's new address, which is the usual case.
             _ => return Ok(()),
         };
         Err(Error::CannotMove { id, addr: addr.to_owned(), reason })
@@ -224,7 +224,7 @@ pub(crate) async fn announce(member: WeakMember, old: String) {
             tracing::warn!("{reason}");
         }
         group.update_pending_move(reason);
-        // Drop the handles before sleeping, because they keep the data directory locked.
+        // Drop the references to the member before sleeping, because they keep the data directory locked.
         drop((group, member));
         tokio::time::sleep(RETRY).await;
     }
@@ -246,7 +246,7 @@ async fn request_move(member: &Member, group: &Group) -> Result<(), Error> {
         let link = Link::to(addr).from(group).expecting(id, None);
         match link.call(&request, RECORDED_WITHIN).await {
             Ok(_) => return Ok(()),
-            // This member knows no leader, so try the next one.
+            // The member that was asked knows no leader, so ask the next member.
             Err(LinkError::Remote(Error::NoLeader { .. })) => {}
             Err(LinkError::Remote(error)) => return Err(error),
             Err(error) => tracing::debug!(%error, "cannot tell a member of the move"),

@@ -85,7 +85,7 @@ impl<'a> Registry<'a> {
             let registration =
                 Registration { incarnation: Some(incarnation), admitted: false, departure: None };
             match self.put(id, registration, Revision::ZERO).await {
-                // Another request took the id first.
+                // Another request took this member id first, so try again.
                 Err(Error::GuardFailed { .. }) => {}
                 given => return given.map(|()| id),
             }

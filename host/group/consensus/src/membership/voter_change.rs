@@ -24,10 +24,10 @@ use crate::peers::ForwardReply;
 use crate::upgrade::Feature;
 
 const KEY: &str = "voter-change";
-/// The pause before a step is tried again.
+/// The pause before a step of a change of the Raft voters is tried again.
 const RETRY: Duration = Duration::from_millis(100);
-/// How many times a step is tried while Raft refuses it, because the leader's lease has lapsed or the previous step is
-/// not committed.
+/// How many times a step of a change of the voters is tried while Raft refuses it, because the leader's lease has
+/// lapsed or the previous step is not committed.
 const ATTEMPTS: u32 = 100;
 /// How long a new leader waits before it continues an unfinished change by itself. The previous leader asks it to
 /// continue, and needs the answer while it is still a member.
@@ -68,7 +68,8 @@ impl Goal {
         goal
     }
 
-    /// The next step that `leader` takes towards the goal; `None` if the goal is reached.
+    /// The next step that `leader` takes towards the wanted set of voters; `None` if the membership already has that
+    /// set.
     fn next_step(&self, membership: &Membership, leader: MemberId) -> Option<VoterStep> {
         let present: BTreeSet<MemberId> = membership.voter_ids().collect();
         let mut voters = self.voters.clone();
@@ -99,10 +100,10 @@ pub(crate) struct VoterChange<'a> {
 }
 
 impl<'a> VoterChange<'a> {
-    /// Waits for the permit to change the membership, and reads the goal of any unfinished change.
+    /// Takes the lock for membership changes, and reads the wanted voters of any unfinished change.
     pub(crate) async fn begin(member: &'a Member) -> Result<Self, Error> {
-        // Catch up first, because a new leader may not have applied the stored goal yet. Ignore an error: without a
-        // majority, the later check of the voters names the missing member.
+        // Catch up first, because a new leader may not have applied the entry that stores the wanted voters yet. Ignore
+        // an error: without a majority, the later check of the voters names the missing member.
         let _ = member.catch_up(Consistency::Linearizable).await;
         let permit = member.membership().acquire_permit().await?;
         let (_, membership) = member.membership().current_membership().await?;

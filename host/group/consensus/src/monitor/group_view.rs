@@ -51,7 +51,7 @@ pub struct MemberView {
 }
 
 impl GroupView {
-    /// Whether this is the leader's view.
+    /// Whether this description of the group comes from the leader.
     pub fn is_leaders(&self) -> bool {
         self.leader == Some(self.id)
     }

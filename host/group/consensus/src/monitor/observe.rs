@@ -193,8 +193,8 @@ mod tests {
     async fn a_core_that_panics_fails_its_member() {
         let data = tempfile::tempdir().unwrap();
         let member = start_ready(data.path()).await;
-        // Do not wait for a reply. That would join the dead core, which openraft answers with a panic of its own if a
-        // background task has begun to join it and was cancelled.
+        // Do not wait for a reply from the panicked Raft core. Waiting would join the core's task, and openraft itself
+        // panics if another task began that join and was cancelled.
         member.core().raft.external_request(|_| panic!("on purpose")).await.unwrap();
         let reason = member.lifecycle().failed().await;
         assert!(reason.contains("panicked"), "{reason}");

@@ -137,7 +137,7 @@ impl Restoration {
         let dir = DataDir::open(data)?;
         let incarnation = Incarnation::random();
         let node = MemberNode::new(advertise, incarnation);
-        // Term 0 is that of a founded group before its first election.
+        // Write the restored state with Raft term 0, which a new group has before its first election.
         refounding::write_state(&dir, self.state, (id, node), 0, revision)?;
         dir.write_key(key)?;
         let cluster = ClusterId::random();

@@ -63,7 +63,8 @@ impl Connection {
             reader: Mutex::new(None),
         });
         let reader = {
-            // The reader holds a weak reference, so that dropping the link closes its connection.
+            // The task that reads replies holds only a weak reference to the connection, so that the connection closes
+            // when its owner is dropped.
             let connection = Arc::downgrade(&connection);
             tokio::spawn(async move {
                 while let Ok(Some(frame)) = frames.next().await {

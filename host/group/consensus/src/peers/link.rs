@@ -170,7 +170,8 @@ impl Link {
         let falls_silent = async {
             loop {
                 tokio::time::sleep(timeout / 2).await;
-                // Boxed, because otherwise the future of every request would have to hold this one.
+                // Box this future, because otherwise the future of every request to another member would have to hold
+                // it.
                 if Box::pin(self.hello(timeout / 2)).await.is_err() {
                     return;
                 }

@@ -217,7 +217,7 @@ pub(crate) enum ForwardReply {
     HandedOver(MemberId),
 }
 
-/// A question from a domain crate to the same crate on another member ([`crate::Member::ask`]).
+/// A request from a crate that is built on the store to the same crate on another member ([`crate::Member::ask`]).
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct RpcRequest {
     pub topic: String,
@@ -248,7 +248,7 @@ pub(crate) struct JoinReply {
     pub key: Vec<u8>,
 }
 
-/// Gives a standby the group's id and key, before it is added.
+/// Gives the group's id and key to a standby (a daemon that waits to be added), before the group adds it.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Welcome {
     pub cluster: ClusterId,

@@ -50,8 +50,8 @@ impl From<Duration> for AskTimeout {
 }
 
 impl Member {
-    /// Registers `handler` for the questions of other members on `topic`. It runs on the runtime that registers it, so
-    /// a domain's work never blocks Raft's thread, where questions arrive.
+    /// Registers `handler` for the questions of other members on `topic`. The handler runs on the runtime that
+    /// registers it, so that it never blocks Raft's thread, where questions arrive.
     pub fn on_ask<F>(
         &self,
         topic: &'static str,

@@ -118,7 +118,8 @@ fn progress_in(frame: &Frame) -> Option<LogId> {
         AppendEntriesRequest::<TypeConfig>::KIND => {
             let request: AppendEntriesRequest<TypeConfig> =
                 postcard::from_bytes(&frame.body).ok()?;
-            // Every leader begins its term with an entry, so its log has at least one entry of that term.
+            // An append request shows that its sender has at least one entry of its own term, because every leader
+            // begins its term with an entry.
             Some(LogId::new(request.vote.leader_id, 0))
         }
         _ => None,
@@ -169,7 +170,7 @@ fn answer_in_task(member: Member, session: Arc<Session>, frame: Frame, queue: wi
             ..frame
         };
         let is_long = queue.is_long(&reply);
-        // The caller may be gone; it will ask again.
+        // Ignore a failure to send the reply: the calling member may be gone, and will ask again.
         let _ = queue.send(reply, is_long).await;
     });
 }
@@ -314,7 +315,7 @@ async fn forwarded(member: &Member, request: Forward) -> Result<ForwardReply, Er
         Forward::AddLearner { .. }
         | Forward::AddVoter { .. }
         | Forward::SetAddress { by: Some(_), .. } => member.submit(request).await,
-        // Boxed, because otherwise the task of every message would have to hold this future.
+        // Box this future, because otherwise the task of every message from another member would have to hold it.
         _ => Box::pin(member.lead(request)).await,
     }
 }

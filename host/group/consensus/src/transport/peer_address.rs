@@ -32,7 +32,7 @@ impl PeerAddress {
             return;
         }
         let left = std::mem::replace(&mut self.known, addr.to_owned());
-        // Keep an existing earlier address: the member may never have answered at the one that is being replaced.
+        // If the member moves twice, keep its first address as the fallback: it may never have answered at the second.
         let earlier = self.earlier.take().unwrap_or(left);
         self.earlier = Some(earlier).filter(|earlier| earlier != addr);
     }

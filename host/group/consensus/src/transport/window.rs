@@ -13,8 +13,8 @@ use tokio::time::Instant;
 const TARGET_DELAY: Duration = Duration::from_millis(50);
 /// The smallest send window in bytes, which is also the initial window after an idle period.
 const MIN_WINDOW: usize = 16 << 10;
-/// By how many bytes the window may exceed what the round trip needs. A link that slows down suddenly has this much to
-/// drain.
+/// By how many bytes the send window may exceed what the round trip needs. A link that slows down suddenly has this
+/// much to drain.
 const HEADROOM: f64 = (256 << 10) as f64;
 /// The smallest and the largest size of a fragment, in bytes.
 pub(super) const MIN_FRAGMENT: usize = 4 << 10;
@@ -114,7 +114,7 @@ impl Window {
         fitting.clamp(MIN_FRAGMENT as u64, MAX_FRAGMENT as u64) as usize
     }
 
-    /// How many bytes the next fragment may have; `None` while the window is full.
+    /// How many bytes the next fragment may have; `None` while the send window is full.
     pub(super) fn available(&mut self, now: Instant) -> Option<usize> {
         if self.has_idled(IDLE, now) {
             let rate = self.rate(now).unwrap_or_default();
@@ -189,8 +189,8 @@ impl Window {
 mod tests {
     use super::*;
 
-    /// Sends for 30 s over a link with an endless queue. Returns the window, the time, the share of the link that was
-    /// used, and the longest wait in the queue after the first 5 s.
+    /// Simulates sending for 30 s over a link with an endless queue. Returns the send window, the time, the share of
+    /// the link that was used, and the longest wait in the queue after the first 5 s.
     fn saturate(bytes_per_s: u64, round_trip: Duration) -> (Window, Instant, f64, Duration) {
         let start = Instant::now();
         let (mut window, mut receipts) = (Window::new(start), VecDeque::new());

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use super::frame::{Direction, Frame, MAX_BODY, Part, invalid};
 use super::window::{MIN_FRAGMENT, Rate, Window};
 
-/// The first protocol that has fragments.
+/// The first version of the protocol between members that can split long frames into fragments.
 pub(crate) const FRAGMENTS_SINCE: u8 = 2;
 /// A transfer without progress for this long counts as stalled. TCP has retransmitted a lost packet several times by
 /// then.

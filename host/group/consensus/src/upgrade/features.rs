@@ -75,8 +75,8 @@ pub enum Feature {
     ClusterSafety,
     /// Allows storing the wanted voters during a membership change, and a member's address and progress at its removal.
     StoredVoterChange,
-    /// Allows storing which addresses are left out of a line's DNS record, a site's `min_healthy`, and a service's
-    /// `update_only`.
+    /// Allows storing which addresses are left out of the DNS record for an ISP line, a site's `min_healthy`, and a
+    /// service's `update_only`.
     AddressHealth,
     /// Allows the `verify` setting of a zone's binding to a provider, and storing the findings of that verification.
     Verification,
@@ -99,8 +99,8 @@ pub enum Feature {
     Notifiers,
     /// Allows replica sets and TLS to nodes, and storing where nodes are placed and which are drained or down.
     ReplicaSets,
-    /// Allows evacuations of sites with their plans, hooks and time windows, and services that follow the masters of a
-    /// cluster.
+    /// Allows evacuations of sites with their move plans, hooks and maintenance windows, and DNS services that follow
+    /// the masters of a cluster.
     Evacuations,
     /// Allows a checkpoint to list the writes that had no effect, so that watches can resume after a restart.
     WatchHistory,
@@ -205,7 +205,8 @@ impl Member {
         known.load(Ordering::Acquire) >= needed
     }
 
-    /// Strips message ids from JSON while some member cannot read them. `None` if the JSON needs no change.
+    /// Strips the translation ids of messages from JSON while some member's release cannot read them. `None` if the
+    /// JSON needs no change.
     pub(crate) fn for_all_members(&self, json: &[u8]) -> Option<Vec<u8>> {
         (!self.has_feature(Feature::MessageIds)).then(|| without_ids(json))?
     }
@@ -237,7 +238,7 @@ impl Member {
     }
 }
 
-/// Checks that a new member could read what the group writes.
+/// Checks that a new member's release can read the data formats that the group writes.
 pub(crate) fn check_level(member: &Member, id: MemberId, versions: &Versions) -> Result<(), Error> {
     let group = member.feature_level();
     if group.level <= versions.features {
@@ -273,7 +274,7 @@ async fn raise_level(member: &Member) -> Result<(), Error> {
     Ok(())
 }
 
-/// Follows the group's level, and raises it while this member leads.
+/// Keeps track of the group's feature level (which data formats it may write), and raises it while this member leads.
 pub(crate) async fn follow(member: WeakMember) {
     while let Some(member) = member.running() {
         let mut level = member.watch(Space::System, KEY, Revision::LATEST);

@@ -21,15 +21,16 @@ const KEY: &[u8] = b"checkpoint";
 /// not update this list, so it names the log entry up to which it is valid.
 const VOID_KEY: &[u8] = b"void-ops";
 const VERSION: u8 = 1;
-/// The size of sled's page cache, which only has to hold the catalogue's one entry.
+/// The size of sled's page cache. It is small, because sled holds only the one entry that says which of the
+/// checkpoint's rows are valid.
 const CACHE_BYTES: u64 = 1 << 20;
 
-/// The content of the catalogue: which rows are valid, and which log entry they reflect.
+/// The checkpoint's metadata, as kept in sled: which rows are valid, and which log entry they reflect.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct CatalogueEntry {
-    /// The number in the rows file's name.
+    /// The number in the name of the file that holds the checkpoint's rows.
     pub file: u64,
-    /// The valid part of the rows file.
+    /// The valid part of the file that holds the checkpoint's rows.
     pub extent: Extent,
     /// The last log entry that the checkpoint reflects.
     pub applied: Option<LogId>,
@@ -55,7 +56,7 @@ impl Catalogue {
             .path(dir)
             .cache_capacity(CACHE_BYTES)
             .mode(sled::Mode::LowSpace)
-            // Disable background flushes: only `write` flushes.
+            // Disable sled's background flushes: only `write` flushes.
             .flush_every_ms(None);
         // Catch panics: sled panics, instead of returning an error, on some kinds of damage and some system errors.
         let db = match std::panic::catch_unwind(AssertUnwindSafe(|| config.open())) {
@@ -68,7 +69,7 @@ impl Catalogue {
         Ok(Self { db, dir: dir.to_path_buf() })
     }
 
-    /// Reads the catalogue's entry; `None` if the catalogue is new.
+    /// Reads the entry that says which of the checkpoint's rows are valid; `None` if none was written yet.
     pub(super) fn read(&self) -> Result<Option<CatalogueEntry>, CheckpointError> {
         let Some(bytes) = self.db.get(KEY)? else {
             return Ok(None);
@@ -105,7 +106,7 @@ impl Catalogue {
         Ok(())
     }
 
-    /// Replaces the catalogue's entry, and returns when it is on disk.
+    /// Replaces the entry that says which of the checkpoint's rows are valid, and returns when it is on disk.
     pub(super) fn write(&self, entry: &CatalogueEntry) -> Result<(), CheckpointError> {
         let stored = CatalogueRecord { version: VERSION, entry: entry.clone() };
         let bytes = postcard::to_stdvec(&stored)
@@ -132,7 +133,7 @@ impl From<sled::Error> for CheckpointError {
     }
 }
 
-/// Copies a catalogue's directory into another one.
+/// Copies the directory of the sled database with the checkpoint's metadata into another directory.
 pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {

@@ -8,7 +8,7 @@ pub enum CheckpointError {
     /// An I/O error of the system. It is no evidence that the checkpoint's data is damaged.
     #[error("{0}")]
     Io(#[from] std::io::Error),
-    /// The catalogue cannot be read or written.
+    /// The sled database that says which of the checkpoint's rows are valid cannot be read or written.
     #[error("catalogue: {0}")]
     Catalogue(String),
     /// The checkpoint is older than the start of the log, so entries between them are missing.

@@ -38,7 +38,8 @@ pub struct Checkpoint {
     catalogue: Catalogue,
     rows: RowsFile,
     entry: CatalogueEntry,
-    /// Whether a failed write may have reached the disk anyway, so that the catalogue there is newer than `entry`.
+    /// Whether a failed write of the checkpoint's metadata may have reached the disk anyway, so that the metadata there
+    /// is newer than `entry`.
     is_in_doubt: bool,
 }
 
@@ -161,7 +162,7 @@ impl Checkpoint {
         self.remove_others()
     }
 
-    /// Writes `entry` to the catalogue, which makes the rows that it names the valid ones.
+    /// Writes `entry` as the checkpoint's metadata, which makes the rows that it names the valid ones.
     fn enter(&mut self, entry: CatalogueEntry) -> Result<(), CheckpointError> {
         self.is_in_doubt = true;
         self.catalogue.write(&entry)?;
@@ -169,8 +170,8 @@ impl Checkpoint {
         Ok(())
     }
 
-    /// Restores the last good catalogue entry after a failed write. The next write overwrites the rows of the failed
-    /// entry, so a crash must not find that entry in the catalogue.
+    /// Restores the checkpoint's last good metadata entry after a failed write. The next write overwrites the rows that
+    /// the failed entry names, so that entry must not be on disk after a crash.
     fn withdraw_doubtful_entry(&mut self) -> Result<(), CheckpointError> {
         if self.is_in_doubt {
             self.enter(self.entry.clone())?;

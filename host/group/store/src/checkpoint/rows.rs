@@ -37,7 +37,7 @@ impl Extent {
         self.bytes.max(MAGIC.len() as u64)
     }
 
-    /// This extent, extended by one more frame.
+    /// This valid part of the checkpoint's rows file, extended by one more frame of rows.
     fn and(self, frame: usize, crc: u32) -> Self {
         Self {
             bytes: self.start() + frame as u64,
@@ -62,7 +62,7 @@ impl RowsFile {
             .mode(0o600)
             .open(path)?;
         file.write_all_at(MAGIC, 0)?;
-        // Sync now, because the catalogue may name this file before it has any row.
+        // Sync the new file now, because the checkpoint's metadata may name it before it has any row.
         file.sync_data()?;
         Ok(Self { path: path.to_path_buf(), file })
     }

@@ -102,7 +102,8 @@ fn rows_missing_from_the_catalogue_are_ignored_and_overwritten() {
     let mut living = filled(100);
     let (mut checkpoint, _) = Checkpoint::open(unlocked(&root)).unwrap();
     living.commit(&mut checkpoint);
-    // Simulate a crash between writing the rows and the catalogue, with more rows than the next commit has.
+    // Simulate a crash between writing the rows and the metadata that makes them valid, with more rows than the next
+    // commit has.
     let after = living.state.clone();
     let other = filled(1_000);
     let all = other.state.iter().map(|(s, k, r)| (s, k, Some(r)));
@@ -160,7 +161,7 @@ fn the_file_stays_in_proportion_to_the_live_data() {
         let files = entries(&root, ROWS).unwrap();
         assert_eq!(files.len(), 1);
         let bytes = fs::metadata(&files[0]).unwrap().len();
-        // Allow for the rows of one commit on top of the usual bound.
+        // Allow the checkpoint's file to exceed its usual size limit by the rows of one commit.
         let bound = 3 * living.state.live_bytes() + SLACK;
         assert!(bytes <= bound, "{bytes} bytes, bound {bound}");
     }
@@ -237,7 +238,8 @@ fn rows_are_not_overwritten_while_a_failed_write_may_have_entered_them() {
         let mut living = filled(10);
         let (mut checkpoint, _) = Checkpoint::open(&root).unwrap();
         living.commit(&mut checkpoint);
-        // Move the catalogue away: sled keeps using its open file, but the fsync of its directory fails.
+        // Make the write of the checkpoint's metadata fail by moving sled's directory away: sled keeps using its open
+        // file, but the fsync of the directory fails.
         let [moved, first] = ["moved", "first"].map(|it| temp.path().join(it));
         fs::rename(root.join(CATALOGUE), &moved).unwrap();
         let mut fail = |value| {
@@ -253,7 +255,7 @@ fn rows_are_not_overwritten_while_a_failed_write_may_have_entered_them() {
         let entered = fail("one");
         catalogue::copy(&moved, &first).unwrap();
         fail("two");
-        // A crash loses the second attempt's write to the catalogue.
+        // Simulate a crash that loses the second attempt's write of the checkpoint's metadata.
         fs::rename(first, root.join(CATALOGUE)).unwrap();
         assert_holds(&root, &entered);
     }

@@ -44,9 +44,9 @@ impl<T> Reply<T> {
 }
 
 enum Job {
-    /// Writes the pending changes, and replies with an image of the state that the checkpoint covers.
+    /// Writes the pending changes, and replies with a snapshot of the state that the checkpoint covers.
     Commit(Reply<Image>),
-    /// Replaces the whole state with this image, in memory and on disk.
+    /// Replaces the whole state with this snapshot, in memory and on disk.
     Install(Image, Reply<()>),
     Stop(Reply<Image>),
 }
@@ -138,7 +138,8 @@ impl CheckpointThread {
                 Ok(Job::Install(image, reply)) => reply.send(self.install(&image)),
                 Ok(Job::Stop(reply)) => {
                     let result = self.commit();
-                    // Close the checkpoint before the caller learns that it is closed.
+                    // Close the checkpoint before replying to the request to stop, so that its files are closed when
+                    // the caller continues.
                     drop(self);
                     reply.send(result);
                     return;
@@ -205,7 +206,7 @@ impl CheckpointThread {
     fn install(&mut self, image: &Image) -> Result<(), CheckpointError> {
         reserve::provide(&self.checkpoint.root, image.0.live_bytes());
         self.checkpoint.rewrite(&image.0)?;
-        // From here on reads see the image, and later changes are relative to it.
+        // From here on, reads see the installed snapshot, and later changes are relative to it.
         self.store.install(image);
         Ok(())
     }

@@ -140,7 +140,8 @@ fn begin(flusher: &Arc<Flusher>, log: &Arc<Mutex<RaftLog<LogTypes>>>) {
         };
         let mut queue = flusher.queue.lock();
         if !is_wanted(&queue) {
-            // Check again after the unlock: another caller may have found the log locked.
+            // Check again for waiting fsync requests after the unlock: another caller may have added one and found the
+            // log locked.
             continue;
         }
         queue.under_way = true;
@@ -155,7 +156,8 @@ fn begin(flusher: &Arc<Flusher>, log: &Arc<Mutex<RaftLog<LogTypes>>>) {
         };
         let sync = !under_way.flusher.fsyncs.are_skipped;
         if let Err(error) = locked.flush(sync, Some(under_way)) {
-            // The waiters were notified when the `PendingFsync` was dropped.
+            // Ignore the error: the requests that waited for this fsync were notified when the `PendingFsync` was
+            // dropped.
             tracing::error!(%error, "cannot write the raft log; this member stops");
         }
     }

@@ -59,7 +59,7 @@ impl PlainVote {
     }
 }
 
-/// Reads an inventory; none if the file does not exist.
+/// Reads `log.json`, which says what the Raft log must contain; `None` if the file does not exist.
 ///
 /// # Errors
 /// Any I/O error, or `InvalidData` for a file that is not an inventory.
@@ -177,14 +177,14 @@ impl Inventory {
     }
 }
 
-/// Maintains the inventory of an open log.
+/// Maintains `log.json`, which says what an open Raft log must contain.
 pub struct InventoryWriter {
     path: PathBuf,
     /// The length at which a file is closed and the next one begins.
     file_bytes: u64,
     /// The offset at which the newest log file began when it was last checked.
     newest: Mutex<u64>,
-    /// The inventory of what is known to be on disk. It may not be written to `log.json` yet.
+    /// What the log is known to hold on disk. This may not be written to `log.json` yet.
     synced: Mutex<Inventory>,
     /// The current content of `log.json`; locked while the file is written.
     written: Mutex<Inventory>,
@@ -211,7 +211,7 @@ impl LogStatus {
 }
 
 impl InventoryWriter {
-    /// Creates the writer for a log that was just opened, and writes its inventory.
+    /// Creates the writer for a log that was just opened, and records the log's contents in `log.json`.
     pub(super) fn start(
         path: PathBuf,
         file_bytes: u64,
@@ -257,7 +257,7 @@ impl InventoryWriter {
         if has_new_file { self.write() } else { Ok(()) }
     }
 
-    /// Writes the inventory if it has changed; returns when it is on disk.
+    /// Writes `log.json`, the record of what the log must contain, if it has changed; returns when it is on disk.
     pub fn write(&self) -> io::Result<()> {
         let mut written = self.written.lock();
         let synced = self.synced.lock().clone();
@@ -315,7 +315,7 @@ mod tests {
 
     #[test]
     fn purged_files_and_a_torn_tail_are_not_a_loss() {
-        // Files were purged, and the inventory does not record that yet.
+        // Log files were purged, but `log.json` still lists them.
         assert_eq!(missing(&present(&[200]), &[0, 100, 200]), None);
         // The last record is torn.
         let mut torn = present(&[0, 100]);

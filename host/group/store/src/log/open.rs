@@ -86,8 +86,8 @@ fn open_files(dir: &Path, file_bytes: u64) -> io::Result<RaftLog<LogTypes>> {
     config.log_cache_max_items = Some(CACHE_ENTRIES);
     config.log_cache_capacity = Some(CACHE_BYTES);
     config.wal.chunk_max_size = Some(usize::try_from(file_bytes).unwrap_or(usize::MAX));
-    // Never start a new file because of its number of records: the inventory detects a new file by the log's length
-    // alone.
+    // Never start a new log file because of its number of records: the writer of `log.json` detects a new file by the
+    // log's length alone.
     config.wal.chunk_max_records = Some(usize::MAX);
     config.wal.read_buffer_size = Some(1 << 20);
     // Appends during one fsync share the next; waiting for more would only add latency.
@@ -143,7 +143,7 @@ fn missing_entries(
     ))
 }
 
-/// Restores the vote from the inventory if the log has lost it with a torn tail, because the vote is still binding.
+/// Restores the Raft vote from `log.json` if the log has lost it with a torn tail, because the vote is still binding.
 fn restore_vote(log: &mut RaftLog<LogTypes>, known: &Inventory) -> io::Result<()> {
     let Some(vote) = known.vote.map(|vote| StoredVote(vote.vote())) else {
         return Ok(());

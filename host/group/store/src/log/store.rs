@@ -68,7 +68,7 @@ impl LogStore {
         self.log.with(|log| log.log_state().vote().map(|vote| vote.0))
     }
 
-    /// The writer of the inventory, which says what the log must contain.
+    /// The writer of `log.json`, which says what the log must contain.
     pub fn inventory(&self) -> Arc<InventoryWriter> {
         self.log.inventory()
     }

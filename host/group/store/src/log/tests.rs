@@ -14,13 +14,13 @@ use super::{Location, LogStore};
 
 const ENTRIES: u64 = 12;
 
-/// Opens the log in `dir` without an inventory.
+/// Opens the log in `dir` without a `log.json` that says what it must contain.
 fn open(dir: &Path) -> Result<LogStore, LogError> {
     let _ = std::fs::remove_file(dir.join("log.json"));
     open_known(dir, 1 << 20)
 }
 
-/// Opens the log in `dir` with the inventory that is beside its files.
+/// Opens the log in `dir`, and checks it against the list of required contents that is beside its files.
 fn open_known(dir: &Path, file_bytes: u64) -> Result<LogStore, LogError> {
     let fsyncs = super::Fsyncs {
         seconds: prometheus::Histogram::with_opts(prometheus::HistogramOpts::new("fsyncs", "s"))
@@ -223,7 +223,7 @@ async fn a_new_file_is_known_before_its_entries_are_acknowledged() {
     for index in 0..ENTRIES {
         append(&mut log, index).await;
         let newest = files(dir.path()).pop().unwrap();
-        // Copy the log while it is open, as a kill would leave it, without a final write of the inventory.
+        // Copy the log while it is open, as a kill would leave it, without a final write of `log.json`.
         let message = refused(dir.path(), |copy| {
             std::fs::remove_file(copy.join(newest.file_name().unwrap())).unwrap();
         });

@@ -14,7 +14,8 @@ use zeroize::Zeroizing;
 
 use super::Secret;
 
-/// The length of a code's checksum, which detects a text that was copied incompletely.
+/// The length in bytes of the checksum in an invitation or a standby's code, which detects a text that was copied
+/// incompletely.
 const CHECK_BYTES: usize = 4;
 
 /// An invitation, as printed by `portolan member invite` and passed to `portolan serve --join`. It lets its holder join
@@ -28,7 +29,7 @@ pub struct Invitation {
     pub(super) secret: Secret,
 }
 
-/// The code that a standby shows, and that `/add-learner` takes to add that standby.
+/// The code that a standby (a daemon that waits to be added to a group) shows, and that `/add-learner` takes to add it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StandbyCode {
     /// The fingerprint of the standby's self-signed certificate.

@@ -112,8 +112,8 @@ fn is_final(status: u16) -> bool {
     (400..500).contains(&status) && ![408, 429].contains(&status)
 }
 
-/// Saves the admission in the data directory. `member.json` is written last, because it makes the directory that of a
-/// member.
+/// Saves the group's id, key and certificates in the data directory of a member that was just admitted. `member.json`
+/// is written last, because it makes the directory that of a member.
 fn enter(
     dir: DataDir,
     options: &Options,
@@ -133,7 +133,7 @@ fn enter(
     let group = Group::new(dir, options, file, Some(key));
     group.trust(&admission.authorities)?;
     group.persist()?;
-    // A leftover file does no harm, because the member has already joined.
+    // Ignore a failure to remove the file of the join attempt: it does no harm, because the member has already joined.
     let _ = std::fs::remove_file(group.dir.joining());
     tracing::info!(
         id = admission.id, cluster = %admission.cluster,

@@ -31,8 +31,8 @@ pub struct Welcoming {
 pub(crate) fn offer(group: &Group) -> Result<(), StartError> {
     let path = group.dir.tls()?.standby_path();
     if group.cluster().is_some() {
-        // The standby code is needed until the member has a certificate of its group. Removal may fail, because most
-        // members never had the file.
+        // Remove the file with the code for adding this daemon to a group, but only once the member has a certificate
+        // of its group. Removal may fail, because most members never had the file.
         if group.tls.members().is_some() {
             let _ = std::fs::remove_file(path);
         }
@@ -113,8 +113,8 @@ impl Invitations<'_> {
             return Err(error);
         };
         if group.tls.members().is_some() {
-            // The member already has a certificate of its group. Ignore the authorities in this call: from then on, the
-            // member trusts only those in the store.
+            // The member already has a certificate of its group, so it trusts only the certificate authorities in the
+            // store. Ignore those in this request.
             return Ok(());
         }
         admission.check_clock().map_err(TrustError::Clocks)?;
