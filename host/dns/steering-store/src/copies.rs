@@ -117,7 +117,7 @@ impl Serves {
 pub struct ActiveCopy {
     pub copy: ZoneCopy,
     /// The provider that has this copy of the zone. `None` if no provider serves the zone, which the reconciler reports
-    /// as an error of copy number 0.
+    /// as an error of the zone's first per-provider copy (number 0).
     pub binding: Option<BindingName>,
     /// Whether other providers serve the zone too.
     pub is_mirrored: bool,
@@ -130,7 +130,7 @@ impl ActiveCopy {
         binding.map_or_else(Message::default, |binding| message!("dns-at", " at {binding}"))
     }
 
-    /// Whether this copy matches a provider filter. `None` matches every copy.
+    /// Whether this copy of a zone is at the given provider. `None` matches every copy.
     pub fn is_at(&self, provider: Option<&BindingName>) -> bool {
         provider.is_none() || provider == self.binding.as_ref()
     }

@@ -39,7 +39,7 @@ impl ToMessage for BindingSecret<'_> {
 portolan_types::display_message!(BindingSecret<'_>);
 
 impl SteeringStore {
-    /// The key that seals secrets.
+    /// The cluster key, with which stored secrets are encrypted.
     ///
     /// # Errors
     /// [`SteeringError::Unavailable`] until this member has joined the group.

@@ -26,12 +26,13 @@ pub struct DetectedAddresses {
 impl Document for DetectedAddresses {}
 
 impl DetectedAddresses {
-    /// The addresses of a family that are in use.
+    /// The site's detected IPv4 or IPv6 addresses that are in use.
     pub fn addresses(&self, family: Family) -> &[IpAddr] {
         self.known.get(&family).map_or(&[], |known| &known.addresses)
     }
 
-    /// Why the addresses cannot be confirmed, for the first family that has such a problem.
+    /// Why the detection of a site's public addresses cannot confirm them, for the first address family that has such a
+    /// problem.
     pub fn failure(&self) -> Option<&Warning> {
         self.known.values().find_map(|it| it.trouble.as_ref())
     }
@@ -45,7 +46,7 @@ impl DetectedAddresses {
         timeless
     }
 
-    /// Whether a change of the addresses waits to be confirmed.
+    /// Whether a change of the site's detected addresses waits to be confirmed by another detection.
     pub fn is_changing(&self) -> bool {
         self.known.values().any(KnownAddresses::is_changing)
     }

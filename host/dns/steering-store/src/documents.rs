@@ -55,8 +55,8 @@ pub struct Binding {
 }
 
 impl Binding {
-    /// The lines listed in the provider's setting `views`. The provider keeps a separate zone for each of these lines,
-    /// so their clients never get the records of the line `default`.
+    /// The ISP lines listed in the provider's setting `views`. The provider keeps a separate zone for each of these
+    /// lines, so their clients never get the records of the line `default`.
     pub fn views(&self) -> Vec<LineCode> {
         let views = self.settings.get("views").and_then(|it| it.as_object());
         let codes = views.into_iter().flat_map(Map::keys);
@@ -83,7 +83,7 @@ pub struct DesiredSets {
     pub records: Vec<Desired>,
 }
 
-/// Marks a zone in which a service has, or had, records.
+/// Marks a zone in which a service (a name with DNS failover) has, or had, records.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZoneServices {
     /// The zone's services in the old storage format 1. The current format stores them in [`ServicesAt`].
@@ -120,7 +120,8 @@ pub struct ApplyRequest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BindingIdentity {
     pub binding: BindingName,
-    /// The revision at which the binding was created. This distinguishes it from a deleted binding of the same name.
+    /// The revision at which the provider's configuration was created. This distinguishes it from a deleted provider of
+    /// the same name.
     pub since: u64,
     pub plugin: String,
 }
@@ -134,8 +135,8 @@ pub struct OwnedSets {
     sets: Vec<OwnedSet>,
 }
 
-/// A record key and the fields of [`Owned`]. The fields are repeated because serde's `flatten` would make decoding
-/// several times slower.
+/// One record set that Portolan owns: its key and the fields of [`Owned`]. The fields are repeated because serde's
+/// `flatten` would make decoding several times slower.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct OwnedSet {
     key: RecordKey,
@@ -161,7 +162,7 @@ impl OwnedSets {
         (!sets.is_empty()).then_some(Self { origin, sets })
     }
 
-    /// Splits the document into one for each name.
+    /// Splits a zone's list of owned record sets into one document for each domain name.
     pub fn by_name(self) -> BTreeMap<DomainName, Self> {
         let mut names: BTreeMap<DomainName, Self> = BTreeMap::new();
         for set in self.sets {
@@ -267,7 +268,8 @@ mod tests {
             owned.clone().at(&origin)[&key].last.clone()
         };
         assert_eq!(change("192.0.2.1", "192.0.2.2"), Some(data("192.0.2.2")));
-        // This change does not start from the last known data, as if the group had written since, so it is ignored.
+        // This change, made by a site without a quorum, does not start from the data that Portolan last wrote, so it is
+        // ignored.
         assert_eq!(change("192.0.2.1", "192.0.2.3"), Some(data("192.0.2.2")));
     }
 }

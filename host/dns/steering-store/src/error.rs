@@ -24,7 +24,7 @@ pub enum SteeringError {
     /// The request would do harm, and is carried out only if it is repeated with `force`.
     #[error("{0}")]
     NeedsForce(Message),
-    /// The document is no longer at the revision that the request named.
+    /// The stored object that the request changes is no longer at the revision that the request named.
     #[error("{0}")]
     Precondition(Message),
     /// A temporary failure: the same request may succeed later.

@@ -1,4 +1,4 @@
-//! The events of sites and lines.
+//! The events of sites and ISP lines.
 
 use std::fmt;
 
@@ -19,13 +19,14 @@ use crate::error::SteeringError;
 pub enum EventKind {
     /// A majority of the voters cannot reach the target of a health check.
     Down,
-    /// A target that was down is up again. Its site gets its lines back after it has been up for long enough.
+    /// A health check target that was down is up again. Its site gets its ISP lines back after it has been up for long
+    /// enough.
     Up,
     /// An operator drained, forced or resumed a site.
     Site,
     /// A site's addresses changed.
     Address,
-    /// A line moved to another site.
+    /// The clients of an ISP line were moved to another site.
     Line,
     /// Part of a configuration that was sent to the CocoaSyncer-compatible API `/v1` could not be applied.
     Push,
@@ -44,15 +45,15 @@ impl fmt::Display for EventKind {
     }
 }
 
-/// An event of a site or line.
+/// An event of a site or an ISP line.
 pub type SteeringEvent = JournalEvent<EventKind>;
 
-/// The journal of sites and lines.
+/// The stored log of events of sites and ISP lines.
 #[derive(Clone, Copy)]
 pub struct EventLog<'a>(pub(super) &'a SteeringStore);
 
 impl EventLog<'_> {
-    /// The events of sites and lines, oldest first.
+    /// The events of sites and ISP lines, oldest first.
     pub async fn list(self) -> Result<Vec<SteeringEvent>, SteeringError> {
         self.load(Linearizable).await
     }

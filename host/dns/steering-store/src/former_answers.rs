@@ -18,7 +18,7 @@ pub struct FormerAnswers {
     of_services: BTreeMap<String, u64>,
     /// The cache expiry of each former value in records that belong to no service.
     of_records: BTreeMap<String, u64>,
-    /// The latest cache expiry of all values that did not fit under `MAX_VALUES`.
+    /// The latest cache expiry of all former record values that did not fit under `MAX_VALUES`.
     of_others: u64,
 }
 
@@ -72,8 +72,8 @@ impl FormerAnswers {
         }
     }
 
-    /// The latest time until which a resolver may cache a value for which `counts` is true. `counts` gets the value,
-    /// and whether it came from a service.
+    /// The latest time until which a resolver may cache a former record value for which `counts` is true. `counts` gets
+    /// the value, and whether it came from a service.
     pub fn until_ms(&self, counts: impl Fn(&str, bool) -> bool) -> u64 {
         let steered = self.of_services.iter().filter(|it| counts(it.0, true));
         let fixed = self.of_records.iter().filter(|it| counts(it.0, false));

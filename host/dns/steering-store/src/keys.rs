@@ -1,4 +1,4 @@
-//! Where steering stores its documents: JSON with a version, in the store's space `steering`.
+//! Where DNS steering stores its documents: JSON with a version, in the store's space `steering`.
 //!
 //! | key | document | written by |
 //! |---|---|---|
@@ -88,15 +88,15 @@ prefixes! {
 pub const SITES: &str = "site/";
 /// The prefix of `DetectedAddresses`.
 pub const DETECTED_ADDRESSES: &str = "presence/";
-/// The prefix of `LineHistory`.
+/// The key prefix of the `LineHistory` documents, each with one site's past health on one ISP line.
 pub const LINE_HISTORIES: &str = "line-history/";
 /// The key prefix of the entries in the history of operators' changes.
 pub const CHANGES: &str = "change/";
 /// The key prefix of the chunks in which the change history stores the details of each entry.
 pub const CHANGE_PARTS: &str = "change-part/";
-/// The key of `EvacuatedSite`.
+/// The key of the document that says which site is evacuated.
 pub const EVACUATION: &str = "evacuation";
-/// The key of the journal of sites and lines.
+/// The key of the log of events of sites and ISP lines.
 pub const EVENTS: &str = "events";
 
 /// The key of a site. It is in lower case, because two site codes may not differ only in case.
@@ -109,7 +109,7 @@ pub fn detected_addresses(code: &SiteCode) -> String {
     format!("{DETECTED_ADDRESSES}{}", code.as_str().to_ascii_lowercase())
 }
 
-/// The key of a `LineHistory`.
+/// The key of the document with one site's past health on one ISP line.
 pub fn line_history(line: &LineCode, site: &SiteCode) -> String {
     format!("{LINE_HISTORIES}{}/{site}", to_key_part(line.as_str()))
 }
@@ -126,12 +126,12 @@ pub fn names_in(prefix: &str, zone: &impl Display) -> String {
     format!("{prefix}{}/", to_key_part(&zone.to_string()))
 }
 
-/// The key of a `NameDocument`.
+/// The key of the document of one kind that is stored for one domain name in a zone.
 pub fn at_name(prefix: &str, zone: &impl Display, name: &DomainName) -> String {
     [prefix, &to_key_part(&zone.to_string()), "/", &to_key_part(name.as_str())].concat()
 }
 
-/// Parses the name at the end of a document's key.
+/// Parses the domain name at the end of a per-name document's key.
 pub fn parse_name(rest: &str) -> Option<DomainName> {
     DomainName::parse(&from_key_part(rest)).ok()
 }
@@ -153,7 +153,7 @@ pub fn provider_filter(text: Option<&str>) -> Result<Option<BindingName>, Steeri
     name.transpose().map_err(|message| SteeringError::invalid("provider", message))
 }
 
-/// Parses the name of a binding in a request or a key.
+/// Parses the name of a provider binding (a configured DNS account) in a request or a key.
 pub fn binding_name(text: &str) -> Result<BindingName, SteeringError> {
     BindingName::parse(text).map_err(|message| SteeringError::invalid("name", message))
 }

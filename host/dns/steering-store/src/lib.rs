@@ -104,7 +104,7 @@ impl SteeringStore {
         self.snapshot().caught_up(&self.member).await
     }
 
-    /// The events of sites and lines.
+    /// The events of sites and ISP lines.
     pub fn events(&self) -> EventLog<'_> {
         EventLog(self)
     }
@@ -114,7 +114,7 @@ impl SteeringStore {
         ZoneHistories { store: self, provider: None }
     }
 
-    /// A binding, as stored.
+    /// Loads the stored configuration of a DNS provider.
     pub async fn load_binding(
         &self,
         name: &BindingName,
@@ -123,7 +123,7 @@ impl SteeringStore {
         Ok(self.load(&keys::binding(name), consistency).await?)
     }
 
-    /// All bindings, by name, as stored.
+    /// Loads the stored configurations of all DNS providers, by name.
     pub async fn load_bindings(
         &self,
         consistency: Consistency,
@@ -133,8 +133,8 @@ impl SteeringStore {
         stored.collect()
     }
 
-    /// All sites, by code, as stored. One document that cannot be read is an error, because lines must not
-    /// move on incomplete information.
+    /// All sites, by code, as stored. One document that cannot be read is an error, because DNS failover must not act
+    /// on incomplete information.
     pub async fn load_sites(
         &self,
         consistency: Consistency,
@@ -164,7 +164,7 @@ impl SteeringStore {
         Ok(self.load(&key, consistency).await?)
     }
 
-    /// Loads which sites serve each line of a service. `None` until the lines have been assigned.
+    /// Loads which sites serve each ISP line of a service. `None` until the lines have been assigned to sites.
     pub async fn load_owners(
         &self,
         name: &ServiceName,
@@ -183,7 +183,8 @@ impl SteeringStore {
         Ok(serves.map(|stored| (stored.document.first.binding, stored.modified)))
     }
 
-    /// Like [`serving`](Self::serving), but fails if no binding serves the zone.
+    /// Returns the provider that has served a zone longest, like [`serving`](Self::serving), but fails if the zone has
+    /// none.
     pub async fn served_by(
         &self,
         zone: &ZoneName,

@@ -1,4 +1,4 @@
-//! What sites did in a zone while the group had no quorum.
+//! The DNS failover actions that sites took on their own in a zone while the Raft group had no quorum.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -11,10 +11,12 @@ use serde::{Deserialize, Serialize};
 /// because no site will report them again.
 const MAX_ENTRIES: usize = 1_000;
 
-/// What sites did in a zone while the group had no quorum, sorted so that causes come before effects.
+/// The DNS failover actions that sites took on their own in a zone while the Raft group had no quorum, sorted so that
+/// causes come before effects.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MergedActions {
-    /// The highest sequence number of all actions that sites have ever reported for the zone, including dropped ones.
+    /// The highest sequence number of all failover actions that sites took in the zone without a quorum and have
+    /// reported, including actions that were dropped from this list.
     pub floor: u64,
     #[serde(rename = "deeds")]
     actions: BTreeSet<SurvivorAction>,
@@ -23,7 +25,7 @@ pub struct MergedActions {
 impl Document for MergedActions {}
 
 impl MergedActions {
-    /// The later actions that moved the same line as `action`, in order.
+    /// The failover actions after `action` that moved the same ISP line to another site, in order.
     pub fn moves_after<'a>(
         &'a self,
         action: &'a SurvivorAction,
@@ -32,7 +34,7 @@ impl MergedActions {
         later.filter(|it| it.line == action.line && it.is_move())
     }
 
-    /// Adds actions to the document, and returns those that it did not have yet, in order.
+    /// Adds failover actions that sites took without a quorum, and returns those that were not recorded yet, in order.
     pub fn merge(&mut self, actions: &[SurvivorAction]) -> Vec<SurvivorAction> {
         let given: BTreeSet<&SurvivorAction> = actions.iter().collect();
         let new = given.into_iter().filter(|action| !self.actions.contains(action));

@@ -17,7 +17,7 @@ pub struct SteeringOptions {
     /// several requests. The provider `local` has no limit.
     pub calls_per_second: u32,
     /// How many zones of one provider are processed at the same time. The limit applies separately to periodic reads,
-    /// to plans and to changes, and is four times as high for failovers.
+    /// to previews of changes and to writes, and is four times as high for failovers.
     pub zones_at_once: usize,
     /// The most pages of a zone that are read from a provider. Beyond this, the listing is taken to be endless and
     /// fails.
@@ -43,7 +43,7 @@ pub struct SteeringOptions {
     pub address_interval_ms: u64,
     /// How long something must be wrong before webhooks are notified. Milliseconds.
     pub alarm_hold_ms: u64,
-    /// How long until webhooks are notified again of a trouble that persists. 0 means never. Milliseconds.
+    /// How long until webhooks are notified again of a problem that persists. 0 means never. Milliseconds.
     pub alarm_repeat_ms: u64,
 }
 

@@ -27,7 +27,7 @@ pub trait NameDocument: Document {
 pub struct NameDocuments<P>(pub(super) BTreeMap<DomainName, Stored<P>>);
 
 impl<P: NameDocument> NameDocuments<P> {
-    /// The document of a name. None if nothing is stored for it.
+    /// The document that is stored for a domain name. None if nothing is stored for it.
     pub fn at(&self, name: &DomainName) -> Option<&P> {
         self.0.get(name).map(|it| &it.document)
     }

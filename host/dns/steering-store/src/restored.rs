@@ -65,7 +65,7 @@ impl SteeringStore {
         Ok(())
     }
 
-    /// Returns a trouble for each restored zone that Portolan has stopped managing because another writer keeps
+    /// Returns a problem report for each restored zone that Portolan has stopped managing because another writer keeps
     /// changing it.
     pub async fn yielded_zones(&self) -> Result<Vec<Trouble>, SteeringError> {
         let (watched, _) = self.names(keys::WATCHED, Stale).await?;

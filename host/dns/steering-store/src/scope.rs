@@ -1,10 +1,10 @@
-//! The part of a zone that a reconcile round or a plan covers.
+//! The part of a zone that a reconcile round or a preview of changes covers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_dns::{DomainName, RecordKey, at_name};
 
-/// The part of a zone that a reconcile round or a plan covers.
+/// The part of a zone that a reconcile round or a preview of changes covers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Scope {
     /// The whole zone.

@@ -40,7 +40,7 @@ pub struct SteeringSnapshot {
     pub sites: DocumentMap<Site>,
     /// The services, by name.
     pub services: DocumentMap<Service>,
-    /// Which sites serve each line, by service name.
+    /// Which sites serve each ISP line, by service name.
     pub owners: DocumentMap<Owners>,
     /// The externally reported traffic demand of each line and load of each site, by service name.
     pub figures: DocumentMap<Figures>,
@@ -52,26 +52,27 @@ pub struct SteeringSnapshot {
     pub line_verdicts: DocumentMap<LineVerdicts>,
     /// The detected addresses of each site, by its code in lower case.
     pub detected: DocumentMap<DetectedAddresses>,
-    /// By zone: what sites did while the group had no quorum.
+    /// By zone: the DNS failover actions that sites took on their own while the Raft group had no quorum.
     pub merged: DocumentMap<MergedActions>,
     /// The site that was evacuated last. The map has at most one entry, under the empty key.
     pub evacuation: DocumentMap<EvacuatedSite>,
-    /// The sites of the masters of each cluster that a service follows, by the cluster's `namespace/name`.
+    /// The sites that host the masters of each database cluster that a service follows, by the cluster's
+    /// `namespace/name`.
     pub masters: DocumentMap<MasterSites>,
     /// The effective TTLs of the names of services, by zone and name.
     pub client_ttls: DocumentMap<ClientTtls>,
     /// The zones that Portolan only watches, by name.
     pub watched: DocumentMap<WatchedZone>,
-    /// The keys of documents that cannot be decoded, each with the reason. No line may move while information is
-    /// missing.
+    /// The keys of documents that cannot be decoded, each with the reason. While there are any, no ISP line may be
+    /// moved to another site.
     pub unreadable: OrdMap<String, Message>,
     /// When this member received the current version of each site, detected address or service document, by key. The
     /// wait for the first health check results is measured from this time. Milliseconds since 1970.
     pub arrived_ms: OrdMap<String, u64>,
     /// When this member last received a change of a site, its detected addresses or a service. Milliseconds since 1970.
     pub last_arrival_ms: u64,
-    /// The `Owners` document that was decoded last, with its JSON text. Services that failed over together have
-    /// identical documents, and share one decoded copy.
+    /// The `Owners` document (which sites serve a service's lines) that was decoded last, with its JSON text. Services
+    /// that failed over together have identical documents, and share one decoded copy.
     pub last_owners: Option<(Bytes, Owners)>,
 }
 
@@ -337,7 +338,7 @@ impl SteeringSnapshot {
         Silence::patience_s(self.client_ttl(service))
     }
 
-    /// The verdict on a target, if there is one yet.
+    /// The Raft voters' verdict (up or down) on a health check target, if there is one yet.
     pub fn verdict(&self, target: &TargetId) -> Option<&Verdict> {
         self.verdicts.get(&target.0).map(|it| &it.document)
     }

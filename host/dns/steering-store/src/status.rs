@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ActiveCopy, Scope};
 
-/// The most troubled record sets that a status lists. The counters still include all of them.
+/// The maximum number of record sets with a problem that a zone's status lists. The counters still include all of them.
 const NAMED: usize = 100;
 
 /// The state of a zone in one word.
@@ -48,21 +48,21 @@ pub enum RecordTroubleKind {
 pub struct RecordTrouble {
     /// The record set.
     pub key: RecordKey,
-    /// The kind of trouble.
+    /// The kind of problem that the record set has.
     pub kind: RecordTroubleKind,
     /// Why the record set is not in the desired state.
     pub reason: Message,
     /// When the provider last rejected the record set's change with a permanent error. Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejected_ms: Option<u64>,
-    /// Whether only comments or tags are missing, so that clients get the desired answers. Set only once all members
-    /// support feature level 4.
+    /// Whether only the records' comments or tags are missing at the provider, so that clients still get the desired
+    /// answers. Set only once all members support feature level 4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_texts: bool,
 }
 
 impl RecordTrouble {
-    /// Creates a trouble that does not come from a provider's rejection.
+    /// Creates a report of a record set's problem, other than a change that the provider rejected.
     pub fn new(key: RecordKey, kind: RecordTroubleKind, reason: Message) -> Self {
         Self { key, kind, reason, rejected_ms: None, only_texts: false }
     }
@@ -106,7 +106,7 @@ pub struct ZoneStatus {
     pub refused: usize,
     /// How many record sets are unmanaged.
     pub unmanaged: usize,
-    /// The record sets in trouble; at most the first hundred.
+    /// The record sets that are not in the desired state; at most the first hundred.
     pub troubles: Vec<RecordTrouble>,
     /// How many record sets were repaired after drift since the current leader took over.
     pub drift_repaired: u64,
@@ -205,7 +205,8 @@ impl ZoneStatus {
         active.binding.is_none() || active.binding == self.provider
     }
 
-    /// Replaces the listed troubles of the names in `scope`. The list keeps at most `NAMED` entries.
+    /// Replaces the listed problems of record sets at the domain names in `scope`. The list keeps at most `NAMED`
+    /// entries.
     pub fn name_troubles(&mut self, scope: &Scope, troubles: impl Iterator<Item = RecordTrouble>) {
         self.troubles.retain(|trouble| !scope.has(&trouble.key.name));
         let room = NAMED - self.troubles.len().min(NAMED);

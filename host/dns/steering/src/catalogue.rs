@@ -83,7 +83,7 @@ impl Catalogue {
     }
 }
 
-/// Refuses a field that members of the previous release cannot read.
+/// Refuses a request field while some members run an older release that cannot read it.
 fn check_level(member: &Member, field: &str, is_set: bool) -> Result<(), SteeringError> {
     let feature = match field {
         "own_names" | "max_recovery_ms" | "max_data_loss" => Feature::Evidence,

@@ -38,14 +38,14 @@ use crate::connections::meter::CallMeter;
 /// The provider binding that has a copy of a zone.
 pub struct CopyBinding {
     pub name: BindingName,
-    /// The binding's stored document.
+    /// The provider's stored configuration.
     pub stored: Arc<Stored<Binding>>,
     /// Whether other providers serve the zone too.
     pub is_mirrored: bool,
 }
 
 impl CopyBinding {
-    /// The identity by which ownership documents refer to this binding.
+    /// The identity by which the stored lists of record sets that Portolan owns refer to this provider.
     pub fn identity(&self) -> BindingIdentity {
         BindingIdentity {
             binding: self.name.clone(),
@@ -154,7 +154,7 @@ impl Connections {
         }
     }
 
-    /// The binding that has served a zone longest.
+    /// The provider binding (configured DNS account) that has served a zone longest.
     pub async fn binding_of(
         &self,
         zone: &ZoneName,
@@ -165,7 +165,7 @@ impl Connections {
         Ok((name, binding))
     }
 
-    /// All bindings that serve a zone; at least one.
+    /// All provider bindings (configured DNS accounts) that serve a zone; at least one.
     pub async fn bindings_of(
         &self,
         zone: &ZoneName,
@@ -180,7 +180,7 @@ impl Connections {
         Ok(bindings)
     }
 
-    /// The binding that has a copy of a zone.
+    /// The provider binding (configured DNS account) that serves this per-provider copy of a zone.
     pub async fn binding_at(
         &self,
         copy: &ZoneCopy,
@@ -220,7 +220,7 @@ impl Connections {
         self.store.member.modified(Space::Steering, &key)
     }
 
-    /// The name and revision of the binding whose call queue is used to reconcile a zone copy.
+    /// The name and revision of the provider whose call queue is used to reconcile its copy of a zone.
     pub async fn queue_of(
         &self,
         copy: &ZoneCopy,
@@ -231,7 +231,7 @@ impl Connections {
         Ok((name, revision))
     }
 
-    /// The queue of a binding. It is created when it is first needed.
+    /// The call queue of a DNS provider. It is created when it is first needed.
     pub fn queue(&self, binding: &BindingName) -> Arc<BindingQueue> {
         let mut queues = self.queues.lock();
         let queue = queues
@@ -240,7 +240,7 @@ impl Connections {
         Arc::clone(queue)
     }
 
-    /// Whether the vendor's quota paces the calls of a binding.
+    /// Whether the calls to a DNS provider are slowed to fit the vendor's request quota.
     pub fn is_paced(&self, binding: &BindingName) -> bool {
         self.queue(binding).pacer.quotas.is_limited()
     }

@@ -123,8 +123,8 @@ fn refuse_loops(answers: &mut Answers, code: &SiteCode, snapshot: &SteeringSnaps
     }
 }
 
-/// The host name of each site that lines may point to with a CNAME. After a site's host name changes, the old name is
-/// used until the new one has been resolved.
+/// The host name of each site that the records of services may point to with a CNAME. After a site's host name changes,
+/// the old name is used until the new one has been resolved.
 pub(crate) fn cname_targets(snapshot: &SteeringSnapshot) -> BTreeMap<SiteCode, CnameTarget> {
     let targets = snapshot.sites.iter().filter_map(|(key, site)| {
         site.document.host.as_ref().filter(|host| !host.flatten)?;

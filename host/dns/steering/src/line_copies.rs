@@ -2,7 +2,8 @@
 //! client's line themselves, such as PowerDNS. The provider setting `imported_lines` enables this;
 //! `plugins/powerdns/src/imported.rs` describes the record set that the plugin gets.
 //!
-//! The copied line data is not a desired record set: no plan shows it, and a failover does not wait for it.
+//! The mapping of IP networks to ISP lines that is copied into a zone is not a desired record set: no preview of
+//! changes shows it, and a failover does not wait for it.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -22,18 +23,18 @@ use tokio::sync::watch;
 
 use crate::connections::{Connections, ProviderCalls};
 
-/// The size limit of the line data in one zone. It is written in one request, and PowerDNS accepts 2 MB by default. The
-/// plugin also reads the whole zone on every call, even for a failover.
+/// The size limit of the mapping of IP networks to ISP lines in one zone. It is written in one request, and PowerDNS
+/// accepts 2 MB by default. The plugin also reads the whole zone on every call, even for a failover.
 const MAX_BYTES: usize = 1_500_000;
 /// How many address ranges go into one record. The name server scans one such record for each query.
 const RANGES_PER_PART: usize = 250;
 const TTL: u32 = 3_600;
-/// How often the providers' copies of the line data are checked while nothing changes. After a failure, `RETRY`
-/// applies.
+/// How often the providers' copies of the mapping of IP networks to ISP lines are checked while nothing changes. After
+/// a failure, `RETRY` applies.
 const INTERVAL: Duration = Duration::from_secs(600);
 const RETRY: Duration = Duration::from_secs(10);
 
-/// The leader's task that copies imported line data into the zones of providers.
+/// The leader's task that copies the imported mapping of IP networks to ISP lines into the zones of providers.
 pub(crate) struct LineCopies<'a> {
     pub(crate) store: &'a SteeringStore,
     pub(crate) connections: &'a Connections,
@@ -41,7 +42,7 @@ pub(crate) struct LineCopies<'a> {
 }
 
 impl LineCopies<'_> {
-    /// Keeps the line data in all providers' zones equal to the imported data.
+    /// Keeps the mapping of IP networks to ISP lines in all providers' zones equal to the imported data.
     pub(crate) async fn run(mut self, worker: Worker) {
         let [mut bindings, mut modes] = [keys::BINDINGS, keys::WATCHED]
             .map(|prefix| self.store.member.watch(Space::Steering, prefix, Revision::LATEST));
@@ -59,8 +60,8 @@ impl LineCopies<'_> {
         }
     }
 
-    /// Copies the line data into every zone that needs it. A zone that fails does not hold up the others. Returns the
-    /// first error.
+    /// Copies the mapping of IP networks to ISP lines into every zone that needs it. A zone that fails does not hold up
+    /// the others. Returns the first error.
     async fn copy_all(&self, table: &Arc<LineTable>) -> Result<(), Message> {
         let bindings = self.store.load_bindings(Consistency::Stale).await;
         let mut result = Ok(());

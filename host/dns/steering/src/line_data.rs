@@ -1,11 +1,13 @@
-//! Imported line data: named sources of networks, which the group stores and every member merges into one table.
+//! The imported mapping of IP networks to ISP lines: named lists of networks (line sources), which the group stores and
+//! every member merges into one table.
 //!
 //! * `operations`: the entry point, with the operators' operations. `spec`, `view`: their requests and responses.
 //! * `source`: the stored document. `store`: writes it, and its networks in chunks.
 //! * `current`: a member's decoded and merged view of the stored sources.
 //! * `schedule`: the leader's download schedule. `download` fetches a file.
 //!
-//! The crate `portolan-networks` parses the files of line sources and merges their networks.
+//! The crate `portolan-networks` parses the files of line sources (lists of IP networks with their ISP lines) and
+//! merges their networks.
 
 mod current;
 mod download;

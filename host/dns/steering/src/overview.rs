@@ -27,7 +27,7 @@ pub struct Overview {
     pub events: Vec<SteeringEvent>,
 }
 
-/// The kinds of trouble that steering finds.
+/// The kinds of problem that DNS steering reports.
 pub const TROUBLES: [TroubleKind; 10] = [
     TroubleKind::SiteDown,
     TroubleKind::ServiceDown,
@@ -42,12 +42,12 @@ pub const TROUBLES: [TroubleKind; 10] = [
 ];
 
 impl Steering {
-    /// The troubles of sites, services and zones, as this member knows them while it leads.
+    /// The problems of sites, services and zones, as this member knows them while it leads.
     pub async fn troubles(&self) -> Result<Vec<Trouble>, SteeringError> {
         self.troubles_with(&self.reconciler.statuses.live()).await
     }
 
-    /// The troubles of sites, of services, and of these copies of zones.
+    /// The problems of sites, of services, and of these per-provider copies of zones.
     pub(crate) async fn troubles_with(
         &self,
         zones: &[ZoneStatus],

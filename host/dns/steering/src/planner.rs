@@ -39,7 +39,7 @@ use crate::survivor::{MovePermit, SurvivorSupervisor};
 /// The most stray record sets (whose names are outside their zone) that a plan warns about.
 const STRAYS_NAMED: usize = 10;
 
-/// The plan for a zone, or for some of its names, and everything that it is based on.
+/// The planned record changes for a zone, or for some of its names, and everything that they are based on.
 pub(crate) struct Survey {
     pub(crate) copy: ZoneCopy,
     /// Whether other providers serve the zone too.
@@ -51,7 +51,7 @@ pub(crate) struct Survey {
     /// The zone as it was read from the provider.
     pub(crate) observed: Observation,
     pub(crate) plan: Plan,
-    /// The attributes that operators have set for the sets that the plan changes.
+    /// The attributes that operators have set for the record sets that are planned to change.
     pub(crate) requested_attributes: BTreeMap<RecordKey, Attributes>,
     /// The writes with which a reconcile round stores the record attributes that were read from the provider.
     pub(crate) attributes: Vec<NameWrite<AttributesAt>>,
@@ -62,16 +62,16 @@ pub(crate) struct Survey {
     pub(crate) desired: Vec<Desired>,
     /// The record sets that stay as they are, because their desired state is not known.
     pub(crate) kept: Vec<RecordKey>,
-    /// Maps the provider's own line codes in the plan's record keys to Portolan's codes for nested lines, such as
-    /// `CT-gd`.
+    /// Maps the provider's own line codes in the keys of the planned record changes to Portolan's codes for nested ISP
+    /// lines, such as `CT-gd`.
     pub(crate) nested_lines: BTreeMap<LineCode, LineCode>,
     /// Whether any record set is desired.
     pub(crate) has_records: bool,
     /// Whether verification at the name servers is enabled for the provider.
     pub(crate) is_verified: bool,
     pub(crate) basis: Basis,
-    /// Which lines the leader may move, and until when. It restricts only lines that a site may have taken over while
-    /// it was cut off from the group.
+    /// Which ISP lines the leader may move to another site, and until when. It restricts only lines that a site may
+    /// have taken over while it was cut off from the group.
     pub(crate) permit: MovePermit,
 }
 
@@ -141,7 +141,8 @@ impl Planner {
         loop {
             let held = self.connections.binding_at(copy, consistency).await?;
             let watch = BindingWatch::new(&self.store.member, &held.name, held.stored.modified);
-            // If the binding changes during the read, the result is useless. Start again, unless the binding is gone.
+            // If the provider's configuration changes while the zone is read, the result is useless. Start again,
+            // unless the provider was deleted.
             let survey = Box::pin(self.survey_at(Arc::clone(&ticket), copy, &scope, &held));
             if let Some(survey) = watch.unless_changed(survey).await {
                 return survey;
@@ -297,8 +298,8 @@ impl Planner {
         Ok(())
     }
 
-    /// Loads the services at these names, with the line owners and cluster nodes that determine their records. The
-    /// revisions of the loaded documents are added to `read`.
+    /// Loads the services at these names, with what determines their records: the sites that serve their ISP lines, and
+    /// the cluster nodes that they follow. The revisions of the loaded documents are added to `read`.
     async fn served_at(
         &self,
         names: &[(DomainName, ServiceName)],

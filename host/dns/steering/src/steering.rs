@@ -37,13 +37,13 @@ pub struct Steering {
     pub health: Arc<HealthMonitor>,
     /// Tracks the addresses of sites, as members detect them or routers report them.
     pub addresses: AddressTracker,
-    /// Plans and the status of zones.
+    /// Keeps zones in their desired state, and reports their planned changes and status.
     pub reconciler: Arc<Reconciler>,
-    /// Runs survivor mode, which keeps lines served while the group has no quorum.
+    /// Runs survivor mode: DNS failover while the Raft group has no quorum.
     pub survivor: Arc<SurvivorSupervisor>,
     /// Verifies that the name servers give the desired answers.
     pub verifier: Arc<ZoneVerifier>,
-    /// The imported line data.
+    /// The imported mapping of IP networks to ISP lines.
     pub line_data: Arc<LineData>,
     /// Plans the changes of zones, also for a desired state that is not stored yet.
     pub planner: Arc<Planner>,
@@ -59,7 +59,7 @@ pub struct Steering {
 pub struct Ports {
     /// Connects provider bindings to their DNS services.
     pub providers: Arc<dyn Providers>,
-    /// Makes the group trust a plugin when a binding or a service starts to use it.
+    /// Makes the group trust a plugin when a DNS provider or a service starts to use it.
     pub adopter: Adopter,
     /// Sharded clusters, whose nodes services can follow.
     pub clusters: Arc<dyn Clusters>,
@@ -69,7 +69,7 @@ pub struct Ports {
     pub detector: Detector,
     /// Queries name servers.
     pub verifier: Verifier,
-    /// Which networks are on which line.
+    /// The mapping of IP networks to ISP lines.
     pub line_data: Arc<LineData>,
     /// The directory for files that belong only to this member and must outlive a restart.
     pub data: PathBuf,

@@ -1,5 +1,5 @@
-//! Survivor mode: keeps the lines of a member's site served while the group has no quorum. It carries out the orders
-//! of [`portolan_survivor`], zone by zone.
+//! Survivor mode: DNS failover by a member's own site while the Raft group has no quorum. It carries out the commands
+//! of the state machine in [`portolan_survivor`], zone by zone.
 //!
 //! * `plans`: which sites may take over which lines in each zone, from the snapshot (pure).
 //! * `quorum`: whether the group has a quorum, judged by which members answer.
@@ -64,14 +64,14 @@ pub struct SurvivorView {
     pub shows_itself: bool,
     /// The other sites that are alive, judging by the heartbeat TXT records that they keep renewing in the zone.
     pub live: Vec<String>,
-    /// The lines that the site has taken control of by itself, because it has no quorum.
+    /// The ISP lines that the site has taken control of by itself, because it has no quorum.
     pub held: Vec<String>,
-    /// The lines that the site has announced it wants to serve, but has not taken control of yet.
+    /// The ISP lines that the site has announced it wants to serve, but has not taken control of yet.
     pub wanted: Vec<String>,
     /// Why failover without a quorum does not work for this zone on this member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Message>,
-    /// Lines that no site could take over without the group, and why.
+    /// The ISP lines that no site could take over while the Raft group has no quorum, and why.
     pub left_out: Vec<String>,
 }
 
@@ -86,7 +86,7 @@ pub struct SurvivorSupervisor {
     /// The directory for files that belong only to this member.
     data: PathBuf,
     quorum: Arc<QuorumWatch>,
-    /// The state that the runner of each zone has published last.
+    /// The state that each zone's task for failover without a quorum has published last.
     zones: Mutex<BTreeMap<ZoneName, LocalState>>,
 }
 
@@ -188,7 +188,7 @@ impl SurvivorSupervisor {
         }
     }
 
-    /// The state of survivor mode on this member, zone by zone.
+    /// The state of survivor mode (failover without a quorum) on this member, zone by zone.
     pub fn views(&self) -> Vec<SurvivorView> {
         let zones = self.zones.lock();
         let views = zones.iter().map(|(zone, state)| {

@@ -12,7 +12,7 @@ pub struct SetAddress {
     pub name: String,
     /// The record type, such as `A`.
     pub rtype: String,
-    /// The record set's line. Empty means `default`.
+    /// The record set's ISP line. Empty means `default`.
     pub line: String,
     /// The set identifier, which is usually empty.
     pub set_id: String,

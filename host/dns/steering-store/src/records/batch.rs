@@ -41,7 +41,7 @@ pub struct KeySpec {
     /// The record type.
     #[serde(rename = "type")]
     pub rtype: RecordType,
-    /// The record set's line.
+    /// The record set's ISP line.
     #[serde(default = "LineCode::default_line")]
     pub line: LineCode,
     /// The set identifier, for providers that allow several record sets with one name, type and line.

@@ -17,7 +17,7 @@ pub type EditPlace<'a> = &'a (dyn Fn(usize, &str) -> String + Sync);
 pub struct NameChange {
     /// The write of the name's new document.
     pub write: NameWrite<DesiredSets>,
-    /// The sets that change, by key, each with the index of its edit.
+    /// The record sets that change, by key, each with the index of its edit in the request.
     pub changes: Vec<(usize, SetChange)>,
 }
 
@@ -117,12 +117,12 @@ pub fn check_tag(
     }))
 }
 
-/// Checks that these sets can be at one name together.
+/// Checks that these record sets can coexist at one domain name.
 pub fn check_name_sets(sets: &[Desired]) -> Result<(), Refusal> {
     fault(sets).map_or(Ok(()), |(_, refusal)| Err(refusal))
 }
 
-/// Why these sets cannot be at one name together, and the field that is at fault.
+/// Why these record sets cannot coexist at one domain name, and the request field that is at fault.
 fn fault(sets: &[Desired]) -> Option<(&'static str, Refusal)> {
     let keys = || sets.iter().map(|set| &set.key);
     let refusal = |key: &RecordKey, reason| Refusal { key: key.clone(), reason };

@@ -12,7 +12,8 @@ use crate::records::page::SetFilter;
 
 /// A compiled filter on a record set's type, line, paused values and text.
 pub(crate) struct Matcher {
-    /// JSON fields, each with whether a set must have it (`true`) or lack it.
+    /// The JSON fields to search for in a stored record set, each with whether a matching set must have it (`true`) or
+    /// lack it.
     members: Vec<(Finder<'static>, bool)>,
     search: Option<Search>,
 }

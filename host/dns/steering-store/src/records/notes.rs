@@ -5,8 +5,8 @@ use portolan_types::{Message, message};
 
 use crate::records::view::RecordSetView;
 
-/// Describes what clients get while the set `key` serves nothing. `beside` are the sets at the same name. `views` are
-/// the lines that are separate zones, and so do not fall back to another line.
+/// Describes what clients get while the record set `key` is paused or deleted. `beside` are the sets at the same name.
+/// `views` are the ISP lines that are separate zones at the provider, and so do not fall back to another line.
 pub fn instead_of(key: &RecordKey, beside: &[RecordSetView], views: &[LineCode]) -> Message {
     let RecordKey { name, rtype, line, .. } = key;
     let name = unicode_name(name.as_str()).unwrap_or_else(|| name.to_string());

@@ -12,7 +12,7 @@ use crate::SteeringError;
 use crate::records::spec::{RecordSpec, check_values, content};
 use crate::records::value::ValueSpec;
 
-/// The TTL of a set that a patch creates, unless it names one. Seconds.
+/// The TTL of a record set that a PATCH request creates, unless the request gives a TTL. Seconds.
 const STANDARD_TTL: i64 = 300;
 
 /// One record set in a request; the URL says which set. Fields that appear only in responses are accepted, so that a

@@ -44,7 +44,7 @@ pub struct SetFilter {
     /// Lists only record sets of this type.
     #[serde(rename = "type")]
     pub rtype: Option<RecordType>,
-    /// Lists only record sets on this line.
+    /// Lists only record sets on this ISP line.
     pub line: Option<LineCode>,
     /// With `true`, lists only record sets that have a paused value; with `false`, only sets that have none.
     pub paused: Option<bool>,
@@ -68,7 +68,7 @@ impl SetFilter {
 pub enum SetSource {
     /// An operator has set the record set's values.
     Fixed,
-    /// A service steers the record set.
+    /// A service maintains the record set, from the health of its sites.
     Service,
 }
 
@@ -263,8 +263,8 @@ impl Pager {
         })
     }
 
-    /// Adds the record sets of one name, whose document key ends in `part`. `services` has the service of each set, or
-    /// is empty.
+    /// Adds the record sets of one name, whose document key ends in `part`. `services` has the service that maintains
+    /// each set, or is empty if the name has no services.
     fn add(
         &mut self,
         part: &str,

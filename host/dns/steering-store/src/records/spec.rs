@@ -43,7 +43,7 @@ pub struct RecordSpec {
     /// The record type.
     #[serde(rename = "type")]
     pub rtype: RecordType,
-    /// The line whose clients get this record set.
+    /// The ISP line whose clients get this record set.
     #[serde(default = "LineCode::default_line")]
     pub line: LineCode,
     /// The set identifier, for providers that allow several record sets with one name, type and line.

@@ -22,7 +22,7 @@ pub struct RecordSetView {
     /// The record type.
     #[serde(rename = "type")]
     pub rtype: RecordType,
-    /// The line whose clients get this record set.
+    /// The ISP line whose clients get this record set.
     pub line: LineCode,
     /// The set identifier, for providers that allow several record sets with one name, type and line.
     pub set_id: SetId,
@@ -56,7 +56,7 @@ pub struct RecordSetView {
 }
 
 impl RecordSetView {
-    /// The view of a record set that a request has deleted.
+    /// The API response for a record set that a request has deleted.
     pub fn deleted(set: Desired) -> Self {
         Self { values: Vec::new(), paused: false, etag: set_tag(None).to_string(), ..set.into() }
     }

@@ -1,4 +1,4 @@
-//! Derives the health of sites and services from the verdicts in a snapshot.
+//! Derives the health of sites and services from the health check verdicts in a snapshot.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,8 +17,8 @@ use portolan_lines::{
 use super::SteeringSnapshot;
 use crate::keys;
 
-/// The health of sites at one point in time, derived from the verdicts in a snapshot. Lines are assigned to sites on
-/// this basis.
+/// The health of sites at one point in time, derived from the health check verdicts in a snapshot. ISP lines are
+/// assigned to sites on this basis.
 pub struct SnapshotHealth<'a> {
     /// The sites, services and verdicts.
     pub snapshot: &'a SteeringSnapshot,
@@ -95,18 +95,19 @@ impl<'a> SnapshotHealth<'a> {
         })
     }
 
-    /// What the site's own check says about its addresses.
+    /// The health of a site's addresses, according to the site's own health check.
     pub fn site_health(&self, site: &Site) -> Arc<SiteHealth> {
         self.site_health_on(None, site)
     }
 
-    /// What the site's own check says about its addresses, as seen from a line. With `None`, as seen by the voters.
+    /// The health of a site's addresses according to its own check, as seen from an ISP line. With `None`, as seen by
+    /// the Raft voters.
     pub fn site_health_on(&self, line: Option<&LineCode>, site: &Site) -> Arc<SiteHealth> {
         self.site_health_for(line, site, 0)
     }
 
-    /// What the site's own check says about its addresses, for a service that tolerates a silent server for
-    /// `patience_s` seconds.
+    /// The health of a site's addresses according to its own check, for a service that tolerates an unresponsive server
+    /// for `patience_s` seconds.
     pub(super) fn site_health_for(
         &self,
         line: Option<&LineCode>,
@@ -150,8 +151,8 @@ impl<'a> SnapshotHealth<'a> {
         self.site_health_for(line, site, patience_s).for_service(service, site, family, health_of)
     }
 
-    /// Like [`Self::each_address_on`], but skips the evaluation if the site has a single address, which is always
-    /// published.
+    /// The health of each address of a site, like [`Self::each_address_on`], but skips the evaluation if the site has a
+    /// single address, which is always published.
     fn several_addresses(
         &self,
         line: Option<&LineCode>,
@@ -249,8 +250,8 @@ impl HealthView for SnapshotHealth<'_> {
         self.snapshot.evacuated()
     }
 
-    /// The median latency from a line to a site. It uses the service's check, which is the same at all sites, or the
-    /// site's own check if the service has none.
+    /// The median latency from an ISP line to a site. It uses the service's check, which is the same at all sites, or
+    /// the site's own check if the service has none.
     fn latency_ms(&self, line: &LineCode, service: &Service, site: &Site) -> Option<u32> {
         let checked = service.check.is_some().then_some(service);
         let checks = checks_at(site, checked, self.addresses).into_iter();

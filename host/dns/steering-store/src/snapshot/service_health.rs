@@ -16,7 +16,7 @@ use portolan_types::Message;
 use super::SnapshotHealth;
 
 impl SnapshotHealth<'_> {
-    /// Decides which sites serve each line of a service from now on.
+    /// Decides which sites serve each ISP line of a service from now on.
     pub fn assign(
         &self,
         service: &Service,
@@ -48,7 +48,7 @@ impl SnapshotHealth<'_> {
 /// the Raft voters' checks).
 type FamilyOnLine = (Family, SiteCode, Option<LineCode>);
 
-/// [`SnapshotHealth`] for one service.
+/// The health of sites ([`SnapshotHealth`]) as it applies to one service.
 struct ServiceHealth<'a> {
     all: &'a SnapshotHealth<'a>,
     patience_s: u32,

@@ -150,7 +150,7 @@ pub struct Bindings {
 }
 
 impl Bindings {
-    /// All bindings, by name.
+    /// All provider bindings (configured DNS accounts), by name.
     pub async fn list(&self) -> Result<Vec<BindingView>, SteeringError> {
         let stored = self.store.load_bindings(Linearizable).await?;
         let views = stored.into_iter().map(|(name, it)| BindingView::new(name, it));
@@ -216,7 +216,7 @@ impl Bindings {
         .await
     }
 
-    /// Makes a binding the first provider of a zone.
+    /// Adds a zone that has no provider yet to a provider binding (a configured DNS account).
     pub async fn add_zone(&self, name: &BindingName, zone: &ZoneName) -> Result<(), SteeringError> {
         self.change(name, None, |current| async {
             let stored = current.clone().ok_or_else(|| no_binding(name))?;
@@ -239,8 +239,8 @@ impl Bindings {
         .await
     }
 
-    /// Deletes a binding. This needs `force` as long as one of its zones has desired or owned records, unless
-    /// another provider has them all. The records stay at its provider as they are.
+    /// Deletes a provider binding (a configured DNS account). This needs `force` as long as one of its zones has
+    /// desired or owned records, unless another provider has them all. The records stay at its provider as they are.
     pub async fn delete(
         &self,
         name: &str,
@@ -378,7 +378,7 @@ impl Bindings {
         Ok(())
     }
 
-    /// Checks that the plugin exists and accepts the binding.
+    /// Checks that the plugin exists and accepts the provider's configuration.
     async fn validate(
         &self,
         name: &BindingName,

@@ -15,8 +15,8 @@ pub(super) fn leave_the_line() -> Message {
     )
 }
 
-/// The index of the first fixed record that conflicts with the service: it has the service's name, one of its lines,
-/// and one of its types or the type CNAME.
+/// The index of the first operator-defined record that conflicts with the service: it has the service's name, one of
+/// its lines, and one of its types or the type CNAME.
 pub(super) async fn record_of(
     store: &SteeringStore,
     service: &Service,

@@ -1,5 +1,5 @@
-//! Validates lines other than the built-in ones. A provider must list such a line, or an operator must declare it, so
-//! that a typing error does not create a line.
+//! Validates ISP lines other than the built-in ones. A provider must list such a line, or an operator must declare it,
+//! so that a typing error does not create a line.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +10,8 @@ use portolan_types::message;
 
 use crate::connections::Connections;
 
-/// Rejects lines that no provider of these zones lists. If a provider cannot be asked, all lines are
-/// accepted. `at` is the path of the request's field.
+/// Rejects ISP lines that no provider of these zones lists. If a provider cannot be asked, all lines are accepted. `at`
+/// is the path of the request's field.
 pub(super) async fn check_lines(
     connections: &Connections,
     at: &str,

@@ -11,8 +11,8 @@ use super::services::shares_records;
 use super::{Services, check_level};
 
 impl Services {
-    /// Adds the creation of a service to `txn`. The caller must ensure that the service's sites exist and that no fixed
-    /// records conflict with it.
+    /// Adds the creation of a service to `txn`. The caller must ensure that the service's sites exist and that no
+    /// operator-defined records conflict with it.
     pub async fn create_in(&self, txn: Txn, service: &Service) -> Result<Txn, SteeringError> {
         let service = &service.clone().with_named_check(None);
         check_level(&self.store.member, "update_only", service.update_only)?;

@@ -61,7 +61,7 @@ pub struct RecordsView {
     pub revision: Revision,
 }
 
-/// A refusal or warning in a [`PlanView`].
+/// A record set that is refused or warned about in a zone's planned changes ([`PlanView`]).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RefusalView {
     /// The record set.
@@ -92,7 +92,7 @@ impl Records {
         Ok(self.head(&zone_name(zone)?).await?.0)
     }
 
-    /// The revision of a zone's record sets, and the binding that serves it. Fails if the zone has neither.
+    /// The revision of a zone's record sets, and the provider that serves the zone. Fails if the zone has neither.
     async fn head(
         &self,
         zone: &ZoneName,

@@ -24,7 +24,7 @@ use crate::changes::{
 };
 
 impl Catalogue {
-    /// What a revert would change now.
+    /// What reverting a zone to an earlier state would change now.
     pub async fn preview_revert(
         &self,
         zone: &str,
@@ -224,7 +224,8 @@ impl Catalogue {
         Ok(txn.put_if(Space::Steering, &key, read, service))
     }
 
-    /// Checks that no service at a name would publish the same records as another service or a fixed record set.
+    /// Checks that no service at a name would publish the same records as another service or an operator-defined record
+    /// set.
     async fn check_neighbours(
         &self,
         services: &BTreeMap<ServiceName, Service>,

@@ -71,7 +71,7 @@ pub struct ServiceSpec {
 /// The catalogue's operations on services.
 #[derive(Clone)]
 pub struct Services {
-    /// Checks the policies that services name.
+    /// Validates the steering policy plugins that services use.
     pub policies: Policies,
     pub(super) store: SteeringStore,
     pub(super) connections: Arc<Connections>,
@@ -367,8 +367,8 @@ impl Services {
         }
     }
 
-    /// Checks that a provider serves the zone, and that no fixed record or other service conflicts with the service's
-    /// records.
+    /// Checks that a provider serves the zone, and that no operator-defined record or other service conflicts with the
+    /// service's records.
     pub(super) async fn check_records(
         &self,
         mut txn: Txn,
@@ -464,7 +464,7 @@ impl Services {
     }
 }
 
-/// The lines that a service names explicitly, grouped by the field that names them.
+/// The ISP lines that a service names explicitly, grouped by the field that names them.
 fn named_lines(service: &Service) -> [(&'static str, BTreeSet<&LineCode>); 2] {
     let overridden = service.overrides.values().flat_map(|it| &it.lines).flatten();
     [

@@ -102,7 +102,7 @@ pub struct SiteSpec {
 /// An operator's command for a site, from `POST sites/{code}/…`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SiteOrder {
-    /// Moves the site's lines to other sites.
+    /// Moves the clients of the site's ISP lines to other sites.
     Drain,
     /// Ends a drain or a forced state, so that the site's health decides again.
     Resume,
@@ -381,7 +381,7 @@ impl Sites {
         view
     }
 
-    /// Rejects lines of a site that no provider lists.
+    /// Rejects those ISP lines of a site that no DNS provider lists.
     async fn check_site_lines(&self, lines: BTreeSet<&LineCode>) -> Result<(), SteeringError> {
         if lines.iter().all(|line| line.is_known()) {
             return Ok(());

@@ -112,8 +112,8 @@ fn thin_out(entries: &mut [&mut Held], most: usize, source: Source<'_>) {
     }
 }
 
-/// Shrinks the history to `room` bytes. While large entries take more than half of the room, it deletes the recorded
-/// changes of the oldest large entry. Then it drops the oldest entries.
+/// Shrinks a zone's change history to `room` bytes. While large entries take more than half of the room, it deletes the
+/// recorded changes of the oldest large entry. Then it drops the oldest entries.
 fn shrink(entries: &mut [&mut Held], room: u64) {
     let mut total: u64 = entries.iter().map(|it| it.bytes()).sum();
     let large = entries.iter().filter(|it| it.is_large());

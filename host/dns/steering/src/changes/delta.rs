@@ -136,7 +136,7 @@ impl Delta {
         Self { subject, before, after, unmanaged: false, owners: None }
     }
 
-    /// Classifies the delta as a create, update, delete, adoption or release.
+    /// Classifies the change of a record set or service as a create, update, delete, adoption or release.
     pub fn action(&self) -> ChangeAction {
         match (&self.before, &self.after, self.unmanaged) {
             (Some(_), Some(_), _) => ChangeAction::Update,
@@ -147,7 +147,8 @@ impl Delta {
         }
     }
 
-    /// The names whose records the delta changes. A service that moves has two names, the new one last.
+    /// The domain names whose records this change affects. A service that moves to another name has two names, the new
+    /// one last.
     pub fn names(&self) -> Vec<DomainName> {
         if let DeltaSubject::Set(key) = &self.subject {
             return vec![key.name.clone()];

@@ -19,7 +19,7 @@ pub enum ChangeKind {
     Replacement,
     /// An import of a file.
     Import,
-    /// Record sets of the provider were taken over.
+    /// Portolan took over record sets that already existed at the provider.
     Adoption,
     /// Record sets were left at the provider, unmanaged.
     Release,
@@ -27,7 +27,7 @@ pub enum ChangeKind {
     Service,
     /// `portolan apply`.
     Apply,
-    /// A revert.
+    /// A revert of earlier changes.
     Revert,
 }
 
@@ -77,8 +77,8 @@ pub(crate) struct StoredChange {
     pub(crate) parts: Vec<PartRange>,
 }
 
-/// The number of deltas in a [`Part`] and its range of names, so that a page or a search reads only the parts that it
-/// needs.
+/// The number of changes in one stored chunk ([`Part`]) of a history entry, and their range of domain names, so that a
+/// page or a search reads only the parts that it needs.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct PartRange {
     pub(crate) count: usize,
@@ -102,7 +102,7 @@ impl PartRange {
     }
 }
 
-/// Some of the deltas of a history entry, all from one transaction.
+/// One stored chunk of the record set and service changes of a history entry, all from one transaction.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Part {
     pub(crate) deltas: Vec<Delta>,

@@ -82,8 +82,8 @@ struct Span {
     was_unmanaged: bool,
     /// Whether the last change left the records at the provider, unmanaged.
     is_unmanaged: bool,
-    /// The name at which a service and fixed record sets can replace each other. `None` for sets other than A, AAAA and
-    /// CNAME.
+    /// The domain name at which a service and operator-defined record sets can replace each other. `None` for sets
+    /// other than A, AAAA and CNAME.
     shared_name: Option<DomainName>,
 }
 
@@ -178,7 +178,7 @@ impl RevertPlan {
         Ok(Self { zone: zone.clone(), target, deltas, conflicts })
     }
 
-    /// Counts the changes of the plan by action.
+    /// Counts the changes that the revert would make, by kind of action.
     pub fn counts(&self) -> ChangeCounts {
         let mut counts = ChangeCounts::default();
         self.deltas.iter().for_each(|delta| counts.count(delta));
@@ -237,8 +237,8 @@ impl RevertPlan {
         )))
     }
 
-    /// The deltas that have not been applied yet in this state of the store. A large revert continues with them after
-    /// it loses a race.
+    /// The revert's changes that have not been applied yet in this state of the store. A large revert continues with
+    /// them after it loses a race.
     pub fn remaining(&self, state: &State) -> Result<Vec<&Delta>, SteeringError> {
         let mut desired = DesiredState::new(state, &self.zone);
         let mut remaining = Vec::new();

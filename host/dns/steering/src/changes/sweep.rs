@@ -16,7 +16,7 @@ use crate::changes::log::start_before;
 
 /// How often the leader trims the histories. In between, a history can exceed its limits.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// A transaction of the sweep is committed once it has this many deletes.
+/// A transaction that trims the change history is committed once it has this many deletes.
 const STEP_KEYS: usize = 500;
 
 /// Adds the start of the zone's history to the transaction that gives the zone a provider, unless the history has
@@ -80,7 +80,7 @@ pub(crate) async fn sweep(
     Ok(())
 }
 
-/// The entries of all zones that have a provider or a history, oldest first.
+/// The change history entries of all zones that have a provider or a history, oldest first.
 fn histories(state: &State) -> BTreeMap<ZoneName, Vec<Held>> {
     let mut zones: BTreeMap<ZoneName, Vec<Held>> = BTreeMap::new();
     for prefix in [keys::SERVES, keys::CHANGE_STARTS] {

@@ -26,7 +26,7 @@ struct AtName {
     gains_ownership: bool,
 }
 
-/// Computes the deltas of a transaction, grouped by zone and sorted by name.
+/// Computes the changes of record sets and services that a transaction makes, grouped by zone and sorted by name.
 pub(crate) fn deltas_of(txn: &Txn, stored: Lookup<'_>) -> BTreeMap<ZoneName, Vec<Delta>> {
     // If a key is written several times, the last write counts.
     let mut written: BTreeMap<&str, Option<&Bytes>> = BTreeMap::new();
@@ -73,7 +73,8 @@ pub(crate) fn deltas_of(txn: &Txn, stored: Lookup<'_>) -> BTreeMap<ZoneName, Vec
 }
 
 impl AtName {
-    /// Returns the deltas, with `unmanaged` set on those that adopt records from the provider or leave records there.
+    /// Returns the changes at this domain name, with `unmanaged` set on those that adopt records from the provider or
+    /// leave records there.
     ///
     /// A new record set or service with the flag `adopt` counts as an adoption, although it is not yet known whether
     /// the provider has records to take over. This ensures that a revert never deletes records that Portolan did not

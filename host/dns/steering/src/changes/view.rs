@@ -210,7 +210,7 @@ pub struct RevertQuery {
 pub struct RevertPreview {
     /// The zone.
     pub zone: ZoneName,
-    /// The entry to revert.
+    /// The number of the history entry to revert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub entry: Option<u64>,
     /// The time to go back to, as in RFC 3339.
@@ -255,7 +255,7 @@ pub struct RevertSpec {
 pub struct RevertOutcome {
     /// The zone.
     pub zone: ZoneName,
-    /// The number of the revert's own entry. None if there was nothing to change.
+    /// The number of the revert's own history entry. None if there was nothing to change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<u64>,
     /// How many record sets and services the revert has changed.

@@ -7,7 +7,8 @@ use portolan_dns::BindingName;
 use portolan_steering_store::keys;
 use portolan_types::Revision;
 
-/// How often running work checks whether its binding has changed. Most provider calls finish before the first check.
+/// How often running work checks whether its provider's configuration has changed. Most provider calls finish before
+/// the first check.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Detects that a provider binding has changed since a given revision.

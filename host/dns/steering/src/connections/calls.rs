@@ -29,13 +29,13 @@ const GRACE: Duration = Duration::from_millis(500);
 pub struct ProviderCalls {
     /// The wrapped provider. Direct calls to it are neither rate-limited nor measured.
     pub provider: Arc<dyn DnsProvider>,
-    /// The name of the binding.
+    /// The name of the provider binding (configured DNS account).
     pub binding: BindingName,
     /// The queue in which the provider's calls wait.
     pub queue: Arc<BindingQueue>,
     pub(crate) meter: Arc<CallMeter>,
     pub(super) ticket: Arc<Ticket>,
-    /// Detects that the binding has changed since the provider was connected.
+    /// Detects that the provider's configuration has changed since the provider was connected.
     pub watch: BindingWatch,
     /// The most pages of a zone that are read before the read fails.
     pub max_pages: usize,
@@ -51,12 +51,12 @@ impl ProviderCalls {
         Self { ticket, ..self }
     }
 
-    /// Returns the provider, wrapped so that its HTTP requests are charged to a quota account.
+    /// Returns the provider, wrapped so that its HTTP requests count against the vendor's request quota.
     fn charged(&self, account: Arc<QuotaAccount>) -> Arc<dyn DnsProvider> {
         self.provider.charged_to(account).unwrap_or_else(|| Arc::clone(&self.provider))
     }
 
-    /// The error of a failed call, with the binding and the name of the call.
+    /// The error of a failed call, with the names of the provider and of the call.
     pub fn failed(&self, call: &'static str, error: ProviderError) -> SteeringError {
         SteeringError::Provider { binding: self.binding.clone(), call, error }
     }
@@ -164,7 +164,7 @@ impl ProviderCalls {
         }
     }
 
-    /// Makes the changes of a failover that has already waited for its turn.
+    /// Sends a failover's changes to the provider at once, because the failover has already waited for the rate limit.
     pub async fn apply_at_once(
         &self,
         zone: &ZoneName,

@@ -2,8 +2,8 @@
 //! counts an account's requests whichever member sends them.
 //!
 //! Before each read, a member tells the leader how many requests it has sent since it last asked. The leader counts
-//! them, and answers when the quota share for plans has room. If the leader does not answer, only the member's own
-//! count limits it.
+//! them, and answers when the part of the vendor's quota for previews of changes has room. If the leader does not
+//! answer, only the member's own count limits it.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -187,7 +187,7 @@ fn attribute_schemas(plugin: &Plugin) -> Result<AttributeSchemas, Message> {
     serde_json::from_value(declared.into()).map_err(|error| error.to_message())
 }
 
-/// Converts a binding's host grants from JSON to the sandbox's type.
+/// Converts the hosts that a provider's plugin may contact from JSON to the sandbox's type.
 fn granted(hosts: Vec<Value>) -> Result<Vec<HostGrant>, ConnectError> {
     let hosts = hosts.into_iter().enumerate().map(|(index, host)| {
         serde_json::from_value(host)

@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep_until};
 
 use self::pacer::Pacer;
 
-/// The longest wait that a provider can ask for. A wrong header must not block a binding for days.
+/// The longest `Retry-After` wait that is obeyed, so that a wrong header cannot block a provider for days.
 const LONGEST_WAIT: Duration = Duration::from_secs(3_600);
 
 /// The factor by which failovers get more concurrency slots than other work. A dead site affects many zones, and some
@@ -70,7 +70,7 @@ struct State {
     asked: Option<Postponed>,
     failures: u32,
     paused: Option<Postponed>,
-    /// The revision of the binding that `failures` and `paused` apply to.
+    /// The revision of the provider's configuration that `failures` and `paused` apply to.
     revision: Revision,
     /// The cached connection to the provider, with the revision of the provider's configuration and the count of plugin
     /// changes when it was made. Its network connections stay open between calls.
@@ -97,8 +97,8 @@ impl BindingQueue {
         }
     }
 
-    /// Waits for a concurrency slot. Fails while the provider is paused after failures; a change of its binding ends
-    /// the pause. A failover ignores the pause, because the failure may have concerned another zone.
+    /// Waits for a concurrency slot. Fails while the provider is paused after failures; a change of its configuration
+    /// ends the pause. A failover ignores the pause, because the failure may have concerned another zone.
     pub async fn enter(
         &self,
         revision: Revision,
@@ -121,7 +121,8 @@ impl BindingQueue {
         }
     }
 
-    /// Waits for a slot to read a zone for a plan. Never `None`, because the semaphore is never closed.
+    /// Waits for a concurrency slot to read a zone for a preview of changes. Never `None`, because the semaphore is
+    /// never closed.
     pub async fn enter_for_plan(&self) -> Option<SemaphorePermit<'_>> {
         self.slots[Priority::Plan as usize].acquire().await.ok()
     }
@@ -146,8 +147,8 @@ impl BindingQueue {
         state.spacing = spacing;
     }
 
-    /// Waits for a [`turn`](Self::turn) under the rate limit. Routine calls line up so that failovers can overtake
-    /// them.
+    /// Waits for a [`turn`](Self::turn) under the rate limit. Routine calls wait one at a time, so that failovers can
+    /// overtake them.
     pub async fn turn_for(&self, priority: Priority) -> Result<(), ProviderError> {
         let _routine = match priority {
             Priority::Failover => None,
@@ -195,7 +196,7 @@ impl BindingQueue {
         }
     }
 
-    /// Pauses the binding after a failure that concerns the binding or its provider as a whole. The pause is
+    /// Pauses all calls to a provider after a failure that concerns the account or the vendor as a whole. The pause is
     /// never shorter than the provider asked for.
     pub fn pause(&self, options: &SteeringOptions, error: &ProviderError) {
         self.heed(error);
@@ -214,7 +215,7 @@ impl BindingQueue {
     }
 }
 
-/// Whether an error concerns the binding or its provider as a whole, rather than one zone or one change.
+/// Whether an error concerns the DNS account or its vendor as a whole, rather than one zone or one change.
 pub fn concerns_all(error: &ProviderError) -> bool {
     match error {
         ProviderError::Auth(_)

@@ -39,7 +39,7 @@ pub struct Ticket {
 type Stopwatch = Mutex<(Duration, Option<Instant>)>;
 
 impl Ticket {
-    /// A ticket for work on these names.
+    /// Creates the priority and preemption state for reconciling these domain names.
     pub fn new(priority: Priority, names: BTreeSet<DomainName>) -> Arc<Self> {
         Arc::new(Self {
             priority,
@@ -53,12 +53,12 @@ impl Ticket {
         })
     }
 
-    /// A ticket for provider calls outside a reconcile round.
+    /// Creates the priority and preemption state for provider calls outside a reconcile round.
     pub fn of(priority: Priority) -> Arc<Self> {
         Self::new(priority, BTreeSet::new())
     }
 
-    /// Whether the round handles the changes at a name. A failover round handles only its own names.
+    /// Whether this reconcile round handles the changes at a domain name. A failover round handles only its own names.
     pub fn covers(&self, name: &DomainName) -> bool {
         self.priority < Priority::Failover || self.names.contains(name)
     }
@@ -89,22 +89,22 @@ impl Ticket {
         self.gave_way.load(Relaxed)
     }
 
-    /// Waits for a concurrency slot. `None` if more urgent work preempts the round first.
+    /// Waits for a concurrency slot. `None` if more urgent work preempts this reconcile round first.
     pub async fn queue<T>(&self, slot: impl Future<Output = T>) -> Option<T> {
         self.wait(&self.for_slot, slot).await
     }
 
-    /// Waits for the vendor's quota. `None` if more urgent work preempts the round first.
+    /// Waits for the vendor's quota. `None` if more urgent work preempts this reconcile round first.
     pub async fn pace<T>(&self, share: impl Future<Output = T>) -> Option<T> {
         self.wait(&self.for_quota, share).await
     }
 
-    /// How long the round has waited for the vendor's quota.
+    /// How long this reconcile round has waited for the vendor's quota.
     pub fn paced(&self) -> Duration {
         elapsed(&self.for_quota)
     }
 
-    /// How long the round has waited in all, for a slot and for the vendor's quota.
+    /// How long this reconcile round has waited in all, for a concurrency slot and for the vendor's quota.
     pub fn waited(&self) -> Duration {
         elapsed(&self.for_slot) + self.paced()
     }

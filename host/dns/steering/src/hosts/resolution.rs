@@ -15,7 +15,8 @@ use portolan_verify::HostAnswer;
 pub(super) const RETRY: Duration = Duration::from_secs(5);
 /// The longest time between two lookups of a host name, whatever its TTL.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
-/// The longest time between two lookups while an address is missing from the last answer and about to be removed.
+/// The longest time between two lookups while one of a site's addresses is missing from the last DNS answer for its
+/// host name, and about to be removed.
 const OVERLAP: Duration = Duration::from_secs(10);
 /// The most addresses that are taken from one DNS answer. A site keeps the addresses of the last two answers, and those
 /// must fit its address limit.
@@ -47,7 +48,7 @@ impl Resolution {
     ///
     /// An address is removed only when two answers in a row lack it, so that the site keeps its old addresses until the
     /// new ones have been health-checked. After a failed lookup all addresses stay; the second failure in a row is
-    /// reported as a trouble.
+    /// reported as a problem.
     pub(super) fn take_in(
         &mut self,
         before: &DetectedAddresses,
@@ -139,7 +140,7 @@ mod tests {
         }
 
         /// Feeds in an answer with these last octets. Returns the last octets of the site's addresses, the seconds
-        /// until the next lookup, and whether there is a trouble.
+        /// until the next lookup, and whether a problem is reported.
         fn after(&mut self, octets: &[u8], ttl: u32) -> (Vec<u8>, u64, bool) {
             let address = |last: &u8| IpAddr::from([192, 0, 2, *last]);
             let answer = HostAnswer {

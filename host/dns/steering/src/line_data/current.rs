@@ -1,4 +1,4 @@
-//! A member's decoded and merged view of the line data in its local store.
+//! A member's decoded and merged view of the mapping of IP networks to ISP lines in its local store.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -13,31 +13,32 @@ use portolan_types::{Message, Revision, ToMessage as _, Trouble, TroubleKind, me
 use crate::line_data::source::{SOURCES, SPACE, Source, Version, digest};
 use crate::line_data::view::LineSourceView;
 
-/// The names of sources that cannot be read, each with the reason.
+/// The names of the imported lists of IP networks that cannot be read, each with the reason.
 type Faults = Vec<(String, Message)>;
 
-/// The line sources and their merged networks, as of one store revision.
+/// The line sources (imported lists of IP networks with their ISP lines) and their merged networks, as of one store
+/// revision.
 #[derive(Default)]
 pub(crate) struct Current {
     pub(crate) revision: Revision,
     pub(crate) sources: BTreeMap<String, Stored<Source>>,
-    /// The sources whose documents cannot be decoded, each with the reason.
+    /// The imported lists of IP networks whose documents cannot be decoded, each with the reason.
     unreadable: Faults,
     pub(crate) merged: Arc<Merged>,
 }
 
-/// The merged networks of all line sources.
+/// The merged IP networks of all imported lists that map networks to ISP lines.
 #[derive(Default)]
 pub(crate) struct Merged {
-    /// The inputs of the merge: the name, priority and version of each source that has networks.
+    /// The inputs of the merge: the name, priority and version of each imported list of IP networks that has data.
     basis: Vec<(String, Option<u32>, Version)>,
     in_force: BTreeMap<String, SourceInForce>,
-    /// The sources whose networks cannot be read.
+    /// The imported lists of IP networks whose stored data cannot be read.
     damaged: Faults,
     pub(crate) table: Arc<LineTable>,
 }
 
-/// The networks of one line source that are in use.
+/// The IP networks in use from one imported list that maps networks to ISP lines.
 pub(crate) struct SourceInForce {
     pub(crate) priority: u32,
     pub(crate) lines: Vec<LineCode>,
@@ -46,8 +47,8 @@ pub(crate) struct SourceInForce {
 }
 
 impl Current {
-    /// Reads the line sources from a newer store state. The networks are merged again only if they or their priorities
-    /// have changed.
+    /// Reads the imported lists of IP networks from a newer store state. The networks are merged again only if they or
+    /// their priorities have changed.
     pub(crate) fn next(&self, state: &State) -> Self {
         let (sources, unreadable) = Self::sources_in(state);
         let basis = Vec::from_iter(sources.iter().filter_map(|(name, Stored { document, .. })| {
@@ -60,7 +61,8 @@ impl Current {
         Self { revision: state.revision(), sources, unreadable, merged }
     }
 
-    /// Decodes the stored line sources. Returns the readable sources, and the errors of the unreadable ones.
+    /// Decodes the stored lists of IP networks with their ISP lines. Returns the readable lists, and the errors of the
+    /// unreadable ones.
     pub(crate) fn sources_in(state: &State) -> (BTreeMap<String, Stored<Source>>, Faults) {
         let (mut sources, mut unreadable) = (BTreeMap::new(), Vec::new());
         for (key, record) in state.range(SPACE, SOURCES, "") {

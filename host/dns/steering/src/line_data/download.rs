@@ -1,5 +1,5 @@
-//! Downloads a file of line data. Errors contain only the host of the URL, and nothing of the response body, in which a
-//! server may repeat the secret URL.
+//! Downloads a file that maps IP networks to ISP lines. Errors contain only the host of the URL, and nothing of the
+//! response body, in which a server may repeat the secret URL.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use url::Url;
 
 const MAX_REDIRECTS: usize = 5;
 
-/// How the leader downloads line data.
+/// How the leader downloads files that map IP networks to ISP lines.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct DownloadOptions {
@@ -22,8 +22,8 @@ pub struct DownloadOptions {
     pub timeout_ms: u64,
     /// A PEM file of certificates to trust in addition to the operating system's.
     pub extra_ca_file: Option<PathBuf>,
-    /// The private networks that sources with `allow_private` may reach. Without a list, they may reach all private
-    /// networks.
+    /// The private networks that downloads of line sources (lists of IP networks) with `allow_private` may reach.
+    /// Without a list, they may reach all private networks.
     pub private_networks: PrivateNetworks,
 }
 
@@ -37,7 +37,7 @@ impl Default for DownloadOptions {
     }
 }
 
-/// Downloads line data from the addresses that this member may reach.
+/// Downloads files that map IP networks to ISP lines, from the addresses that this member may reach.
 pub struct Downloader {
     outbound: Outbound,
     timeout: Duration,

@@ -1,10 +1,10 @@
-//! Why a request about line data fails.
+//! Why a request about the mapping of IP networks to ISP lines fails.
 
 use portolan_consensus::Error as StoreError;
 use portolan_consensus::documents::{DocumentError, LostRace};
 use portolan_types::{ErrorKind, Message, ToMessage};
 
-/// Why a request about line data fails.
+/// Why a request about the mapping of IP networks to ISP lines fails.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum LineDataError {
     /// The request is wrong.
@@ -15,11 +15,11 @@ pub enum LineDataError {
         /// What is wrong, and what to do.
         message: Message,
     },
-    /// No source has this name.
+    /// No line source (list of IP networks) has this name.
     #[error("there is no line source {0}")]
     #[message("dns-no-line-source", name)]
     NotFound(String),
-    /// The request does not fit the state of the source.
+    /// The request does not fit the state of the line source (list of IP networks).
     #[error("{0}")]
     Conflict(Message),
     /// The same request may succeed later.

@@ -1,4 +1,4 @@
-//! The line sources of the group, as operators change and see them.
+//! The line sources (lists of IP networks with their ISP lines), as operators change and see them.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use crate::line_data::spec::{
 use crate::line_data::store::change;
 use crate::line_data::view::LineSourceView;
 
-/// The imported line data on this member.
+/// The imported mapping of IP networks to ISP lines on this member.
 #[derive(Clone)]
 pub struct LineData {
     pub(crate) member: Member,
@@ -36,7 +36,7 @@ pub struct LineData {
 }
 
 impl LineData {
-    /// Creates the line data of a member. It is empty until [`Self::load`] or [`Self::run`].
+    /// Creates a member's mapping of IP networks to ISP lines. It is empty until [`Self::load`] or [`Self::run`].
     pub fn new(member: Member) -> Arc<Self> {
         let current = Current::default();
         Arc::new(Self {
@@ -53,7 +53,8 @@ impl LineData {
         Self { member: member.clone(), ..self.clone() }
     }
 
-    /// Loads the line data from this member's local store, so that even its first DNS answers use the right lines.
+    /// Loads the mapping of IP networks to ISP lines from this member's local store, so that even its first DNS answers
+    /// use the right lines.
     pub async fn load(&self) {
         // `refresh` fails only during shutdown.
         if let Err(error) = self.refresh(Consistency::Stale).await {
@@ -61,7 +62,7 @@ impl LineData {
         }
     }
 
-    /// Follows the store until `shutdown`, and downloads sources while this member leads.
+    /// Follows the store until `shutdown`, and downloads the lists of IP networks while this member leads.
     pub async fn run(self: Arc<Self>, downloader: Downloader, shutdown: CancellationToken) {
         let (this, downloader) = (&*self, &downloader);
         let follow = async {
@@ -84,23 +85,25 @@ impl LineData {
         }
     }
 
-    /// Subscribes to the table that maps every IP address to its line.
+    /// Subscribes to the table that maps every IP address to its ISP line.
     pub fn table(&self) -> watch::Receiver<Arc<LineTable>> {
         self.table.subscribe()
     }
 
-    /// The troubles of line sources: downloads that failed or are held back, and sources that cannot be read.
+    /// The problems of line sources (lists of IP networks): downloads that failed or are held back, and sources that
+    /// cannot be read.
     pub fn troubles(&self) -> Vec<Trouble> {
         self.current().troubles()
     }
 
-    /// The imported networks that contain an address, as this member knows them. The first one determines the line.
+    /// The imported networks that contain an address, as this member knows them. The first one determines the address's
+    /// ISP line.
     pub async fn matches(&self, address: IpAddr) -> Result<Vec<LineMatch>, LineDataError> {
         let current = self.refresh(Consistency::Stale).await?;
         compute(move || current.merged.matches(address)).await
     }
 
-    /// Lists all line sources in the order of their priority.
+    /// Lists all line sources (lists of IP networks with their ISP lines) in the order of their priority.
     pub async fn list(&self) -> Result<Vec<LineSourceView>, LineDataError> {
         let current = self.refresh(Consistency::Linearizable).await?;
         let mut views =
@@ -109,13 +112,14 @@ impl LineData {
         Ok(views)
     }
 
-    /// Returns the line source with this name.
+    /// Returns the line source (list of IP networks with their ISP lines) with this name.
     pub async fn get(&self, name: &str) -> Result<LineSourceView, LineDataError> {
         let view = self.refresh(Consistency::Linearizable).await?.view(name);
         view.ok_or_else(|| LineDataError::NotFound(name.to_owned()))
     }
 
-    /// Creates a source or replaces its settings. Its networks stay in force until there are new ones.
+    /// Creates a line source (list of IP networks) or replaces its settings. Its networks stay in force until there are
+    /// new ones.
     pub async fn put(
         &self,
         name: &str,
@@ -183,7 +187,7 @@ impl LineData {
         self.get(name).await
     }
 
-    /// Has the leader download a source now.
+    /// Has the leader download a line source (list of IP networks) now.
     pub async fn request_download(&self, name: &str) -> Result<LineSourceView, LineDataError> {
         let request = |source: &mut Source| {
             source.is_due = true;
@@ -207,7 +211,7 @@ impl LineData {
             .await
     }
 
-    /// Deletes a source with its networks.
+    /// Deletes a line source (list of IP networks) with its stored networks.
     pub async fn delete(
         &self,
         name: &str,
@@ -246,7 +250,7 @@ impl LineData {
         Arc::clone(&self.current.borrow())
     }
 
-    /// Updates the merged line data from the store, if the store is newer.
+    /// Updates the merged mapping of IP networks to ISP lines from the store, if the store is newer.
     pub(crate) async fn refresh(
         &self,
         consistency: Consistency,

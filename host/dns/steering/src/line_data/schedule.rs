@@ -1,5 +1,5 @@
-//! The leader's tasks for line data: downloading the sources that are due, and deleting the chunks of interrupted
-//! imports.
+//! The leader's tasks for the mapping of IP networks to ISP lines: downloading the lists that are due, and deleting the
+//! chunks of interrupted imports.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,11 +18,12 @@ use crate::line_data::store::{Upload, change};
 
 /// How often the leader checks for due downloads, and how long it waits after a store error.
 const LOOK: Duration = Duration::from_secs(5);
-/// A chunk that no source has referred to for this long counts as abandoned. No import takes that long.
+/// A stored chunk of IP networks that no imported list has referred to for this long counts as abandoned. No import
+/// takes that long.
 const ABANDONED_AFTER: Duration = Duration::from_secs(15 * 60);
 
 impl LineData {
-    /// Downloads each source when it is due, one after another.
+    /// Downloads each line source (list of IP networks) when it is due, one after another.
     pub(crate) async fn download_when_due(&self, downloader: &Downloader, worker: &Worker) {
         let mut changes = self.current.subscribe();
         loop {
@@ -85,7 +86,7 @@ impl LineData {
         result: Result<Upload<'_>, &Message>,
     ) -> Result<(), LineDataError> {
         let decide = |mut source: Option<Source>| {
-            // An operator may have deleted the source meanwhile, or given it another URL.
+            // An operator may have deleted the line source (list of IP networks) meanwhile, or given it another URL.
             let same = source.as_mut().filter(|it| it.subscription.as_ref() == Some(subscription));
             if let Some(source) = same {
                 let result = result.map(|(version, _)| version.clone());
@@ -97,7 +98,7 @@ impl LineData {
     }
 }
 
-/// Periodically deletes the abandoned chunks of line data.
+/// Periodically deletes the stored chunks of IP networks that interrupted imports have left behind.
 pub(crate) async fn sweep_regularly(member: &Member) {
     let mut suspects = BTreeSet::new();
     loop {
@@ -108,15 +109,16 @@ pub(crate) async fn sweep_regularly(member: &Member) {
     }
 }
 
-/// Deletes the chunks that no source refers to and that were already `suspects` at the previous sweep. The other
-/// unreferenced chunks become the new `suspects`.
+/// Deletes the stored chunks of IP networks that no imported list refers to and that were already `suspects` at the
+/// previous sweep. The other unreferenced chunks become the new `suspects`.
 pub(crate) async fn sweep(
     member: &Member,
     suspects: &mut BTreeSet<String>,
 ) -> Result<(), LineDataError> {
     let state = member.state(Consistency::Linearizable).await?;
     let (sources, unreadable) = Current::sources_in(&state);
-    // Delete nothing while a source is unreadable, because the chunks that it refers to are unknown.
+    // Delete nothing while the document of an imported list of IP networks is unreadable, because the stored chunks
+    // that it refers to are unknown.
     if !unreadable.is_empty() {
         return Ok(());
     }

@@ -1,4 +1,4 @@
-//! Exports the settings of all line sources for the desired-state document.
+//! Exports the settings of all line sources (lists of IP networks) for the desired-state document.
 
 use portolan_consensus::Consistency::Linearizable;
 use portolan_consensus::documents::Documents;

@@ -29,13 +29,14 @@ pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<Source>()];
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Source {
-    /// The source's priority. `None` means the default priority of its file format.
+    /// The priority of this list of IP networks where lists overlap. `None` means the default priority of its file
+    /// format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) priority: Option<u32>,
     /// The download settings. `None` if the source's networks are uploaded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) subscription: Option<Subscription>,
-    /// The version of the networks that is in use.
+    /// The version of this list's IP networks that is in use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) data: Option<Version>,
     /// A suspicious download that is held back until an operator accepts or discards it.
@@ -63,7 +64,7 @@ pub(crate) struct Subscription {
     pub(crate) invert: bool,
 }
 
-/// One import of a source's networks.
+/// One import of a list of IP networks with their ISP lines.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Version {
     /// A random id for the keys of the chunks, so that two concurrent imports never write the same chunks.
@@ -139,7 +140,8 @@ impl Version {
 }
 
 impl Source {
-    /// The versions whose chunks must stay in the store: the one in use, and a held download.
+    /// The versions of the list of IP networks whose chunks must stay in the store: the one in use, and a download that
+    /// was held back as suspicious.
     pub(crate) fn versions(&self) -> impl Iterator<Item = &Version> {
         self.data.iter().chain(&self.held)
     }
@@ -219,7 +221,7 @@ impl Source {
         self.attempt.as_ref()?.failure.as_ref()
     }
 
-    /// The source's trouble, if its download fails or a download is held back.
+    /// The problem to report for this list of IP networks, if its download fails or was held back as suspicious.
     pub(crate) fn trouble(&self, name: &str) -> Option<Trouble> {
         let meanwhile = match self.data {
             Some(_) => message!(

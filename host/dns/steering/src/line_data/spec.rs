@@ -1,4 +1,4 @@
-//! The requests with which operators configure and import line sources.
+//! The requests with which operators configure and import line sources (lists of IP networks with their ISP lines).
 
 use portolan_dns::LineCode;
 use portolan_networks::ReadOptions;
@@ -30,9 +30,9 @@ pub struct LineSourceSpec {
     pub interval_ms: Option<u64>,
     /// Whether the host of the URL may have a private address.
     pub allow_private: bool,
-    /// The line to which the networks belong, if the downloaded file is a plain list of networks.
+    /// The ISP line to which the networks belong, if the downloaded file is a plain list of networks.
     pub line: Option<LineCode>,
-    /// Whether `line` gets all public addresses that the list does not have.
+    /// Whether the ISP line in `line` gets all public addresses that are not in the list of networks.
     pub invert: bool,
 }
 
@@ -40,11 +40,11 @@ pub struct LineSourceSpec {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct LineImport {
-    /// The line to which the networks belong, if the file is a plain list of networks.
+    /// The ISP line to which the networks belong, if the file is a plain list of networks.
     pub line: Option<LineCode>,
-    /// Whether `line` gets all public addresses that the list does not have.
+    /// Whether the ISP line in `line` gets all public addresses that are not in the list of networks.
     pub invert: bool,
-    /// The priority of the source. If left out, the source keeps its current priority.
+    /// The priority of this list of IP networks where lists overlap. If left out, the list keeps its current priority.
     pub priority: Option<u32>,
     /// Whether to import the file even if it has far fewer networks than the source currently has.
     pub force: bool,

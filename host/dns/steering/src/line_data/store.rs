@@ -11,12 +11,13 @@ use crate::line_data::source::{CHUNK_BYTES, SOURCES, SPACE, Source, Version};
 
 const MAX_SOURCES: usize = 64;
 
-/// New networks that a change of a source may store, with their version.
+/// New IP networks that a change of a line source (an imported list of networks) may store, with their version.
 pub(crate) type Upload<'a> = (&'a Version, &'a PackedNetworks);
 
 /// Changes a line source. `decide` gets the current source, if any, and returns the new one, or `None` to delete it.
 ///
-/// If the change fails, no source refers to the chunks that were already written, and the leader deletes them later.
+/// If an import of IP networks fails, nothing refers to the chunks that were already written, and the leader deletes
+/// them later.
 pub(crate) async fn change(
     member: &Member,
     name: &str,

@@ -1,4 +1,4 @@
-//! What operators see of a line source.
+//! What operators see of a line source (a list of IP networks with their ISP lines).
 
 use portolan_consensus::documents::Stored;
 use portolan_dns::LineCode;
@@ -11,14 +11,14 @@ use crate::line_data::current::SourceInForce;
 use crate::line_data::source::{Source, Version};
 use crate::line_data::spec::shown_url;
 
-/// A line source: its settings, and its state.
+/// A line source (a list of IP networks with their ISP lines): its settings, and its state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LineSourceView {
     /// The line source's name.
     pub name: String,
-    /// The revision of the source's last change.
+    /// The revision of the line source's last change.
     pub revision: Revision,
-    /// The priority that was set for the source, if any.
+    /// The priority that was set for this list of IP networks, if any. It decides where lists overlap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<u32>,
     /// The masked URL of the downloaded file: its host, with `/set` in place of the rest.
@@ -29,10 +29,10 @@ pub struct LineSourceView {
     pub interval_ms: Option<u64>,
     /// Whether the host of the URL may have a private address.
     pub allow_private: bool,
-    /// The line to which the networks of a downloaded plain list belong.
+    /// The ISP line to which the networks of a downloaded plain list belong.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<LineCode>,
-    /// Whether `line` gets the addresses that are not in the list.
+    /// Whether the ISP line in `line` gets the addresses that are not in the list of networks.
     pub invert: bool,
     /// The source's state. It is ignored in requests.
     pub status: LineSourceStatus,
@@ -43,14 +43,14 @@ pub struct LineSourceView {
 pub struct LineSourceStatus {
     /// The imported networks that are in use.
     pub data: Option<LineDataView>,
-    /// The effective priority of the source's networks.
+    /// The effective priority of this list's IP networks where lists overlap.
     pub priority: Option<u32>,
-    /// The lines that the source's networks belong to, sorted.
+    /// The ISP lines that this list's IP networks belong to, sorted.
     pub lines: Vec<LineCode>,
-    /// How many of the source's networks are wholly or partly assigned to another line, because an overlapping network
-    /// takes precedence.
+    /// How many of this list's IP networks are wholly or partly assigned to another ISP line, because an overlapping
+    /// network takes precedence.
     pub overruled: usize,
-    /// A download that waits to be accepted or discarded.
+    /// A suspicious download that is held back until an operator accepts or discards it.
     pub held: Option<LineDataView>,
     /// Whether a download was requested and has not finished yet.
     pub downloading: bool,
@@ -58,11 +58,11 @@ pub struct LineSourceStatus {
     pub last_download_ms: Option<u64>,
     /// When the next download is due.
     pub next_download_ms: Option<u64>,
-    /// A problem of the source that needs an operator.
+    /// A problem of the line source (list of IP networks) that needs an operator.
     pub trouble: Option<Message>,
 }
 
-/// One import of a source's networks.
+/// One import of a list of IP networks with their ISP lines.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LineDataView {
     /// The format of the imported file.

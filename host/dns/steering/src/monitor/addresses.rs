@@ -197,7 +197,7 @@ fn change_events(
     events
 }
 
-/// The text of the event and of the trouble for a failed address detection.
+/// The text of the event and of the problem report for a failed address detection.
 pub(crate) fn unconfirmed(code: impl Display, family: Family, warning: &Warning) -> Message {
     let why = &warning.message;
     message!(

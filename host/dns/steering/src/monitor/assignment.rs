@@ -1,4 +1,4 @@
-//! Decides from the verdicts which sites serve the lines of each service.
+//! Decides from the health check verdicts which sites serve the ISP lines of each service.
 
 use std::collections::BTreeMap;
 
@@ -15,12 +15,12 @@ use super::patience::postpone;
 use crate::monitor::evaluator::Writes;
 use crate::policies::Advices;
 
-/// How often the leader decides again while it waits for first verdicts.
+/// How often the leader retries assigning ISP lines to sites while it waits for the first health check verdicts.
 const WAITING_MS: u64 = 1_000;
 /// How often, at least, the leader reassigns the lines of services that choose sites by latency or by a policy plugin.
 /// It does so more often for a service whose minimum time between moves is shorter.
 const LATENCY_MS: u64 = 5_000;
-/// Fail-back windows open and close at whole minutes.
+/// A minute. The time windows in which a fail-back is allowed open and close at whole minutes.
 const MINUTE_MS: u64 = 60_000;
 
 /// The writes and events that result from assigning one service's lines.
@@ -126,7 +126,7 @@ pub(crate) fn next_decision_ms(
 /// If up to this many services move in the same way, each gets its own event. More services share one event.
 const MAX_SINGLE_EVENTS: usize = 20;
 
-/// The events for what has happened to the lines of services.
+/// The events for what has happened to the ISP lines of services.
 fn line_events(news: Vec<(&Service, Message)>) -> Vec<(EventKind, Message)> {
     let mut alike: BTreeMap<Message, Vec<&str>> = BTreeMap::new();
     for (service, sentence) in news {

@@ -39,7 +39,7 @@ impl CheckView {
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct CheckVote {
     pub member: MemberId,
-    /// The ISP line that the member observes, if any.
+    /// The ISP line from which the member runs its checks, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     line: Option<LineCode>,
     pub state: CheckState,

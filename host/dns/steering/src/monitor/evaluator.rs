@@ -57,9 +57,9 @@ pub(crate) struct Writes {
     /// document.
     pub(crate) documents: Vec<(String, Revision, Option<bytes::Bytes>)>,
     pub(crate) events: Vec<(EventKind, Message)>,
-    /// The sites that get lines.
+    /// The sites that ISP lines are moved to.
     pub(crate) moved_to: Vec<SiteCode>,
-    /// Whether a move of a line was postponed until the next probe results.
+    /// Whether a move of an ISP line to another site was postponed until the next probe results.
     pub(crate) is_postponed: bool,
 }
 
@@ -158,7 +158,7 @@ impl Evaluator<'_> {
         Ok(())
     }
 
-    /// Stores verdicts that were decided on the snapshot `before`. Returns a snapshot that includes them.
+    /// Stores health check verdicts that were decided on the snapshot `before`. Returns a snapshot that includes them.
     async fn write_verdicts(
         &self,
         verdicts: Writes,

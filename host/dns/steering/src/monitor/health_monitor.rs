@@ -56,9 +56,9 @@ pub struct HealthMonitor {
     pub observations: Arc<OwnObservations>,
     /// This member's state for checking sites on behalf of the clients of its ISP line. `None` if it is on no line.
     vantage: Option<Vantage>,
-    /// Wakes the evaluator, because a member sees a target in another state.
+    /// Wakes the leader's health loop, because a member has seen a check target change its state.
     pub(crate) target_changed: Notify,
-    /// The members' reports that the evaluator collected last. `None` unless this member leads.
+    /// The members' health check results that the leader's health loop collected last. `None` unless this member leads.
     pub(crate) reports: Mutex<Option<MemberReports>>,
     pub(crate) troubles: KnownTroubles,
 }
@@ -95,7 +95,7 @@ impl HealthMonitor {
         tokio::join!(self.probe_all(), self.call_leader());
     }
 
-    /// Has the evaluator decide without waiting for its interval.
+    /// Has the leader's health loop decide what is up without waiting for its interval.
     pub fn decide_now(&self) {
         self.target_changed.notify_one();
     }

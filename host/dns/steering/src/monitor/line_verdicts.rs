@@ -32,7 +32,7 @@ pub(crate) struct LineJudge {
     lingering: HashMap<(TargetId, LineCode), u64>,
     /// When a change of only latencies was last stored.
     latencies_stored_ms: Option<u64>,
-    /// The earliest time at which a decision can change without new votes.
+    /// The earliest time at which a target's health verdict on an ISP line can change without new check results.
     again_ms: Option<u64>,
 }
 
@@ -47,13 +47,13 @@ struct Case<'a> {
 }
 
 impl LineJudge {
-    /// Whether enough time has passed that the same votes can lead to another decision.
+    /// Whether enough time has passed that unchanged check results can lead to another health verdict on an ISP line.
     pub(crate) fn is_due(&self, now_ms: u64) -> bool {
         self.again_ms.is_some_and(|at_ms| at_ms <= now_ms)
     }
 
-    /// Computes the writes for the line verdicts that these votes change, and deletes the verdicts of targets that are
-    /// not checked any more. `needed` observers of a line must agree.
+    /// Computes the writes for the per-ISP-line health verdicts that these check results change, and deletes the
+    /// verdicts of targets that are not checked any more. `needed` members on a line must agree.
     pub(crate) fn changes(
         &mut self,
         snapshot: &SteeringSnapshot,
@@ -149,8 +149,8 @@ impl LineJudge {
     }
 }
 
-/// The earliest time after `now_ms` at which a recovered target has been up on a line for long enough to get the line
-/// back.
+/// The earliest time after `now_ms` at which a recovered health check target has been up on an ISP line for long enough
+/// that the line may fail back to its site.
 pub(crate) fn next_return_ms(
     snapshot: &SteeringSnapshot,
     targets: &BTreeMap<TargetId, (Target, Vec<Message>)>,
@@ -194,8 +194,8 @@ impl Case<'_> {
         }
     }
 
-    /// The event for a changed verdict on a line. There is none while the voters see the target down, because their
-    /// event covers it.
+    /// The event for a changed health verdict on an ISP line. There is none while the Raft voters see the target down,
+    /// because their event covers it.
     fn event(
         &self,
         line: &LineCode,

@@ -90,8 +90,8 @@ impl SiteLoss<'_> {
         let is_observer = |it: &MemberReport| it.view.line().is_some();
         let loses_observer =
             reports.0.iter().any(|it| self.lost.contains(&it.id) && is_observer(it));
-        // Judge the other targets only if their verdicts can change: an observer is lost, or a member sees some target
-        // down.
+        // Re-evaluate the check targets outside the dead site only if their verdicts can change: a member that checks
+        // from an ISP line dies with the site, or a member sees some target down.
         let mut seen = reports.0.iter().flat_map(|it| it.view.observations.values());
         let concerns_all = loses_observer || seen.any(|it| it.state == TargetState::Down);
         let all = concerns_all.then(|| before.purposes());
@@ -238,8 +238,8 @@ fn doubt_uplink(
     }
 }
 
-/// Applies to the snapshot the writes that concern the `judged` targets, and skips the rest. The rest are spurious
-/// deletes, because the simulated decision was given only those targets.
+/// Applies to the snapshot the writes that concern the health check targets in `judged`, and skips the rest. The rest
+/// are spurious deletes, because the simulated decision was given only those targets.
 fn assume(snapshot: &mut SteeringSnapshot, writes: Writes, judged: &Targets) {
     for (key, _, value) in writes.documents {
         let id = key.rsplit('/').next().unwrap_or_default();

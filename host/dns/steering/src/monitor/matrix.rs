@@ -22,7 +22,7 @@ const MAX_FAILING: usize = 5;
 /// The reachability and latency of all sites for the clients of one line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LineHealthView {
-    /// The line.
+    /// The ISP line.
     pub line: LineCode,
     /// The members that run health checks from this line and currently respond.
     pub observers: Vec<MemberId>,
@@ -82,7 +82,7 @@ impl SiteChecks {
         self.0.get(&site.code).into_iter().flatten()
     }
 
-    /// The current state of a site on a line, without the number of services and the history.
+    /// The current state of a site on an ISP line, without the number of services and the history.
     pub(crate) fn cell(
         &self,
         line: &LineCode,
@@ -133,7 +133,7 @@ impl SiteChecks {
     }
 }
 
-/// The lines whose observers have reported on any target.
+/// The ISP lines from which members have reported a result for any health check target.
 pub(crate) fn observed_lines(snapshot: &SteeringSnapshot) -> BTreeSet<&LineCode> {
     let all = snapshot.line_verdicts.values();
     all.flat_map(|it| it.document.lines.keys()).collect()
@@ -158,8 +158,8 @@ pub(crate) fn services_by_site<'a>(
 }
 
 impl HealthMonitor {
-    /// The health of all sites on each line that has observers or records, as this member knows it. This works without
-    /// a leader.
+    /// The health of all sites on each ISP line that has records or from which members run checks, as this member knows
+    /// it. This works without a leader.
     ///
     /// # Errors
     /// If this member cannot read its store.
@@ -205,7 +205,7 @@ impl HealthMonitor {
         Ok(rows.collect())
     }
 
-    /// Asks all members which line they are on.
+    /// Asks all members which ISP line they are on.
     async fn observers(&self) -> BTreeMap<LineCode, Vec<MemberId>> {
         let member = &self.store.member;
         let asked = member.addresses().into_keys().map(|id| async move {

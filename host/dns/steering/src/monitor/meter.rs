@@ -1,4 +1,4 @@
-//! The leader's metrics of sites and lines.
+//! The leader's metrics of sites and ISP lines.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
 
 use crate::monitor::matrix_meter::MatrixMeter;
 
-/// The metrics of sites and lines.
+/// The metrics of sites and ISP lines.
 pub struct HealthMeter {
     pub(crate) matrix: MatrixMeter,
     sites: IntGaugeVec,
@@ -42,7 +42,7 @@ impl HealthMeter {
         Ok(meter)
     }
 
-    /// Counts a move of a line to the site `to`.
+    /// Counts a move of an ISP line to the site `to`.
     pub(crate) fn moved(&self, to: &str) {
         self.moves.with_label_values(&[to]).inc();
     }

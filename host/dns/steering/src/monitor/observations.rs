@@ -30,7 +30,7 @@ pub(crate) struct TargetObservation {
     /// does not vote on this target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) vote: Option<LineVote>,
-    /// The smoothed duration of the target's probes. Only a member that observes a line reports it.
+    /// The smoothed duration of the target's probes. Only a member that checks from an ISP line reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) latency_ms: Option<u32>,
     /// For how many seconds the target has not answered. Set only while the target is down because of timeouts, and for
@@ -81,7 +81,7 @@ pub(crate) enum Report {
     Changes {
         cursor: Cursor,
         changed: Reported,
-        /// The line that the member is on.
+        /// The ISP line that the member is on.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         line: Option<LineCode>,
     },
@@ -94,7 +94,8 @@ pub struct OwnObservations {
     line: Option<LineCode>,
     log: Mutex<Log>,
     pub(crate) measurements: Measurements,
-    /// Notified when a target that was up or down changes its state or its line vote.
+    /// Notified when a health check target that was up or down changes its state, or this member changes its vote on
+    /// whether the target is reachable from its ISP line.
     pub(crate) turned: Notify,
 }
 
@@ -111,7 +112,7 @@ impl Default for OwnObservations {
 }
 
 impl OwnObservations {
-    /// Creates an empty set of observations for a member on this line.
+    /// Creates an empty set of health check results for a member on this ISP line.
     pub(crate) fn on(line: Option<LineCode>) -> Self {
         let cursor = Cursor { epoch: rand::random(), changes: 0 };
         Self {
@@ -122,7 +123,7 @@ impl OwnObservations {
         }
     }
 
-    /// The answer to [`MemberView::question`].
+    /// Builds this member's report of its health check results, in answer to [`MemberView::question`].
     pub(crate) fn report(&self, question: &[u8]) -> Report {
         let log = self.log.lock();
         let after = |known: u64| {
@@ -176,7 +177,7 @@ impl OwnObservations {
     }
 }
 
-/// What one member has reported so far.
+/// The health check results that one member has reported so far.
 #[derive(Clone, Default)]
 pub(crate) struct MemberView {
     cursor: Option<Cursor>,
@@ -218,7 +219,7 @@ impl MemberView {
         self.cursor.is_none() && !self.has_answered
     }
 
-    /// The line that the member was on when it last answered.
+    /// The ISP line that the member was on when it last answered.
     pub(crate) fn line(&self) -> Option<&LineCode> {
         self.line.as_ref()
     }

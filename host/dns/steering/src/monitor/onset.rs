@@ -1,4 +1,5 @@
-//! When a site or a service began to fail or to recover, which is earlier than its verdict.
+//! When a site or a service began to fail or to recover, which is earlier than the group's verdict that it is down or
+//! up.
 
 use portolan_health::TargetState;
 use portolan_lines::{Service, Site, SiteAddresses, checks_at, targets};

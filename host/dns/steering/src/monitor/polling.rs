@@ -16,7 +16,7 @@ use crate::monitor::reports::{MemberReport, MemberReports};
 /// How long a poll waits for a learner. A later answer counts in the next poll.
 const LEARNER_WAIT: Duration = Duration::from_millis(200);
 
-/// What all members have reported.
+/// The health check results that all members have reported.
 #[derive(Default)]
 pub(crate) struct MemberViews(BTreeMap<MemberId, Polled>);
 
@@ -31,7 +31,8 @@ struct Polled {
 }
 
 impl MemberViews {
-    /// Asks every member what has changed. Returns whether a vote may have changed.
+    /// Asks every member which of its health check results have changed. Returns whether an up/down vote may have
+    /// changed.
     pub(crate) async fn poll(&mut self, monitor: &HealthMonitor) -> bool {
         let member = &monitor.store.member;
         let (ids, voters) = (member.addresses(), member.voters());
@@ -47,7 +48,7 @@ impl MemberViews {
         join_all(asked).await.contains(&true) || are_others
     }
 
-    /// The voters, and the learners that are on a line.
+    /// The members whose health checks count: the Raft voters, and the learners that check from an ISP line.
     pub(crate) fn checking(&self) -> impl Iterator<Item = (MemberId, &MemberView)> {
         let all = self.0.iter();
         let checking = all.filter(|(_, it)| it.is_voter || it.view.line().is_some());

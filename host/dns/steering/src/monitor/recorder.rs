@@ -1,5 +1,5 @@
-//! The leader records the health of each site on each line: a day's history in the store, and the current state in the
-//! metrics.
+//! The leader records the health of each site on each ISP line: a day's history in the store, and the current state in
+//! the metrics.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,7 +32,7 @@ struct Recorder {
     means: BTreeMap<Cell, StepMean>,
 }
 
-/// Keeps the history and the metrics of lines. It never returns.
+/// Keeps the history and the metrics of the sites' health on each ISP line. It never returns.
 pub(crate) async fn record_lines(evaluator: &Evaluator<'_>) {
     let mut snapshots = evaluator.monitor.store.snapshots.subscribe();
     let mut recorder = Recorder::default();
@@ -91,7 +91,7 @@ impl Recorder {
         Ok(is_idle)
     }
 
-    /// The current health of each site on each line that has observers.
+    /// The current health of each site on each ISP line from which members run checks.
     fn cells(&mut self, snapshot: &SteeringSnapshot, now_ms: u64) -> BTreeMap<Cell, LineSiteView> {
         let lines = observed_lines(snapshot);
         if !snapshot.has_same_targets(&self.snapshot) {

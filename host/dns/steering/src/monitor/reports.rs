@@ -1,4 +1,4 @@
-//! What all members have reported, at one moment.
+//! The health check results that all members have reported, at one moment.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ pub(crate) struct MemberReport {
     pub(crate) view: MemberView,
 }
 
-/// The observations of the responding members that observe a line, by line.
+/// The health check results of the responding members that check from an ISP line, by line.
 pub(crate) type Observers<'a> = BTreeMap<&'a LineCode, Vec<&'a Observations>>;
 
 impl MemberReports {

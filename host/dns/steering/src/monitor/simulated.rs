@@ -77,7 +77,7 @@ impl<'a> SimulatedGroup<'a> {
         }
     }
 
-    /// Adds a member, which observes `line`.
+    /// Adds a member, which runs its checks from the ISP line `line`.
     pub fn join(&mut self, id: MemberId, is_voter: bool, line: Option<LineCode>) {
         let vantage = line.is_some().then(Vantage::default);
         let watches =

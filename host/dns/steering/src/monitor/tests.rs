@@ -120,7 +120,7 @@ impl Leader {
         self.events.extend(writes.events.into_iter().map(|it| it.1.to_string()));
     }
 
-    /// The sites that serve the lines CT, CT-gd, CU and default.
+    /// The sites that serve the ISP lines CT, CT-gd, CU and default.
     fn owners(&self) -> [&str; 4] {
         let owners = &self.snapshot.owners["www"].document;
         ["CT", "CT-gd", "CU", "default"]

@@ -1,4 +1,4 @@
-//! The troubles of sites and services.
+//! The problems to report for sites and services.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,8 @@ use portolan_types::{Joined as _, Message, ToMessage as _, Trouble, TroubleKind,
 use crate::monitor::addresses::unconfirmed;
 use crate::monitor::line_troubles::line_troubles;
 
-/// The troubles for sites and services that are down. An evacuated site is left out, because its outages are expected.
+/// The problem reports for sites and services that are down. An evacuated site is left out, because its outages are
+/// expected.
 pub fn site_outages(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
     let (snapshot, addresses, now_ms) =
         (health_view.snapshot, health_view.addresses, health_view.now_ms);
@@ -46,11 +47,11 @@ pub fn site_outages(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
     if snapshot.verdicts.values().all(|it| it.document.up) {
         return open;
     }
-    // A service may be down at several addresses of a site, which is one trouble.
+    // A service may be down at several addresses of a site, which is reported as one problem.
     let mut down = BTreeMap::<Message, (Vec<Message>, u64)>::new();
     let services = snapshot.services.values().map(|it| &it.document);
     for (id, (target, purposes)) in targets::all(&in_service, services, addresses) {
-        // Skip the site's own check, which already has its own trouble.
+        // Skip the site's own check, whose failure is already reported as a problem of its own.
         let services = purposes.into_iter().filter(|it| it.id() != Some("line-site"));
         if let Some(verdict) = snapshot.verdict(&id).filter(|verdict| !verdict.up) {
             for service in services {
@@ -83,7 +84,8 @@ struct Finding {
 }
 
 impl KnownTroubles {
-    /// The outages, the services that are unserved, and the addresses that cannot be confirmed.
+    /// The problems to report: outages, services that no site serves, and detected site addresses that cannot be
+    /// confirmed.
     pub(crate) fn of(&self, snapshot: &SteeringSnapshot, now_ms: u64) -> Vec<Trouble> {
         let known = self.0.lock().clone();
         let holds = |it: &Arc<Finding>| {

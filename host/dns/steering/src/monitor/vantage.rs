@@ -23,14 +23,15 @@ const CALLED: usize = 3;
 /// failure of another is not caused by the member's own uplink.
 type Peers = BTreeMap<TargetId, IpAddr>;
 
-/// This member's state as an observer of its ISP line: which targets it votes on, and which it reaches.
+/// This member's state for running health checks from its ISP line: which targets it votes on, and which it reaches.
 #[derive(Default)]
 pub(crate) struct Vantage(Mutex<Known>);
 
 #[derive(Default)]
 struct Known {
     groups: Vec<Peers>,
-    /// The targets that this member votes on, each with its address and the indexes of its groups.
+    /// The targets that this member votes on, each with its address and the indexes of the groups of targets that it is
+    /// compared with.
     judged: HashMap<TargetId, (IpAddr, Vec<usize>)>,
     /// When the last probe of a target began, if it succeeded.
     reached: HashMap<TargetId, Instant>,

@@ -1,4 +1,4 @@
-//! Decides from the votes of all voters which targets are up.
+//! Decides from the votes of all Raft voters which health check targets are up.
 
 use std::collections::BTreeMap;
 
@@ -105,7 +105,7 @@ fn is_unfounded(verdict: &Verdict, votes: &Votes) -> bool {
     verdict.up && votes.up == 0 && votes.down > 0 && votes.unable > 0
 }
 
-/// The event for a new verdict. None if a target is found up for the first time.
+/// The event for a new up/down verdict on a health check target. None if a target is found up for the first time.
 fn event(
     before: Option<&Verdict>,
     after: &Verdict,

@@ -1,4 +1,4 @@
-//! The revisions of the documents that a plan is based on.
+//! The revisions of the stored documents that a zone's planned record changes are based on.
 
 use std::collections::HashMap;
 
@@ -7,26 +7,27 @@ use portolan_dns::{DomainName, ZoneName};
 use portolan_steering_store::{DesiredSets, NameDocument as _, ServicesAt, keys};
 use portolan_types::Revision;
 
-/// The documents that a plan is based on. The results for a name are stored only if these documents have not
-/// changed.
+/// The stored documents that a zone's planned record changes are based on. The results for a name are stored only if
+/// these documents have not changed.
 #[derive(Debug)]
 pub(crate) struct Basis {
     pub(super) zone: ZoneName,
     pub(super) binding: (String, Revision),
     pub(super) desired: HashMap<DomainName, Revision>,
     pub(super) services: HashMap<DomainName, Revision>,
-    /// The keys and revisions of the service and line owner documents, by name.
+    /// The keys and revisions of the documents of services and of the sites that serve their ISP lines, by domain name.
     pub(super) others: HashMap<DomainName, Vec<(String, Revision)>>,
 }
 
 impl Basis {
-    /// Adds a guard on the binding's revision, which every transaction of a plan needs.
+    /// Adds a guard on the revision of the provider's configuration. Every transaction for a zone's planned record
+    /// changes needs it.
     pub(crate) fn guard_binding(&self, txn: Txn) -> Txn {
         let (key, revision) = &self.binding;
         txn.guard(Space::Steering, key.as_str(), *revision)
     }
 
-    /// Adds guards on all documents that the plan for a name is based on.
+    /// Adds guards on all stored documents that the planned record changes at a domain name are based on.
     pub(crate) fn guard(&self, txn: Txn, name: &DomainName) -> Txn {
         let guard = |txn: Txn, prefix: &str, read: &HashMap<DomainName, Revision>| {
             let key = keys::at_name(prefix, &self.zone, name);

@@ -1,4 +1,5 @@
-//! The interface to sharded clusters and site resources: steering follows their nodes and knows nothing else about them.
+//! The interface to sharded clusters and site resources (databases or the like that move with a site): steering follows
+//! their nodes and knows nothing else about them.
 
 use std::net::IpAddr;
 
@@ -48,22 +49,24 @@ pub trait Clusters: Send + Sync {
         true
     }
 
-    /// The address of the active instance of a site resource.
+    /// The address of the active instance of a site resource (a database or the like that moves with a site).
     async fn active(&self, resource: &str) -> Result<IpAddr, NodesUnknown> {
         Err(NodesUnknown(message!("dns-there-is-no-resource", "there is no resource {resource}")))
     }
 
-    /// All instances of a site resource, presented as the nodes of one shard. Empty if they are not known.
+    /// All instances of a site resource (a database or the like that moves with a site), presented as the nodes of one
+    /// shard. Empty if they are not known.
     async fn instances(&self, _resource: &str) -> Vec<PlacedNode> {
         Vec::new()
     }
 }
 
-/// The key prefix of the states of site resources in the store's space `system`. The resource's name follows.
+/// The key prefix of the states of site resources (databases or the like that move with a site) in the store's space
+/// `system`. The resource's name follows the prefix.
 pub const RESOURCE_STATES: &str = "sites/resource-states/";
 
 impl dyn Clusters {
-    /// The addresses that a service points to. None if it points to sites.
+    /// The addresses of the database nodes that a service points to. `None` if the service points to sites instead.
     pub async fn answers(&self, target: &Target) -> Option<Result<Vec<IpAddr>, NodesUnknown>> {
         match target {
             Target::Sites(_) => None,

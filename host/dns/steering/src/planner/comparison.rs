@@ -31,7 +31,8 @@ pub(super) struct Comparer<'a> {
     pub(super) pinned: &'a BTreeMap<RecordKey, Message>,
 }
 
-/// A plan, and the record sets that it was made from. All keys use the provider's own line codes.
+/// A zone's planned record changes, and the record sets that they were computed from. All keys use the provider's own
+/// line codes.
 pub(super) struct Compared {
     pub(super) plan: Plan,
     pub(super) attributes: Vec<NameWrite<AttributesAt>>,
@@ -42,7 +43,8 @@ pub(super) struct Compared {
 }
 
 impl Comparer<'_> {
-    /// Makes the plan. `observed` is modified during the comparison, and restored afterwards.
+    /// Plans the record changes that bring the zone to its desired state. `observed` is modified during the comparison,
+    /// and restored afterwards.
     pub(super) async fn compare(
         self,
         mut composed: Composed,

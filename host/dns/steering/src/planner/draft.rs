@@ -1,4 +1,4 @@
-//! Plans for a desired state that is not stored yet.
+//! Plans a zone's record changes for a desired state that is not stored yet.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -126,8 +126,8 @@ impl ZoneDraft {
         owned
     }
 
-    /// Makes the plan as if `added` were desired in addition to, or in place of, [`Self::records`], and the ownership
-    /// were `owned`.
+    /// Plans the zone's record changes as if `added` were desired in addition to, or in place of, [`Self::records`],
+    /// and the ownership were `owned`.
     pub async fn plan(
         &mut self,
         added: Vec<Desired>,

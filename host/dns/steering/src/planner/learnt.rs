@@ -1,5 +1,5 @@
-//! Remembers the provider attributes and effective TTLs of records, and gives the attributes to the records that a plan
-//! creates.
+//! Remembers the provider attributes and effective TTLs of records, and gives the attributes to the records that
+//! reconciliation creates.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -33,8 +33,8 @@ impl Learnt {
         })
     }
 
-    /// Copies a name's remembered provider attributes to the records that a plan creates there. Returns the writes that
-    /// save the current attributes, which must be committed before any record is deleted.
+    /// Copies a name's remembered provider attributes to the records that are about to be created there. Returns the
+    /// writes that save the current attributes, which must be committed before any record is deleted.
     pub(super) fn carry(
         &self,
         desired: &mut [Desired],
@@ -71,8 +71,8 @@ impl Learnt {
             .collect()
     }
 
-    /// Computes the writes for the service names whose effective TTL at the plan's provider differs from the stored
-    /// one.
+    /// Computes the writes for the service names whose effective TTL at the provider being reconciled differs from the
+    /// stored one.
     pub(super) fn client_ttls(
         &self,
         services: &[Served],

@@ -10,7 +10,7 @@ use portolan_lines::Advice;
 pub struct Advices(pub(crate) Arc<BTreeMap<String, Arc<Advice>>>);
 
 impl Advices {
-    /// The advice for a service.
+    /// The steering policy's latest proposal of which sites serve a service's ISP lines.
     pub fn of(&self, service: &str) -> &Advice {
         self.0.get(service).map_or(&Advice::Pending, Arc::as_ref)
     }

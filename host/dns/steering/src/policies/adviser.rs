@@ -119,7 +119,8 @@ impl Adviser {
         status::store_all(&self.policies.store, stored, &outcomes).await
     }
 
-    /// Takes the answers that have arrived, forgets the services that have no policy any more, and publishes the advices.
+    /// Takes the answers that have arrived from steering policy plugins, forgets the services that have no policy any
+    /// more, and publishes the policies' advice.
     fn collect(&mut self, is_steered: impl Fn(&String) -> bool) {
         let before = self.services.len();
         self.services.retain(|name, _| is_steered(name));

@@ -14,15 +14,15 @@ use portolan_types::{Revision, message, now_ms};
 
 use crate::policies::lookup::Policies;
 
-/// The reported figures of a service that have not expired at `now_ms`.
+/// The reported demand and load figures of a service that have not expired at `now_ms`.
 pub fn figures(stored: &SteeringSnapshot, service: &Service, now_ms: u64) -> Figures {
     let all = stored.figures.get(service.name.as_str());
     all.map(|it| it.document.at(now_ms)).unwrap_or_default()
 }
 
 impl Policies {
-    /// Stores reported figures, and returns all figures of the service that are in effect. `revision` is the revision
-    /// that the service must have.
+    /// Stores reported demand and load figures for a steering policy, and returns all figures of the service that are
+    /// in effect. `revision` is the revision that the service must have.
     ///
     /// # Errors
     /// If there is no such service, or it lacks a line or a site of the report.

@@ -142,7 +142,7 @@ fn shares(shares: &Shares) -> Vec<wit::Share> {
 }
 
 /// Hashes a service's name with FNV-1a. The standard library's hashers may change between Rust releases, which would
-/// move lines.
+/// change the seed of the service's steering policy and so move clients to other sites.
 fn seed(name: &str) -> u64 {
     let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
     name.bytes().fold(0xcbf2_9ce4_8422_2325, step)

@@ -1,4 +1,4 @@
-//! Finds the policies that services name, and checks them.
+//! Finds the steering policy plugins that services use, and checks them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};

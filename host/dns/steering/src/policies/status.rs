@@ -18,7 +18,7 @@ pub fn status<'s>(stored: &'s SteeringSnapshot, service: &Service) -> Option<&'s
     Some(&stored.policy_statuses.get(service.name.as_str())?.document)
 }
 
-/// A trouble for each service whose policy fails.
+/// A problem report for each service whose steering policy fails.
 pub fn troubles(stored: &SteeringSnapshot) -> Vec<Trouble> {
     let trouble = |name: &String| {
         let status = status(stored, &stored.services.get(name)?.document)?;
@@ -33,7 +33,7 @@ pub fn troubles(stored: &SteeringSnapshot) -> Vec<Trouble> {
 }
 
 /// Stores the outcomes of the last policy calls, and deletes the statuses of services without a policy. A service
-/// without an outcome keeps its status, so a trouble survives a change of leader.
+/// without an outcome keeps its status, so a reported failure survives a change of leader.
 pub(crate) async fn store_all(
     store: &SteeringStore,
     stored: &SteeringSnapshot,

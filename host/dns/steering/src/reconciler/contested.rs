@@ -62,7 +62,7 @@ impl ContestedSets {
         self.0.get(key).filter(|it| now < it.last + FORGOTTEN)
     }
 
-    /// Marks the repaired sets that a plan leaves unchanged, because they were read back as written.
+    /// Marks the repaired record sets for which no further change is planned, because they were read back as written.
     pub(crate) fn record_read(&mut self, plan: &Plan) {
         for action in plan.actions.iter().filter(|it| it.kind == ActionKind::None) {
             if let Some(repairs) = self.0.get_mut(&action.key)
@@ -95,7 +95,8 @@ impl ContestedSets {
         (repairs.ours.as_ref() == action.after.as_ref().map(|it| &it.data)).then(reason)
     }
 
-    /// The contested record sets in a part of the zone, even those that currently have Portolan's data.
+    /// The record sets in a part of the zone that another writer keeps changing, even those that currently have
+    /// Portolan's data.
     pub(crate) fn troubles(&mut self, scope: &Scope, now: Instant) -> Vec<(RecordKey, Message)> {
         self.0.retain(|_, it| now < it.last + FORGOTTEN);
         let open = scope

@@ -1,4 +1,4 @@
-//! Plans, as operators see them: what would change now.
+//! Plans, as operators see them: the record changes that reconciling a zone would make now.
 
 use std::sync::Arc;
 
@@ -20,21 +20,21 @@ use crate::planner::ended_abnormally;
 /// How many zones are planned ahead of the caller that reads the plans.
 const AHEAD: usize = 128;
 
-/// The plan of one zone at one provider, as `GET /api/v1/dns/plan` shows it.
+/// The planned record changes of one zone at one provider, as `GET /api/v1/dns/plan` shows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ZonePlan")]
 pub struct PlanView {
     /// The zone.
     pub zone: ZoneName,
-    /// The provider that the plan is for.
+    /// The provider at which the record changes would be made.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub provider: Option<BindingName>,
-    /// Why there is no plan for this zone.
+    /// Why the zone's record changes could not be planned.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Message>,
     /// The changes in order, and then the record sets that would stay as they are.
     pub actions: Vec<ActionView>,
-    /// The record sets that are refused.
+    /// The record sets whose change is refused.
     pub refused: Vec<RefusalView>,
     /// Warnings about record sets that would differ from what was requested.
     pub warnings: Vec<RefusalView>,
@@ -42,7 +42,7 @@ pub struct PlanView {
     pub unmanaged: usize,
 }
 
-/// One action of a [`PlanView`].
+/// One planned action on a record set, in a [`PlanView`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ActionView {
     /// The kind of action.
@@ -88,7 +88,8 @@ impl Reconciler {
             None => copies.select(&self.store.desired_zones(Stale).await?, provider.as_ref()),
         };
         match (&zone, &copies[..]) {
-            // If only one plan is requested, its error fails the whole request.
+            // If the planned changes of only one zone at one provider are requested, an error there fails the whole
+            // request.
             (Some(_), [only]) => {
                 let survey = self.planner.survey(&only.copy, Scope::Zone, Stale);
                 let plan = survey.await?.plan;
@@ -102,7 +103,7 @@ impl Reconciler {
             // Spawn a task, so that planning uses another core and frees its slot however slowly the caller reads.
             let plan = Arc::clone(&reconciler).plan_of(active.clone());
             let task = AbortOnDropHandle::new(tokio::spawn(plan.instrument(span.clone())));
-            // A problem in one zone, or at one provider, does not hide the plans of the others.
+            // A problem in one zone, or at one provider, does not hide the planned changes of the others.
             task.map(|ended| {
                 let plan = ended.unwrap_or_else(|error| Err(ended_abnormally(&error)));
                 plan.unwrap_or_else(|error| PlanView::failed(active, &error))
@@ -119,7 +120,7 @@ impl Reconciler {
         Ok(self.plans(zone, None).await?.collect().await)
     }
 
-    /// Waits for a slot in the provider's queue, and then plans a zone.
+    /// Waits for a concurrency slot in the provider's queue, and then plans a zone's record changes.
     async fn plan_of(self: Arc<Self>, active: ActiveCopy) -> Result<PlanView, SteeringError> {
         let (binding, _) = self.connections.queue_of(&active.copy).await?;
         let queue = self.connections.queue(&binding);
@@ -129,7 +130,8 @@ impl Reconciler {
         self.with_errors(&active, plan).await
     }
 
-    /// Builds the view of a plan, and adds the last error to each change that has failed.
+    /// Builds the API response for a zone's planned record changes, and adds the last error to each change that has
+    /// failed.
     async fn with_errors(
         &self,
         active: &ActiveCopy,

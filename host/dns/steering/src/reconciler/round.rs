@@ -28,7 +28,7 @@ use super::gauges::ZoneGauges;
 use super::zone_memory::ZoneMemory;
 use crate::connections::{Postponed, Ticket, backoff, concerns_all};
 
-/// How many times a round reads the zone again because the zone or its documents have changed meanwhile.
+/// How many times a reconcile round reads the zone again because the zone or its documents have changed meanwhile.
 const REREADS: usize = 3;
 
 /// When and how the next reconcile round of a zone runs.
@@ -37,11 +37,11 @@ pub(crate) struct NextRound {
     pub(crate) after: Duration,
     /// The priority of the next round.
     pub(crate) priority: Priority,
-    /// Whether the work of this round still has to be done.
+    /// Whether the work of this reconcile round still has to be done.
     pub(crate) is_unfinished: bool,
 }
 
-/// Why a round ended early.
+/// Why a reconcile round ended early.
 enum EarlyEnd {
     /// More urgent work waits for the zone.
     GaveWay,
@@ -158,7 +158,7 @@ impl Round<'_> {
                 let concluded = async { self.conclude(&scope, changed?, memory).await };
                 let concluded = Box::pin(concluded).await;
                 let follow_up = match concluded {
-                    // A document that the plan depends on has changed, so plan again.
+                    // A stored document that the planned record changes depend on has changed, so plan again.
                     Err(SteeringError::Store(Error::GuardFailed { .. })) if rereads < REREADS => {
                         FollowUp { again: Some(scope), ..FollowUp::default() }
                     }
@@ -177,7 +177,7 @@ impl Round<'_> {
                 };
                 verify_in = verify_in.into_iter().chain(follow_up.verify_in).min();
                 if follow_up.paused {
-                    // Schedule another round, which makes the throttled changes once the pause is over.
+                    // Schedule another reconcile round, which makes the throttled changes once the pause is over.
                     verify_in = verify_in.or(Some(backoff(&self.reconciler.options, 1)));
                 }
                 if follow_up.paused || self.term.is_cancelled() {

@@ -64,7 +64,7 @@ pub(crate) struct Scheduler {
     /// The providers of each zone, as of the last store change that the scheduler has processed.
     copies: CopyIndex,
     tasks: BTreeMap<ZoneCopy, ZoneTask>,
-    /// The zone copies without a running round, ordered by the time of their next round.
+    /// The per-provider copies of zones without a running reconcile round, ordered by the time of their next round.
     waiting: BTreeSet<(Instant, ZoneCopy)>,
     running: JoinSet<Finished>,
     /// The zone copy and the abort handle of each running round, by task id.
@@ -77,7 +77,7 @@ pub(crate) struct Scheduler {
 }
 
 impl Scheduler {
-    /// Schedules rounds until `term` ends, and then waits for those that still run.
+    /// Schedules reconcile rounds until `term` ends, and then waits for those that still run.
     pub(crate) async fn run(reconciler: Arc<Reconciler>, term: CancellationToken, worker: Worker) {
         let mut scheduler = Self {
             gauges: ZoneGauges::new(&reconciler.meter),
@@ -361,7 +361,7 @@ impl Scheduler {
         moved
     }
 
-    /// Schedules a round for a service's name, because its records have changed.
+    /// Schedules a reconcile round for a service's domain name, because its records have changed.
     fn service_due(&mut self, name: &str, priority: Priority) {
         let snapshot = self.reconciler.store.snapshot();
         let service = snapshot.services.get(name).map(|it| &it.document);
@@ -442,7 +442,8 @@ impl Scheduler {
         }
     }
 
-    /// The time at which the next idle zone copy is due. Far in the future if there is none.
+    /// The time at which the next zone is due to be reconciled at one of its providers. Far in the future if there is
+    /// none.
     fn next_due(&self) -> Instant {
         let far = Instant::now() + Duration::from_secs(3_600);
         self.waiting.first().map_or(far, |(due, _)| *due)
@@ -469,7 +470,7 @@ impl Scheduler {
         }
     }
 
-    /// Waits for running rounds to end. Each stops before its next call of a provider.
+    /// Waits for running reconcile rounds to end. Each stops before its next call of a provider.
     async fn wind_up(&mut self) {
         let all = async { while self.running.join_next().await.is_some() {} };
         if timeout(WIND_UP, all).await.is_err() {

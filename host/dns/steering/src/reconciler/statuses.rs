@@ -17,7 +17,7 @@ use portolan_types::{Trouble, TroubleKind, message, now_ms};
 #[derive(Clone)]
 pub(crate) struct ZoneStatuses {
     store: SteeringStore,
-    /// The status of each copy, while this member leads.
+    /// The status of each zone at each of its providers, while this member leads.
     live: Arc<Mutex<BTreeMap<ZoneCopy, ZoneStatus>>>,
 }
 
@@ -69,12 +69,12 @@ impl ZoneStatuses {
         Ok(ZoneStatus { watched: self.store.is_watched(&status.zone), ..status })
     }
 
-    /// The status of each copy, as this member knows it while it leads.
+    /// The status of each zone at each of its providers, as this member knows it while it leads.
     pub(crate) fn live(&self) -> Vec<ZoneStatus> {
         self.live.lock().values().cloned().collect()
     }
 
-    /// The record sets that are in trouble at one provider of a zone, as far as this member knows.
+    /// The record sets that are not in the desired state at one provider of a zone, as far as this member knows.
     pub(crate) async fn troubles_of(
         &self,
         active: &ActiveCopy,
@@ -122,7 +122,8 @@ pub(crate) fn by_zone(each: &[ZoneStatus]) -> Vec<ZoneStatus> {
     zones.filter_map(ZoneStatus::of_copies).collect()
 }
 
-/// The troubles that follow from a zone's status at one provider. They name the provider if the zone has several.
+/// The problem reports that follow from a zone's status at one provider. They name the provider if the zone has
+/// several.
 pub(crate) fn zone_troubles(status: &ZoneStatus, copies: &CopyIndex) -> Vec<Trouble> {
     let Some(active) = copies.of(&status.zone).into_iter().find(|it| status.is_of(it)) else {
         return Vec::new();

@@ -8,7 +8,7 @@ use portolan_types::mode::seconds;
 use portolan_types::{Message, message};
 use tokio::time::Instant;
 
-/// The most record sets for which one round reports events in a watched zone.
+/// The most record sets for which one reconcile round reports events in a zone that Portolan only watches.
 const NAMED: usize = 10;
 
 /// The changes that Portolan would have made, and that are still due.
@@ -24,8 +24,8 @@ struct Unmade {
 }
 
 impl WhatIf {
-    /// Compares the plan for a part of a watched zone with the earlier ones, and returns the texts of the resulting
-    /// events.
+    /// Compares the changes that Portolan would now make in a part of a watch-only zone with those it would have made
+    /// earlier, and returns the texts of the resulting events.
     pub(crate) fn compare(
         &mut self,
         scope: &Scope,

@@ -1,4 +1,4 @@
-//! What a leader remembers about a zone between rounds. It can be lost at any time.
+//! What a leader remembers about a zone between reconcile rounds. It can be lost at any time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -42,7 +42,7 @@ struct FullRead {
 /// What the leader remembers about one zone copy between reconcile rounds.
 pub(crate) struct ZoneMemory {
     pub(crate) status: ZoneStatus,
-    /// Failed rounds in a row.
+    /// How many reconcile rounds have failed in a row.
     pub(crate) failures: u32,
     /// An all-or-nothing provider has refused a batch. Until a round succeeds, changes are sent one by one,
     /// so that a bad one does not block the others.
@@ -59,7 +59,7 @@ pub(crate) struct ZoneMemory {
     refusals: BTreeMap<RecordKey, Message>,
 }
 
-/// The changes of a plan, divided into those that are due and those that must wait.
+/// A zone's planned record changes, divided into those that are due and those that must wait.
 #[derive(Default)]
 pub(crate) struct SortedChanges {
     pub(crate) due: Vec<Action>,
@@ -106,8 +106,8 @@ impl ZoneMemory {
         }
     }
 
-    /// What the next round reads after a change at `names`. Even with constant changes, the whole zone is read from
-    /// time to time.
+    /// What the next reconcile round reads after a change at `names`. Even with constant changes, the whole zone is
+    /// read from time to time.
     pub(crate) fn next(&self, names: BTreeSet<DomainName>, least: Duration) -> Scope {
         let is_overdue = |it: &FullRead| it.began.elapsed() > 2 * self.interval(least);
         match self.whole.as_ref().is_some_and(is_overdue) {
@@ -122,8 +122,8 @@ impl ZoneMemory {
         let few = match &self.whole {
             None => FEW_NAMES,
             Some(whole) if whole.is_remote => (whole.record_sets / SETS_PER_NAME[0]).max(1),
-            // In a large local zone, read only the names however many there are, because their batches are read on
-            // several cores.
+            // In a large zone of the embedded DNS server, read only the names that fail over, however many there are,
+            // because their batches are read on several cores.
             Some(_) if self.large().is_some() && self.failures == 0 => names.len(),
             Some(_) => 0,
         };
@@ -228,8 +228,9 @@ impl ZoneMemory {
         Ok(changed.into_iter().map(trouble).collect())
     }
 
-    /// Divides a plan's changes into due and waiting ones, and forgets attempts that are not in the plan any more. A
-    /// deletion waits as long as another change at its name does. A repair that `is_urgent` waits only after a failure.
+    /// Divides a zone's planned record changes into due and waiting ones, and forgets attempts at changes that are not
+    /// planned any more. A deletion waits as long as another change at its name does. A repair that `is_urgent` waits
+    /// only after a failure.
     pub(crate) fn sort(
         &mut self,
         scope: &Scope,
@@ -284,7 +285,7 @@ impl ZoneMemory {
     /// because the provider stored something else or another writer changes it back. The first repetition
     /// follows at once, and later ones with growing pauses.
     pub(crate) fn made(&mut self, action: &Action, options: &SteeringOptions, now: Instant) {
-        // The local provider stores exactly what it is given, so there is nothing to track.
+        // The embedded DNS server stores exactly what it is given, so there is nothing to track.
         if self.whole.as_ref().is_some_and(|it| !it.is_remote) {
             self.tried.remove(&action.key);
             return;
@@ -340,7 +341,7 @@ impl ZoneMemory {
         waits.filter(|at| *at > now).map(|at| at - now).min()
     }
 
-    /// The refusals that are new, with their reasons. Only these are logged.
+    /// The record sets whose change is newly refused, with their reasons. Only these are logged.
     pub(crate) fn new_refusals(&mut self, scope: &Scope, plan: &Plan) -> Vec<(RecordKey, Message)> {
         let refused = plan.refused_texts.iter().chain(&plan.refused);
         let refused = refused.map(|refusal| (refusal.key.clone(), refusal.reason.clone()));

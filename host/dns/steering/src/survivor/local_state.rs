@@ -17,8 +17,8 @@ pub(crate) struct LocalState {
     pub(crate) site: String,
     pub(crate) interval_ms: u64,
     pub(crate) quorum: Quorum,
-    /// The lines that this member allows the leader to move. That requires that the member has a quorum, is not serving
-    /// or requesting the line by itself, and has no write in flight and no unreported move.
+    /// The ISP lines that this member allows the leader to move to another site. That requires that the member has a
+    /// quorum, is not serving or requesting the line by itself, and has no write in flight and no unreported move.
     pub(crate) free: BTreeSet<LineKey>,
     /// The lines that no site has taken over or asked to take over, according to the heartbeat TXT records that this
     /// member has read from the zone.

@@ -39,7 +39,7 @@ impl MemoryFile {
         })
     }
 
-    /// Writes the memory durably, so that it survives any restart.
+    /// Writes the zone's state of failover without a quorum durably, so that it survives any restart.
     pub(super) async fn write(&self, memory: Memory) -> io::Result<()> {
         let path = self.0.clone();
         let written = tokio::task::spawn_blocking(move || replace(&path, &memory)).await;

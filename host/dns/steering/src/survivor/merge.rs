@@ -120,7 +120,8 @@ async fn try_to_merge(
     Ok(())
 }
 
-/// The entry in the zone's history for an action that changed a record. `None` for other actions.
+/// The entry in the zone's history for a failover action that a site took without a quorum, if it changed a record.
+/// `None` for other actions.
 fn entry(by: MemberId, action: &SurvivorAction, plan: &SurvivorPlan) -> Option<HistoryEntry> {
     let SurvivorActionKind::Pointed { from } = &action.what else {
         return None;

@@ -17,10 +17,11 @@ use super::local_state::monotonic_ms;
 use super::plans::SurvivorPlan;
 use crate::monitor::peers;
 
-/// The topic of the leader's request that asks a member which of a zone's lines the leader may move.
+/// The topic of the leader's request that asks a member which of a zone's ISP lines the leader may move to another
+/// site.
 const LINES: &str = "steering/survivor-lines";
 
-/// A member's report on which lines of a zone the group may move.
+/// A member's report on which ISP lines of a zone the leader may move to another site.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct FreeLines {
     /// The lines that the member's site has neither taken control of nor asked for while it had no quorum.
@@ -41,14 +42,14 @@ pub(crate) struct MovePermit {
 }
 
 impl MovePermit {
-    /// Whether the permit has not expired yet.
+    /// Whether the leader's permission to move ISP lines to other sites has not expired yet.
     pub(crate) fn is_valid(&self) -> bool {
         self.until.is_none_or(|until| Instant::now() < until)
     }
 }
 
 impl SurvivorSupervisor {
-    /// Registers the handler that tells the leader which lines are free to move.
+    /// Registers the handler that tells the leader which ISP lines it may move to another site.
     pub(super) fn answer_leader(self: &Arc<Self>) {
         peers::answer(&self.store.member, self, LINES, |supervisor, zone| {
             let zone = ZoneName::parse(str::from_utf8(zone).ok()?).ok()?;

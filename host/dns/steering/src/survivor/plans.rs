@@ -13,13 +13,14 @@ use portolan_steering_store::SteeringSnapshot;
 use portolan_survivor::{LineKey, LineRule, SiteName};
 use portolan_types::{MemberId, Message, message};
 
-/// The survivor mode configuration of one zone: which sites may take over which lines without the group.
+/// One zone's configuration for failover without a quorum: which sites may take over which ISP lines.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SurvivorPlan {
     /// How often sites without a quorum renew their heartbeat TXT records: the longest such interval among the zone's
     /// services. Milliseconds.
     pub interval_ms: u64,
-    /// The store revision of the last change to the configuration that this plan is derived from.
+    /// The store revision of the last change to the documents that this configuration for failover without a quorum is
+    /// derived from.
     pub(crate) revision: u64,
     /// The highest sequence number among the actions that sites took without a quorum and that the group's history
     /// already includes.
@@ -140,7 +141,7 @@ impl SurvivorPlan {
         sites.filter_map(|site| self.members.get(site).copied()).collect()
     }
 
-    /// Whether a site serves a line as long as all sites are up.
+    /// Whether a site serves an ISP line as long as all sites are up.
     pub(crate) fn is_home(&self, line: &LineKey, site: &SiteName) -> bool {
         let rule = self.rules.iter().find(|rule| rule.key == *line);
         rule.is_some_and(|rule| rule.home == *site)

@@ -137,7 +137,8 @@ impl ZoneClient {
         self.send(&calls, &[change], not_after_ms, || true).await
     }
 
-    /// Points lines to this member's site, provided that each line's record still points to the site given in `lines`.
+    /// Points the records of ISP lines to this member's site, provided that each line's record still points to the site
+    /// given in `lines`.
     pub(super) async fn point(
         &self,
         reading: &CurrentPlans,
@@ -171,7 +172,8 @@ impl ZoneClient {
         self.send(&calls, &changes, not_after_ms, alone).await
     }
 
-    /// Builds a line's record set with the addresses of this site. Dead addresses are left out, unless all are dead.
+    /// Builds an ISP line's record set with the addresses of this site. Dead addresses are left out, unless all are
+    /// dead.
     fn pointed(
         &self,
         plan: &SurvivorPlan,

@@ -22,8 +22,8 @@ use super::own_checks::OwnChecks;
 use super::plans::SurvivorPlan;
 use super::zone_client::{CurrentPlans, ZoneClient};
 
-/// A provider call is assumed to take effect within the heartbeat interval divided by this, or never
-/// ([`Timing::flight`]).
+/// During failover without a quorum, a provider call is assumed to take effect either within the sites' heartbeat
+/// interval divided by this number, or never ([`Timing::flight`]).
 const FLIGHTS: u32 = 8;
 /// The delay before retrying, if a zone's configuration for failover without a quorum could not be built.
 const RETRY: Duration = Duration::from_secs(5);

@@ -60,7 +60,7 @@ impl Stage {
         stage
     }
 
-    /// Waits until a condition holds, for at most the longest backoff plus one round.
+    /// Waits until a condition holds, for at most the longest backoff plus one reconcile round.
     async fn converges(&self, holds: impl Fn(&Self) -> bool) {
         let options = SteeringOptions::default();
         let within = Duration::from_millis(options.backoff_max_ms + options.interval_ms);
@@ -80,7 +80,7 @@ impl Stage {
         self.rig.at(at).is_some_and(|data| data.contents().into_iter().eq(contents.iter().copied()))
     }
 
-    /// Asserts that ten more rounds read the zone, find it in sync and change nothing.
+    /// Asserts that ten more reconcile rounds read the zone, find it in sync and change nothing.
     async fn ends_quietly(self) {
         let twin = &self.rig.twin;
         let (applies, writes, reads) = (twin.apply_calls(), self.writes(), twin.read_calls());
@@ -145,7 +145,8 @@ async fn throttling_provider_is_not_called_before_its_retry_after() {
     stage.converges(|stage| stage.rig.twin.apply_calls() > applies).await;
     let called = twin.called();
 
-    // Neither a plan nor an operator's request to apply now calls the provider any earlier.
+    // Neither a preview of changes nor an operator's request to reconcile now calls the provider before its
+    // `Retry-After` has passed.
     stage.time.pass(SECOND).await;
     let plan = stage.rig.steering.reconciler.plan(None).await.unwrap().remove(0);
     let error = plan.error.unwrap();

@@ -1,4 +1,4 @@
-//! Tests of a service with a primary, spares and a last resort, on a real store.
+//! Tests of a service with a primary site, spare sites and a last-resort site, on a real store.
 
 use portolan_consensus::Feature;
 use portolan_consensus::documents::{decode, encode};

@@ -69,7 +69,8 @@ impl Rig {
         Self::start_among(twin, tuned, |_| {}).await
     }
 
-    /// Starts a rig with the given provider and options, and lets `change` replace its ports.
+    /// Starts a test member with the given provider and options, and lets `change` replace its interfaces to the
+    /// outside world.
     pub(crate) async fn start_among(
         twin: Arc<Twin>,
         tuned: SteeringOptions,
@@ -148,7 +149,7 @@ impl Rig {
         self.steering.reconciler.status().await.unwrap().remove(0)
     }
 
-    /// Waits until nothing is left to do and one whole round has started and ended after that.
+    /// Waits until nothing is left to do and one whole reconcile round has started and ended after that.
     pub(crate) async fn in_sync(&self) -> ZoneStatus {
         let deadline = Instant::now() + PATIENCE;
         let mut seen = Vec::new();

@@ -1,4 +1,4 @@
-//! Lines that follow the health of sites: from a failing check to the record that moves.
+//! Tests of DNS failover for ISP lines, from a site's failing health check to the changed record.
 
 mod leaving;
 mod second_writer;

@@ -176,7 +176,7 @@ async fn failing_provider_is_named_and_does_not_delay_the_other() {
     eventually("more rounds", || second.read_calls() > reads + 2).await;
     assert_eq!(rig.metric("portolan_dns_plan_changes"), 1.0);
 
-    // A change of the binding ends the call that hangs.
+    // A change of the provider's configuration ends the provider call that hangs.
     let outage = ProviderError::Transient("gone".into());
     rig.twin.set_outage(outage);
     rig.bind(&["example.com"]).await;

@@ -1,4 +1,4 @@
-//! Bindings and desired records, as operators configure them.
+//! Tests of DNS providers and desired records, as operators configure them.
 
 use portolan_consensus::{Consistency, Scan, Space};
 use portolan_steering_store::SteeringError;

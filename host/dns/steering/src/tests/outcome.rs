@@ -5,7 +5,7 @@
 //! has the zone at two providers.
 //!
 //! The test checks one rule: for each service, line and family, clients get healthy addresses from the name server, or
-//! a trouble says what they get. Once everything is repaired, there must be no trouble.
+//! a reported problem says what they get. Once everything is repaired, no problem may be reported.
 //!
 //! A seed fixes the events, not the threads' timing. `PORTOLAN_SEED=7` runs one, `PORTOLAN_SEEDS=200` that many.
 
@@ -47,8 +47,8 @@ const AT_ONCE: usize = 8;
 /// How long the test's invariant must hold without a break. The daemon reacts to an event within this time.
 const QUIET: Duration = Duration::from_millis(700);
 const PATIENCE: Duration = Duration::from_secs(60);
-/// The kinds of trouble that say what clients get, and so excuse an unhealthy answer. `site-down` and `zone-failing` do
-/// not.
+/// The kinds of reported problem that say what clients get, and so excuse an unhealthy answer. `site-down` and
+/// `zone-failing` do not.
 const EXPLAINING: [&str; 2] = ["wrong-answer", "service-unserved"];
 
 /// The addresses that do not respond.
@@ -74,7 +74,7 @@ struct Run {
     /// The sites that exist, with their addresses.
     sites: BTreeMap<u8, Vec<IpAddr>>,
     drained: BTreeSet<u8>,
-    /// The sites that regularly serve each service, without its last resort.
+    /// The sites that regularly serve each service, without its last-resort site.
     regular: BTreeMap<&'static str, Vec<u8>>,
     story: Vec<String>,
 }
@@ -291,7 +291,7 @@ impl Run {
         vendors.flat_map(|vendor| SERVICES.map(|service| (service, vendor)))
     }
 
-    /// Describes the first unhealthy answer, or else the first trouble. `None` if all is well.
+    /// Describes the first unhealthy answer, or else the first reported problem. `None` if all is well.
     fn left(&self, troubles: &[Trouble]) -> Option<String> {
         let unhealthy = self.names().find_map(|(service, vendor)| self.unhealthy(service, vendor));
         unhealthy.or_else(|| troubles.first().map(|it| format!("left: {}", it.message)))

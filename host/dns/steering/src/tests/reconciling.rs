@@ -286,7 +286,7 @@ async fn change_that_does_not_persist_is_not_repeated_endlessly() {
     rig.want(&[("www A", &["192.0.2.1"])]).await;
     eventually("thirty rounds", || rig.twin.read_calls() >= 30).await;
     assert!(rig.twin.apply_calls() <= 10, "{} tries", rig.twin.apply_calls());
-    // Poll for the trouble, because a round that retries the change may not report it.
+    // Poll for the reported problem, because a reconcile round that retries the change may not report it.
     let reported = async {
         while !rig.status().await.troubles.iter().any(|it| it.reason.contains("does not stay")) {
             tokio::time::sleep(Duration::from_millis(5)).await;

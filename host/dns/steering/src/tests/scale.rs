@@ -1,5 +1,5 @@
-//! Tests with many zones: a plan reads each zone once, at its provider's rate, and a round without changes writes
-//! nothing.
+//! Tests with many zones: a preview of changes reads each zone once, at its provider's rate, and a reconcile round
+//! without changes writes nothing.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -206,8 +206,8 @@ impl Run {
         futures_util::FutureExt::now_or_never(describe).unwrap().unwrap()
     }
 
-    /// One round, in the same steps as the daemon's: read, decide, store the intent, make the changes, store
-    /// the outcome. Sometimes the leader dies in between, and the next one knows only the store.
+    /// One simulated reconcile round, in the same steps as the daemon's: read, decide, store the intent, make the
+    /// changes, store the outcome. Sometimes the leader dies in between, and the next one knows only the store.
     async fn round(&mut self, owners: &Owners) {
         let composed = self.composed(owners);
         let sets = self.twin.all().into_iter();
@@ -286,7 +286,7 @@ impl Run {
         Ok(())
     }
 
-    /// Resets each line's history of owners to its current owner, after a change of health.
+    /// Resets each ISP line's list of the sites that have served it to the current site, after a change of health.
     fn forget_what_passed(&mut self) {
         for passed in self.passed.values_mut() {
             passed.drain(..passed.len().saturating_sub(1));

@@ -1,4 +1,4 @@
-//! Finds out when clients get the new answers after lines have moved. It polls the name servers and not the provider's
+//! Finds out when clients get the new answers after a DNS failover. It polls the name servers and not the provider's
 //! API, to leave the API quota to the failover.
 
 use std::collections::BTreeSet;
@@ -35,7 +35,8 @@ pub struct Answered {
     pub except: BTreeSet<DomainName>,
 }
 
-/// A sample of a zone's moved names, with the store revision of the move and the time at which it was noticed.
+/// A sample of a zone's domain names that have failed over, with the store revision of the failover and the time at
+/// which it was noticed.
 struct Moved<'a> {
     sample: &'a BTreeSet<DomainName>,
     revision: Revision,
@@ -116,7 +117,7 @@ impl Steering {
         }
     }
 
-    /// Whether a reconcile round since the move has brought the provider in sync.
+    /// Whether a reconcile round since the failover has brought the provider in sync.
     async fn has_sent(
         &self,
         active: &ActiveCopy,

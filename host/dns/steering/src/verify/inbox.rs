@@ -55,7 +55,8 @@ pub(super) struct ZoneExpectations {
 }
 
 impl Inboxes {
-    /// Returns the inbox of a zone copy, and creates it when it is first needed.
+    /// Returns the mailbox with the expected DNS answers for a zone at one provider, and creates it when it is first
+    /// needed.
     pub(super) fn of(&self, copy: &ZoneCopy) -> Arc<Inbox> {
         let mut zones = self.zones.lock();
         let inbox = zones.entry(copy.clone()).or_insert_with(|| {
@@ -83,7 +84,7 @@ impl Inboxes {
         std::mem::take(&mut self.unwatched.lock())
     }
 
-    /// Removes the inbox of a zone copy that no provider has any more.
+    /// Removes the expected DNS answers for a zone at a provider that has left the zone.
     pub(super) fn remove(&self, copy: &ZoneCopy) {
         self.zones.lock().remove(copy);
     }
@@ -97,7 +98,7 @@ impl Inboxes {
         }
     }
 
-    /// Forgets all inboxes, because this member no longer leads.
+    /// Forgets the expected DNS answers of all zones, because this member no longer leads.
     pub(crate) fn clear(&self) {
         self.zones.lock().clear();
         self.unwatched.lock().clear();
@@ -170,7 +171,7 @@ impl Inboxes {
             }
         }
         // Verify changed names urgently, except after a new leader's first full read of the zone: the names are then
-        // only new to that leader, unless the plan has changes.
+        // only new to that leader, unless record changes are planned.
         let is_urgent = known.is_whole || !is_whole || survey.plan.changes().next().is_some();
         for (name, mut expected) in read {
             if let Some(before) = known.names.get(&name) {

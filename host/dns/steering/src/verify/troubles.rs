@@ -1,4 +1,4 @@
-//! The findings of verification, as troubles.
+//! Reports as problems what was found when the name servers' answers were verified.
 
 use portolan_consensus::Consistency;
 use portolan_steering_store::{
@@ -8,7 +8,7 @@ use portolan_types::mode::Mode;
 use portolan_types::{Trouble, TroubleKind, message};
 use portolan_verify::{Findings, Verdict};
 
-/// The verification troubles of all zones, from the findings that the leader has stored.
+/// The problems with the name servers' answers in all zones, from the verification results that the leader has stored.
 pub(crate) async fn verification_troubles(
     store: &SteeringStore,
     copies: &CopyIndex,
@@ -28,8 +28,8 @@ pub(crate) async fn verification_troubles(
     Ok(open)
 }
 
-/// The verification troubles of a zone copy: one for each listed name with wrong answers, one for the remaining wrong
-/// names, and one for all names that are not verified.
+/// The problems with the name servers' answers for a zone at one provider: one for each listed name with wrong answers,
+/// one for the remaining wrong names, and one for all names that are not verified.
 fn of_copy(active: &ActiveCopy, findings: &Findings) -> Vec<Trouble> {
     let (zone, at) = (&active.copy.zone, active.at());
     let mut open = Vec::new();

@@ -58,17 +58,17 @@ struct ZoneWatch {
     inbox: Arc<Inbox>,
     interval: Duration,
     schedule: Schedule,
-    /// The revision of the binding that the schedule is for, the provider's propagation time, and whether the provider
-    /// is `local`.
+    /// The revision of the provider's configuration that the verification schedule is for, the provider's propagation
+    /// time, and whether the provider is `local`.
     binding: Option<(Revision, Duration, bool)>,
     /// The zone's name servers, when they were looked up, and whether the zone had services then.
     servers: Option<(Arc<Servers>, Instant, bool)>,
     /// The names with wrong answers for which a reconcile round was already requested. One request is enough while a
     /// name stays wrong.
     doubted: BTreeSet<DomainName>,
-    /// The findings that are currently in the store.
+    /// The results of verifying the name servers' answers that are currently in the store.
     stored: Findings,
-    /// Whether the schedule's findings may differ from the stored ones.
+    /// Whether the verification results in memory may differ from the stored ones.
     is_dirty: bool,
 }
 
@@ -154,7 +154,7 @@ impl ZoneWatch {
         Ok(Some(self.schedule.next().map_or(idle, |next| next.min(idle))))
     }
 
-    /// Schedules all names for verification, because a changed binding may name other servers.
+    /// Schedules all names for verification, because the provider's changed configuration may list other name servers.
     fn start_over(&mut self, now: Instant, soon: Instant) {
         self.servers = None;
         self.schedule.retry_differences(now);
@@ -267,7 +267,7 @@ impl ZoneWatch {
         servers
     }
 
-    /// Stores the findings for all members, if they have changed.
+    /// Stores the results of verifying the name servers' answers for all members, if they have changed.
     async fn store(&mut self, findings: Findings) -> Result<(), SteeringError> {
         if findings == self.stored {
             return Ok(());

@@ -1,4 +1,4 @@
-//! The secrets in a request for a binding.
+//! The secrets in a request that configures a DNS provider.
 
 use std::collections::BTreeMap;
 

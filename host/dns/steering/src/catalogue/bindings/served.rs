@@ -65,7 +65,8 @@ pub(super) async fn claim_zone(
     let holders = serves.iter().flat_map(Serves::holders).cloned();
     let after = Serves::new(holders.chain([joining]));
     let txn = crate::changes::begin_history(store, txn, zone);
-    // Delete the slot's old status, which would show the new provider as in sync before it has been read.
+    // Delete the zone status that an earlier provider left under the same copy number. It would show the new provider
+    // as in sync before it has been read.
     let txn = txn.delete(Space::Steering, keys::status(&copy));
     Ok(write_serves(txn, key, revision, after))
 }
@@ -98,9 +99,10 @@ async fn why_not_beside(
 /// Chooses the slot for a provider that is added to a zone: the number under which the provider's state for the zone is
 /// stored. `None` if all slots are taken.
 ///
-/// A free slot still records which record sets Portolan owned at its last provider. So a provider that returns gets its
-/// old slot. A provider that replaces the zone's only provider, often the same account under a new name, gets the most
-/// recently written slot. An additional provider gets an empty slot, if there is one.
+/// Each provider of a zone stores its state in a numbered slot. A free slot still records which record sets Portolan
+/// owned at its last provider. So a provider that returns gets its old slot. A provider that replaces the zone's only
+/// provider, often the same account under a new name, gets the most recently written slot. An additional provider gets
+/// an empty slot, if there is one.
 async fn free_copy(
     store: &SteeringStore,
     name: &BindingName,

@@ -123,7 +123,7 @@ impl Records {
         self.attempt(&read, attempt).await
     }
 
-    /// Rejects lines that no provider of the zone lists. Lines that the desired records in `scope` already use are
+    /// Rejects ISP lines that no provider of the zone lists. Lines that the desired records in `scope` already use are
     /// accepted, so that stored records can always be sent again.
     pub(super) async fn check_lines(
         &self,

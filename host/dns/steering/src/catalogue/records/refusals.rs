@@ -15,8 +15,8 @@ use portolan_types::{Joined as _, Message, ToMessage, message};
 use super::{Records, RefusalView};
 use crate::connections::Connections;
 
-/// Refuses a record set that no provider supports, and a new set that conflicts with an unmanaged one. A change of an
-/// existing set is checked without calling remote providers.
+/// Refuses a record set that no provider supports, and a new set that conflicts with a set at the provider that
+/// Portolan does not manage. A change of an existing set is checked without calling remote providers.
 pub(super) async fn check_set(
     records: &Records,
     zone: &ZoneName,

@@ -21,11 +21,11 @@ use crate::catalogue::conflicts::may_write;
 use crate::catalogue::{ASKS_WITHIN, input};
 use crate::changes::Recorder;
 
-/// A set before and after a change.
+/// A record set before and after a change.
 type Outcome = (Option<Desired>, Option<Desired>);
 
 impl Records {
-    /// One page of a zone's record sets, without `status` and `trouble`. It asks no provider.
+    /// One page of a zone's record sets, without the response fields `status` and `trouble`. It asks no provider.
     pub async fn list(
         &self,
         zone: &str,
@@ -45,7 +45,7 @@ impl Records {
         Ok(RecordSetPage { provider, attributes, ..page })
     }
 
-    /// Returns one record set, fixed or steered by a service, without its `trouble` field.
+    /// Returns one record set, whether defined by an operator or maintained by a service, without its `trouble` field.
     pub async fn get_set(&self, address: &SetAddress) -> Result<RecordSetView, SteeringError> {
         let (zone, key) = address.parse()?;
         self.head(&zone).await?;
@@ -65,7 +65,7 @@ impl Records {
         self.change(address, operation, tag).await
     }
 
-    /// Changes parts of one set.
+    /// Changes parts of one record set.
     pub async fn patch_set(
         &self,
         address: &SetAddress,
@@ -88,7 +88,7 @@ impl Records {
         self.change(address, operation, tag).await
     }
 
-    /// Deletes one set.
+    /// Deletes one record set.
     pub async fn delete_set(
         &self,
         address: &SetAddress,

@@ -1,4 +1,4 @@
-//! An operator's order to let the lines of a service return to the sites that have recovered.
+//! An operator's order to let the ISP lines of a service return to the sites that have recovered.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Services, service_name};
 
-/// The lines that a manual fail-back has allowed to return.
+/// The ISP lines that a manual fail-back has allowed to return to their recovered sites.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ReleasedLines {
     /// For each line, the recovered sites that it may now return to. Empty if no line was waiting for a fail-back.

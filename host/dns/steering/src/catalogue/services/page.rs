@@ -21,7 +21,7 @@ pub struct ServiceQuery {
     pub zone: Option<ZoneName>,
     /// Lists only services that run at this site.
     pub site: Option<SiteCode>,
-    /// Whether to list services in trouble first.
+    /// Whether to list services that have a problem first.
     pub troubled_first: bool,
     /// How many services to skip.
     pub offset: usize,

@@ -46,7 +46,8 @@ pub struct ServiceServer {
 }
 
 impl Services {
-    /// Lists the servers of a service. A service that points to a cluster or a resource has none.
+    /// Lists the servers of a service. A service that points to a database cluster or a site resource (a database or
+    /// the like that moves with a site) has none.
     pub fn servers(&self, service: &Service) -> ServiceServers {
         let snapshot = self.store.snapshot();
         let (addresses, owners) =

@@ -55,16 +55,16 @@ pub struct OwnerView {
     pub sites: Vec<String>,
     /// Since when these sites have served the line. Milliseconds since 1970.
     pub since_ms: u64,
-    /// Why the line went to these sites.
+    /// Why the ISP line was assigned to these sites.
     pub why: Message,
     /// The addresses of these sites that are left out of the record, because they are not known to be healthy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub left_out: BTreeSet<IpAddr>,
-    /// The sites that are configured to serve this line for the service, or the primary if the service has one. Any
-    /// other serving site is a substitute.
+    /// The sites that are configured to serve this ISP line for the service, or the service's primary site if the
+    /// service has one. Any other serving site is a substitute.
     #[serde(default)]
     pub listed_by: Vec<SiteCode>,
-    /// The sites that have recovered, and get the line at the next fail-back; the best first.
+    /// The sites that have recovered, and get the ISP line back at the next fail-back; the best first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waits_for: Vec<SiteCode>,
     /// The weights that the service's policy has given the sites.
@@ -121,7 +121,7 @@ impl Services {
     }
 }
 
-/// The health of a service at one site, in one family.
+/// The health of a service at one site, in one address family.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FamilyHealth {
     /// `up`, `returning`, `down` or `unknown`, whether or not the site is drained or forced.

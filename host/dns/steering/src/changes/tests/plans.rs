@@ -1,4 +1,5 @@
-//! Tests that transactions yield the right deltas, and deltas the right revert plan.
+//! Tests that transactions yield the right changes of record sets and services, and that those changes yield the right
+//! plan for a revert.
 
 use std::collections::BTreeMap;
 

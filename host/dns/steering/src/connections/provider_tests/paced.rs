@@ -14,7 +14,7 @@ use crate::connections::ProviderCalls;
 /// The requests to expect for each change of the suite: one read of its name, and up to three values.
 const REQUESTS_PER_CHANGE: usize = 4;
 
-/// Waits for the quota before each write, and counts the calls.
+/// Waits for the vendor's request quota before each write of the conformance suite, and counts the provider calls.
 pub(super) struct Paced<'a>(pub(super) &'a ProviderCalls, pub(super) &'a AtomicU32);
 
 impl Paced<'_> {

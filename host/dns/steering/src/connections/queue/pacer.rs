@@ -1,7 +1,7 @@
 //! Keeps routine calls within their share of a vendor's quota.
 //!
-//! Regular reads, plans and changes each wait in their own queue, and the heads of the queues take turns. So no kind
-//! starves another, and each can use the quota that the others leave.
+//! Periodic zone reads, previews of changes and writes each wait in their own queue, and the heads of the queues take
+//! turns. So no kind starves another, and each can use the quota that the others leave.
 
 use std::sync::Arc;
 use std::time::Duration;

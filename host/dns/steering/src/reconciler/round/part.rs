@@ -47,17 +47,17 @@ pub(super) struct ChangedPart {
     index: OwnershipIndex,
     asked: Vec<RecordKey>,
     sent: SentChanges,
-    /// The names that were skipped, because a document that their plan depends on has changed.
+    /// The domain names that were skipped, because a stored document that their planned changes depend on has changed.
     moved: BTreeSet<DomainName>,
     waiting: Vec<(RecordKey, Message)>,
     unmanaged: Vec<RecordTrouble>,
-    /// Whether changes were left to the next round.
+    /// Whether changes were left to the next reconcile round.
     is_partial: bool,
 }
 
 impl ChangedPart {
-    /// Whether storing these results can wait until the next part is changed: all changes succeeded, and the provider
-    /// is local.
+    /// Whether storing these results can wait until the next part of the zone is changed: all changes succeeded, and
+    /// the provider is the embedded DNS server.
     pub(super) fn can_wait(&self) -> bool {
         !self.survey.provider.is_remote()
             && self.moved.is_empty()

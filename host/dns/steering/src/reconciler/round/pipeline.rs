@@ -1,8 +1,8 @@
 //! The order in which a reconcile round processes the parts of a zone.
 //!
 //! The next parts of a zone are read while one part is changed. Clients wait for a failover's changes but not for their
-//! results to be stored, so a failover changes many parts before it stores any results. The intents are still stored
-//! first.
+//! results to be stored, so a failover changes many parts before it stores any results. The intent to make each change
+//! is still stored before it is sent.
 
 use std::collections::VecDeque;
 use std::vec::IntoIter;

@@ -1,4 +1,4 @@
-//! Makes the changes of a round: stores the intent, then calls the provider.
+//! Makes the changes of a reconcile round: stores the intent to make them, then calls the provider.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The record sets that a round leaves in trouble.
+//! The record sets that are still not in the desired state after a reconcile round.
 
 use std::collections::BTreeSet;
 
@@ -8,8 +8,8 @@ use portolan_types::{Message, ToMessage as _};
 
 use crate::reconciler::zone_memory::ZoneMemory;
 
-/// Collects the record troubles of a round: first the changes that failed or wait, and then the sets that the plan
-/// refuses or finds outside the zone.
+/// Collects the problems of record sets after a reconcile round: first the changes that failed or wait, and then the
+/// sets that were refused or lie outside the zone.
 pub(super) fn of(
     plan: &Plan,
     waiting: Vec<(RecordKey, Message)>,

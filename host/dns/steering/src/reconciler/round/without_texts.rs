@@ -2,7 +2,7 @@
 //!
 //! Only the vendor knows what an account may store: Cloudflare's free plan has no tags, for example. A rejected comment
 //! or tag must not block a failover. So comments and tags are retried later on their own, and their rejection is
-//! reported as a trouble of the zone.
+//! reported as a problem of the zone.
 
 use std::collections::{BTreeMap, BTreeSet};
 

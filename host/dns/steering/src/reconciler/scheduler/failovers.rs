@@ -29,7 +29,7 @@ impl FailoverDetector {
         Ok(Self { snapshot, calm: None })
     }
 
-    /// The services whose lines have moved lately.
+    /// The services whose ISP lines have moved to another site lately.
     pub(super) fn recent(&self, now_ms: u64) -> Vec<String> {
         let is_recent = |owner: &Owner| now_ms.saturating_sub(owner.since_ms) < RECENT_MS;
         let changed = self.snapshot.owners.iter().filter(|(_, it)| it.modified != it.created);

@@ -25,9 +25,9 @@ pub(super) struct ZoneTask {
     pub(super) cause: Option<Cause>,
     /// The part of the zone that has changed and is not reconciled yet, apart from failovers.
     changed: Option<Scope>,
-    /// The priority of the next round that is not a failover.
+    /// The priority of the next reconcile round that is not a failover.
     priority: Priority,
-    /// The names that must fail over. They get their own round before any other work.
+    /// The domain names that must fail over. They get their own reconcile round before any other work.
     failover: BTreeSet<DomainName>,
     failover_retries: u32,
     /// The state that is kept between reconciliations of the zone. `None` while a running reconciliation has taken it.
@@ -126,7 +126,7 @@ impl ZoneTask {
         Some((memory, scope, ticket))
     }
 
-    /// Records the end of a round, and sets the time of the next one.
+    /// Records the end of a reconcile round, and sets the time of the next one.
     pub(super) fn finish(&mut self, memory: Box<ZoneMemory>, next: &NextRound) {
         self.memory = Some(memory);
         let Some(RunningRound { ticket, scope, is_outdated }) = self.running.take() else {

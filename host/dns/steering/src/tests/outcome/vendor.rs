@@ -16,7 +16,7 @@ use rand::rngs::StdRng;
 
 use crate::tests::name_server::{Serving, TwinServer};
 
-/// The names of the bindings.
+/// The names of the test's DNS providers.
 pub(super) const BINDINGS: [&str; 2] = ["main", "second"];
 
 #[derive(Clone)]

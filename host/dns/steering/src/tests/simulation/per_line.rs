@@ -1,7 +1,7 @@
 //! A simulation of random failures that differ from line to line, for services with random settings. Pure.
 //!
 //! After each event, every line must be served by sites that its clients can reach, or else no site can serve it and a
-//! reported trouble names the line. A line must not leave a working site while fail-back is not allowed. Once
+//! reported problem names the line. A line must not leave a working site while fail-back is not allowed. Once
 //! everything is repaired, each line must be where it would be without any failure.
 
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ const STEPS: usize = 40;
 const LINES: [&str; 5] = ["default", "CT", "CT-gd", "CMCC", "country-JP"];
 const HOUR_MS: u64 = 3_600_000;
 const MARGIN_MS: u32 = 10;
-/// The fail-back window, which is open for a third of the day.
+/// The time window in which a fail-back is allowed: a third of the day.
 const WINDOW: &str = "22:00-06:00 UTC";
 
 /// How the clients of each line reach each site.
@@ -26,7 +26,7 @@ struct Network {
     /// The health of each site as seen from each line. A pair that is missing counts as up.
     health: BTreeMap<(LineCode, SiteCode), Health>,
     latencies_ms: BTreeMap<(LineCode, SiteCode), u32>,
-    /// A planted defect: every line is judged by the health that `default` sees.
+    /// A planted defect: every ISP line is judged by the sites' health as seen from the line `default`.
     has_one_verdict: bool,
 }
 
@@ -194,7 +194,8 @@ impl Run {
         Err(format!("{line} is at {sites:?}, and {flaw}: {trouble:?}"))
     }
 
-    /// Repairs everything, lets all hold times end, and checks that each line is at the right site.
+    /// Repairs everything, lets all waiting periods before a fail-back end, and checks that each ISP line is at the
+    /// right site.
     fn end(&mut self) -> Result<(), String> {
         self.network.health.clear();
         self.step(false)?;
