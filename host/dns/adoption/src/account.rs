@@ -56,7 +56,7 @@ pub struct ListedZone {
 }
 
 impl Adoption {
-    /// Lists the zones of a binding's account.
+    /// Lists the zones in the DNS account of a configured provider.
     pub async fn account(
         &self,
         name: &str,

@@ -29,7 +29,7 @@ const LISTED: usize = 1_000;
 /// The most service proposals that an adoption report lists.
 const PROPOSED: usize = 10;
 
-/// What to adopt.
+/// Which of a zone's existing record sets Portolan is to adopt (start managing).
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AdoptionSpec {
@@ -57,7 +57,7 @@ pub struct AdoptionReport {
     pub unmanaged: usize,
     /// The first 1,000 record sets that stay unmanaged, each with the reason.
     pub left: Vec<RefusalView>,
-    /// How many further record sets the providers have whose names, types or lines Portolan cannot express.
+    /// How many further record sets the providers have whose names, types or ISP lines Portolan cannot express.
     pub foreign: usize,
     /// The number of names whose records could be turned into a service with failover, and the proposals for the first
     /// ten.
@@ -98,8 +98,8 @@ impl Adoption {
         let zone = zone_name(zone)?;
         let names = parse_names(&zone, &spec.names)?;
         let (scope, recorder) = (scope_of(&names), Recorder::new(self.store()));
-        // An attempt that loses a race may already have added the zone and stored some names. Remember what the first
-        // attempt found, so that the report counts that work too.
+        // An adoption attempt that loses a race with another write may already have added the zone and stored some
+        // names. Remember what the first attempt found, so that the adoption report counts that work too.
         let at_first = OnceLock::new();
         until_settled(|| async {
             let holders = self.holders(&zone, spec.provider.as_deref(), right).await?;

@@ -42,7 +42,7 @@ pub(crate) struct ReadZone {
     pub(crate) managed: Mutex<ManagedSets>,
 }
 
-/// The providers from which a request reads a zone.
+/// The DNS providers from which an adoption request reads a zone's records.
 pub(crate) struct Holders {
     /// The providers; never empty. The provider that the request names comes first.
     pub(crate) all: Vec<(ZoneCopy, CopyBinding)>,
@@ -51,7 +51,8 @@ pub(crate) struct Holders {
 }
 
 impl Adoption {
-    /// Returns a copy that works through another `Steering` handle and shares the cache of data read from providers.
+    /// Returns a copy of this `Adoption` that accesses the DNS configuration through another `Steering` handle, and
+    /// shares the cache of data read from providers.
     #[must_use]
     pub fn over(&self, steering: &Arc<Steering>) -> Self {
         Self { steering: Arc::clone(steering), ..self.clone() }

@@ -27,9 +27,10 @@ pub struct ServiceConversion {
     /// The sites and the service.
     #[serde(flatten)]
     pub proposal: ServiceProposal,
-    /// The changes at the providers, given the current health of the sites. Usually empty.
+    /// The record changes that the proposed service would cause at the DNS providers, given the current health of the
+    /// sites. Usually empty.
     pub changes: Vec<ProviderChange>,
-    /// The plan of each provider.
+    /// The record writes that are planned at each DNS provider.
     #[serde(skip)]
     pub(crate) plans: Vec<Plan>,
 }
@@ -108,7 +109,7 @@ impl Adoption {
         records.edit_with(zone, edits, EditOptions::default(), &beside, recorder).await.map(drop)
     }
 
-    /// Builds the transaction that stores the new sites, the service, which sites serve its lines, and Portolan's
+    /// Builds the transaction that stores the new sites, the service, which sites serve its ISP lines, and Portolan's
     /// ownership of its records. It does not delete the operator-defined records that the service replaces.
     async fn writes(
         &self,
@@ -129,7 +130,7 @@ impl Adoption {
             };
         }
         txn = self.steering.catalogue.services.create_in(txn, &proposal.service).await?;
-        // Also store which sites serve each line. Until the first health checks finish, the service would otherwise
+        // Also store which sites serve each ISP line. Until the first health checks finish, the service would otherwise
         // have no desired records, and the reconciler would delete the existing ones.
         txn = txn.put(
             Space::Steering,

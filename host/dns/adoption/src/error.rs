@@ -10,7 +10,7 @@ pub enum AdoptionError {
     /// The request needs access to more than one zone. The message says why.
     #[error("{0}")]
     BeyondZone(Message),
-    /// Any other steering error.
+    /// Any other error from the code that manages DNS providers, zones and services.
     #[error(transparent)]
     Steering(#[from] SteeringError),
 }

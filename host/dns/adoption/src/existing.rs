@@ -30,7 +30,7 @@ pub struct ExistingFilter {
     /// Lists only record sets of this type.
     #[serde(rename = "type")]
     pub rtype: Option<RecordType>,
-    /// Lists only record sets on this line.
+    /// Lists only record sets on this ISP line.
     pub line: Option<String>,
     /// Lists only record sets in this state.
     pub state: Option<SetState>,
@@ -84,7 +84,7 @@ pub struct ExistingSets {
     pub managed: usize,
     /// How many record sets of the whole zone are unmanaged.
     pub unmanaged: usize,
-    /// How many further record sets the provider has whose names, types or lines Portolan cannot express.
+    /// How many further record sets the provider has whose names, types or ISP lines Portolan cannot express.
     pub foreign: usize,
     /// How many record sets match, on all pages.
     pub total: usize,
@@ -95,7 +95,8 @@ pub struct ExistingSets {
 /// A record set at a provider.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ExistingSet {
-    /// Identifies the record set. A nested line is shown with Portolan's line code, not the provider's.
+    /// Identifies the record set. An ISP line that is part of a wider line is shown with Portolan's line code, not the
+    /// provider's.
     #[serde(flatten)]
     pub key: RecordKey,
     /// The record set's name in Unicode, if it is internationalised.

@@ -95,8 +95,8 @@ impl Candidate {
         Ok((planned.proposal, fixed, takeover))
     }
 
-    /// Assigns the default line to the first healthy server of each address family, so that the name has records before
-    /// the regular health checks have results.
+    /// Assigns the ISP line `default` to the first healthy server of each address family, so that the name has records
+    /// before the regular health checks have results.
     fn owners(&self) -> Owners {
         let mut owners = Owners::default();
         for family in Family::ALL {
@@ -225,8 +225,8 @@ impl Adoption {
         }
     }
 
-    /// Completes the `fields` of the service and runs its health check. By default, picks the strongest check that the
-    /// first live server passes.
+    /// Completes the `fields` of a failover service and runs its health check. By default, picks the strongest check
+    /// (HTTPS, then HTTP, then TCP) that the first live server passes.
     async fn best_candidate(
         &self,
         spec: &NameFailoverSpec,

@@ -18,7 +18,8 @@ pub(crate) struct ManagedSets {
     pub(crate) keys: HashSet<RecordKey>,
     /// The zone and provider for which the set of owned record keys (`keys`) was built.
     source: Option<(ZoneCopy, BindingIdentity)>,
-    /// The store revision that `keys` reflects, and the number of ownership documents at that revision.
+    /// The store revision at which the cached set of owned record keys was last updated, and the number of stored
+    /// ownership documents at that revision.
     seen: (Revision, usize),
 }
 

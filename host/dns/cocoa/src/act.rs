@@ -57,8 +57,8 @@ pub struct PushOutcome {
 
 /// Applies the nodes, services and DNS accounts that CocoaSyncer has pushed, and replicates them.
 ///
-/// Each document is stored separately. If applying a pushed configuration was interrupted, sending it again completes
-/// the work.
+/// Each provider, site and service is stored separately. If applying a configuration that CocoaSyncer pushed was
+/// interrupted, sending it again completes the work.
 ///
 /// # Errors
 /// If the store does not answer.
@@ -106,7 +106,7 @@ async fn apply_changes(
     }
     for name in &desired.removed_services {
         if snapshot.service(name).is_some() {
-            // Keep the DNS records, because CocoaSyncer never deletes a record.
+            // Keep the DNS records of a service that is removed, because CocoaSyncer never deletes a record.
             steering.catalogue.services.delete(name.as_str(), None, true).await?;
         }
     }

@@ -23,7 +23,7 @@ pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<ContractData>()]
 /// The pushed CocoaSyncer data that does not fit into sites, services or bindings. The store has one such document.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ContractData {
-    /// The nodes, by the site's code in lower case.
+    /// The extra data of each CocoaSyncer node, by the code of its site in lower case.
     pub(crate) nodes: BTreeMap<String, NodeData>,
     /// The services that were created from a configuration that CocoaSyncer pushed. A later one may remove them.
     pub(crate) services: BTreeSet<ServiceName>,
@@ -44,8 +44,8 @@ pub(crate) struct NodeData {
     pub(crate) address: String,
     pub(crate) work_mode: String,
     pub(crate) network_type: NetworkType,
-    /// The node's lines, kept here while its site has neither a member nor an address. Until the site has one of the
-    /// two, Portolan writes no DNS records for them; see [`super::convert`].
+    /// The CocoaSyncer node's ISP lines, kept here while its site has neither a member nor an address. Until the site
+    /// has one of the two, Portolan writes no DNS records for these lines; see [`super::convert`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) isps: Option<Isps>,
     /// When the node last reported, according to CocoaSyncer. Portolan's responses show this time if no member checks

@@ -12,13 +12,13 @@ use crate::snapshot::DeploymentSnapshot;
 #[derive(Debug, Clone)]
 pub(crate) struct SiteLiveness {
     pub(crate) state: SiteState,
-    /// Whether the site may serve its lines.
+    /// Whether the site may serve its ISP lines.
     pub(crate) is_live: bool,
     /// When the site last reported, in milliseconds since 1970; none if no member checks it.
     pub(crate) heard_ms: Option<u64>,
 }
 
-/// The state of all sites as this member sees them, by their keys.
+/// The state of all sites as this member sees them, by site code in lower case.
 pub(crate) fn liveness(
     steering: &Steering,
     snapshot: &DeploymentSnapshot,

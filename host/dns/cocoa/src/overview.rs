@@ -27,9 +27,9 @@ pub struct SiteOverview {
     /// The site's name, or `site <position in the list>` if it has none.
     pub name: String,
     pub state: SiteState,
-    /// Whether the site may serve its lines.
+    /// Whether the site may serve its ISP lines.
     pub is_live: bool,
-    /// The lines that are configured for the site.
+    /// The ISP lines that are configured for the site.
     pub lines: Vec<String>,
 }
 
@@ -39,11 +39,11 @@ pub struct ServiceOverview {
     pub name: String,
     /// The fully qualified name of the service's records.
     pub domain: String,
-    /// Which sites serve each line of the service.
+    /// Which sites serve each ISP line of the service.
     pub served: Vec<ServedLine>,
 }
 
-/// A line of a service, for one address family.
+/// An ISP line of a service, for one address family.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServedLine {
     /// The line's code.

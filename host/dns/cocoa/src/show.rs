@@ -29,7 +29,7 @@ pub(crate) struct MemberFacts<'a> {
     pub(crate) advertise: &'a str,
     /// The URL of this member.
     pub(crate) url: String,
-    /// The state of the sites, by their keys.
+    /// Whether each site is alive, by site code in lower case.
     pub(crate) liveness: BTreeMap<String, SiteLiveness>,
     pub(crate) snapshot: &'a DeploymentSnapshot,
 }
@@ -52,7 +52,8 @@ pub(crate) fn show(facts: &MemberFacts<'_>) -> ClusterInfo {
             |site| address(site, data.node(&site.code), snapshot),
         ),
         work_mode: if facts.is_leader { LEADER } else { FOLLOWER }.to_owned(),
-        // Mask the secret. The client does not need it, because it had to send the secret to get this response.
+        // Mask this member's CocoaSyncer secret in the response. The client does not need it, because it had to send
+        // the secret to get this response.
         cocoa_secret: Hidden::masked(),
         // A daemon cannot tell whether it is behind a reverse proxy.
         reverse_proxy: false,

@@ -11,7 +11,7 @@ use portolan_steering::{Binding, Steering, SteeringError};
 use crate::contract_data::{self, ContractData, key};
 use crate::vocabulary::{ALI, ALI_PLUGIN};
 
-/// The stored documents that a CocoaSyncer push can change.
+/// The stored providers, sites and services that a configuration sent by CocoaSyncer can change.
 pub(crate) struct DeploymentSnapshot {
     /// The sites, by their codes in lower case.
     pub(crate) sites: BTreeMap<String, Stored<Site>>,
@@ -40,7 +40,7 @@ impl DeploymentSnapshot {
         data.map(|stored| stored.document.clone()).unwrap_or_default()
     }
 
-    /// The binding that serves a zone.
+    /// The provider binding (a DNS account with its zones) that serves a zone.
     pub(crate) fn serving(&self, zone: &ZoneName) -> Option<&BindingName> {
         let mut bindings = self.bindings.iter();
         let serving = bindings.find(|(_, stored)| stored.document.zones.contains(zone));

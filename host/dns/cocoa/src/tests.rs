@@ -70,7 +70,7 @@ struct Rig {
     _data: TempDir,
 }
 
-/// A group whose binding `ali` serves the zone, and whose site `SH` has an address.
+/// A test setup in which the DNS provider `ali` serves the test zone, and the site `SH` has an address.
 async fn rig() -> Rig {
     let rig = Rig::start().await;
     let body = json!({"plugin": "twin", "zones": ["example.com"]});

@@ -21,13 +21,13 @@ const LINES: [&str; 6] = ["default", "CT", "CU", "CMCC", "CNEdu", "OverSea"];
 /// CocoaSyncer's word for "this node serves no line".
 pub(crate) const NONE: &str = "None";
 
-/// The lines that a node serves.
+/// The ISP lines that a CocoaSyncer node serves.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Isps {
-    /// The lines, in the order of the request.
+    /// The CocoaSyncer node's ISP lines, in the order in which CocoaSyncer sent them.
     pub(crate) lines: Vec<LineCode>,
-    /// Whether the node is marked as serving no line and never taking one over. If this is false and the node has no
-    /// lines, its lines were never set.
+    /// Whether the CocoaSyncer node is marked as serving no ISP line and never taking one over. If this is false and
+    /// the node has no lines, its lines were never set.
     pub(crate) none: bool,
 }
 

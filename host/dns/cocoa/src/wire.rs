@@ -88,7 +88,7 @@ pub struct ClusterInfo {
     pub cloud_platform_info: Option<Vec<CloudPlatform>>,
     /// After how many minutes of silence a node counts as lost.
     pub timeout: i64,
-    /// The kind of database.
+    /// The kind of database in which the CocoaSyncer node stores its own state.
     #[serde(rename = "DataBaseType")]
     pub data_base_type: String,
     /// How to connect to the database. This is a secret, because it can contain a password.
@@ -98,7 +98,7 @@ pub struct ClusterInfo {
     pub created_at: Timestamp,
     /// When the data last changed.
     pub updated_at: Timestamp,
-    /// Whether the node has been set up.
+    /// Whether the CocoaSyncer node has been set up.
     pub config_imported: bool,
 }
 
@@ -153,7 +153,7 @@ pub struct ManagedService {
     pub domain: String,
     /// The name of the records within the zone.
     pub record: String,
-    /// The platform that serves the zone.
+    /// The DNS vendor whose account serves the zone, by CocoaSyncer's name for it.
     pub platform_provider: String,
 }
 

@@ -31,7 +31,7 @@ pub enum DnssecError {
     /// The operation is not possible now, and may succeed later.
     #[error("{0}")]
     Unavailable(Message),
-    /// The store does not answer, or its document cannot be read.
+    /// The Raft store does not answer, or the zone's stored DNSSEC keys cannot be read.
     #[error(transparent)]
     Document(#[from] DocumentError),
 }

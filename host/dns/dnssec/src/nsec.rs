@@ -35,7 +35,7 @@ pub fn nsec(name: &Name, origin: &Name, denied: Denied, types: &[RecordType]) ->
         bitmap[at] |= 0x80 >> (bit % 8);
     }
     for (window, bitmap) in windows {
-        // A window has at most 32 octets (RFC 4034 §4.1.2).
+        // A window block of the NSEC type bitmap has at most 32 octets (RFC 4034 §4.1.2).
         data.extend([window, bitmap.len() as u8]);
         data.extend(bitmap);
     }

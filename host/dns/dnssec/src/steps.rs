@@ -13,7 +13,8 @@ use crate::phase::SigningPhase::{self, *};
 use crate::signer::VALIDITY;
 use crate::zone_keys::ZoneKeys;
 
-/// What the leader has found out since it read a zone's keys.
+/// What the Raft leader has found out about a signed zone, its parent and the members since it read the zone's DNSSEC
+/// keys.
 #[derive(Debug, Clone)]
 pub struct ZoneObservation {
     /// The time, taken after the other observations were made. Milliseconds since 1970.
@@ -103,12 +104,14 @@ impl ZoneKeys {
         Err(DnssecError::Conflict(message!("{zone} {objection}: {next}")))
     }
 
-    /// Whether the next step may start a wait for caches to expire, and so needs the zone's longest TTL.
+    /// Whether the next change of the zone's DNSSEC phase may start a wait for resolver caches to expire, and so needs
+    /// the zone's longest TTL.
     pub fn needs_ttl(&self) -> bool {
         self.phase.waits_for_caches() && self.until_ms.is_none()
     }
 
-    /// The keys after an observation; none once the zone is to be served unsigned.
+    /// The zone's DNSSEC keys and phase after applying what the leader has observed about the parent zone and the
+    /// members; `None` once the zone is to be served unsigned.
     pub fn step(mut self, zone: &ZoneName, seen: ZoneObservation) -> Option<Self> {
         self.faults = seen.faults;
         let agrees = self.note_parent(zone, seen.parent);
@@ -173,7 +176,8 @@ impl ZoneKeys {
         // The end of signing does not wait for unreachable members, because only the parent's DS record has to expire
         // from caches.
         self.awaited = if self.phase == Unsigning { Vec::new() } else { silent };
-        // Add 10 % and one second, for answers in flight and for a later leader whose clock differs.
+        // Add 10 % and one second to the wait for resolver caches, for answers in flight and for a later leader whose
+        // clock differs.
         let wait_ms = u64::from(ttl) * 1_100 + 1_000;
         self.until_ms = self.awaited.is_empty().then_some(now_ms + wait_ms);
     }

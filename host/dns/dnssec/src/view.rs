@@ -1,4 +1,4 @@
-//! The signing of a zone as operators see it, and its troubles.
+//! The DNSSEC status of a zone as operators see it, and the problems that are reported for it.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +42,7 @@ pub struct SigningView {
     pub can_be_confirmed: bool,
     /// The members that have to respond before the wait for resolver caches can begin.
     pub silent_members: Vec<u64>,
-    /// The messages of the zone's troubles.
+    /// Messages about the problems with the zone's DNSSEC signing.
     pub troubles: Vec<Message>,
 }
 
@@ -99,7 +99,7 @@ impl ZoneKeys {
         }
     }
 
-    /// What happens next, or what the operator has to do.
+    /// What happens next in the zone's DNSSEC signing, or what the operator has to do.
     pub(crate) fn next(&self, zone: &ZoneName) -> Message {
         if let Some(member) = self.awaited.first() {
             return message!(
@@ -144,7 +144,7 @@ impl ZoneKeys {
         }
     }
 
-    /// Why the parent cannot be queried, if that blocks the current phase.
+    /// Why the parent zone cannot be queried for its DS records, if that blocks the current DNSSEC phase.
     fn blocked_by(&self) -> Option<&Message> {
         let is_needed = self.phase.waits_for_parent() && !self.is_confirmed;
         self.parent_error.as_ref().filter(|_| is_needed)

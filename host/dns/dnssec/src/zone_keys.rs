@@ -74,7 +74,7 @@ impl Sealed for ZoneKeys {
 }
 
 impl ZoneKeys {
-    /// The prefix of the store keys of these documents.
+    /// The prefix of the store keys under which the DNSSEC keys of zones are stored.
     pub const KEYS: &'static str = "local-keys/";
 
     /// The store key of the document with a zone's DNSSEC keys.

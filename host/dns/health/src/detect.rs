@@ -1,10 +1,10 @@
 //! Detects which public addresses a site has. A member does this only for its own sites, each through the site's
 //! [`Uplink`]. For a site without a member, the site's router can report the addresses ([`DyndnsUpdate`]).
 //!
-//! An operator lists methods ([`Detection`]) in the order in which they are tried. The first that finds an address
-//! wins. Every method looks for an address of one family and connects only over that family. Only global addresses
-//! count, unless a method sets `allow_private`. Two external sources must agree, so a single source that lies or
-//! returns something other than an address changes nothing.
+//! An operator lists address detection methods ([`Detection`]) in the order in which they are tried. The first that
+//! finds an address wins. Every method looks for an address of one family and connects only over that family. Only
+//! global addresses count, unless a method sets `allow_private`. Two external services that report the client's address
+//! must agree, so a single one that lies or returns something other than an address changes nothing.
 //!
 //! After a detection, [`settle`] decides whether the known address changes. A new address replaces it only after being
 //! found repeatedly.
@@ -53,11 +53,12 @@ pub struct DetectOptions {
     /// The commands that the method `command` may run, by name: the program and its arguments, run without a
     /// shell.
     pub commands: BTreeMap<String, Vec<String>>,
-    /// How long one source, resolver or command may take. Milliseconds.
+    /// How long one web page, name server or command may take to report the site's address. Milliseconds.
     pub timeout_ms: u64,
     /// A PEM file with certificates that are trusted in addition to the operating system's.
     pub extra_ca_file: Option<PathBuf>,
-    /// The private networks that sources and resolvers with `allow_private` may be in; all if there is no list.
+    /// The private networks in which address detection with `allow_private` may contact web pages and name servers; all
+    /// if there is no list.
     pub private_networks: PrivateNetworks,
 }
 
@@ -81,7 +82,7 @@ struct Inner {
     timeout: Duration,
     outbound: Outbound,
     lookups: Lookups,
-    /// The private networks in which sources and resolvers may be contacted.
+    /// The private networks in which address detection may contact web pages and name servers.
     networks: PrivateNetworks,
 }
 

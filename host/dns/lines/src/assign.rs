@@ -1,7 +1,7 @@
-//! Decides which site serves which line. Pure.
+//! Decides which site serves which ISP line. Pure.
 //!
-//! Each line and address family of a service has one owning site at a time. With `spread`, all healthy sites that serve
-//! the line own it. Candidates are compared in this order:
+//! Each ISP line and address family of a service is served by one site at a time, its owner. With `spread`, all healthy
+//! sites that serve the line own it. Candidate sites are compared in this order:
 //!
 //! 1. By health on that line. A healthy site comes first, then a recovered site that waits for a manual or scheduled
 //!    fail-back, then one that is up again but not yet stable, then a draining site, then the service's `last_resort`
@@ -10,22 +10,23 @@
 //!    fallback.
 //! 3. The lower priority number wins, then the site code.
 //!
-//! If the service sets `fastest`, another healthy site gets the line if probes from inside that line reach it faster.
-//! If the service has a `policy` plugin, the line goes to the healthy sites that the plugin has proposed.
+//! If a service sets `fastest`, an ISP line goes to a healthy site other than the best-ranked one if probes from inside
+//! that line reach that site faster. If the service has a `policy` plugin, the line goes to the healthy sites that the
+//! plugin has proposed.
 //!
 //! Two rules override the ranking of sites by health and priority. First, a service that follows a cluster uses the
 //! site of the cluster's masters. Second, the lines of an evacuated site go to the site that was named to take over. An
 //! evacuated site counts as draining.
 //!
-//! Three rules keep lines where they are:
+//! Three rules keep an ISP line at the site that currently serves it (its owner):
 //!
 //! * An owner that has only just come back keeps its lines without waiting.
 //! * An owner whose health is unknown keeps its lines: missing information moves nothing.
 //! * If no site can serve a line, it stays as it is: a record that points to a dead site is better than none.
 //!
-//! A new line is not assigned yet if the site that lists it has no address: nobody has reported that site down, and the
-//! existing record in the zone may point to it. A new line also waits until the site that it would go to has its first
-//! health check result.
+//! A new ISP line is not assigned yet if the site that is configured for it has no address: nobody has reported that
+//! site down, and the existing record in the zone may point to it. A new line also waits until the site that it would
+//! go to has its first health check result.
 
 mod choice;
 mod offer;
@@ -42,7 +43,7 @@ use crate::policy::Advice;
 use crate::service::Service;
 use crate::site::{Intent, Site};
 
-/// Decides the new owners of a service's lines, without advice from its policy plugin.
+/// Decides which sites serve each ISP line of a service, without advice from its policy plugin.
 pub fn assign(
     service: &Service,
     sites: &[Site],
@@ -53,7 +54,7 @@ pub fn assign(
     assign_with(service, sites, view, before, &Advice::Pending, now_ms)
 }
 
-/// Decides the new owners of a service's lines, using the latest advice of its policy plugin.
+/// Decides which sites serve each ISP line of a service, using the latest advice of its policy plugin.
 pub fn assign_with(
     service: &Service,
     sites: &[Site],
@@ -89,7 +90,7 @@ pub fn assign_with(
     after
 }
 
-/// For each line that has a healthy site, the sites from which the service's policy plugin may choose.
+/// For each ISP line that has a healthy site, the sites from which the service's policy plugin may choose.
 pub fn offers(
     service: &Service,
     sites: &[Site],
@@ -156,7 +157,7 @@ pub fn service_lines(service: &Service, sites: &[Site]) -> Vec<LineCode> {
     lines
 }
 
-/// The sites that could serve a line if all of them were healthy, the best first.
+/// The sites that could serve an ISP line if all of them were healthy, the best first.
 pub fn in_order<'s>(
     service: &Service,
     sites: &'s [Site],

@@ -1,4 +1,4 @@
-//! Decides which lines get a CNAME to the host name of their site, in place of its addresses. Pure.
+//! Decides which ISP lines get a CNAME to the host name of their site, in place of its addresses. Pure.
 //!
 //! A CNAME lets the host's own name servers choose addresses for each client, so a line gets one wherever possible. But
 //! a CNAME applies to all record types at its name. Where it would hide other records, or the provider does not support
@@ -15,7 +15,7 @@ use portolan_types::{Message, message};
 use crate::compose::{Composed, Served, record_key};
 use crate::fit::ZoneContext;
 
-/// The host name to which the lines of a site may point.
+/// A site's host name, to which a CNAME may point on the ISP lines that the site serves.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CnameTarget {
     pub name: DomainName,
@@ -56,8 +56,8 @@ pub fn use_cnames(
     choice.warnings
 }
 
-/// Where a line's address records are left untouched for lack of information, also keeps the existing CNAME that
-/// replaces them.
+/// Where an ISP line's address records are left untouched because the desired addresses are unknown, also keeps the
+/// existing CNAME that replaces them.
 fn keep_cnames(composed: &mut Composed, zone: &ZoneContext<'_>) {
     let is_replaced = |cname: &RecordKey| {
         let mut desired = composed.desired.iter();
@@ -107,8 +107,8 @@ impl CnameChoice<'_> {
         }
     }
 
-    /// Replaces one line's address records with a CNAME if its site is a host name and nothing prevents it. `sites` are
-    /// the owners of the line in all families.
+    /// Replaces one ISP line's address records with a CNAME if its site is given by a host name and nothing prevents
+    /// it. `sites` are the sites that serve the line, in all address families.
     fn add_line(
         &mut self,
         served: &Served,
@@ -149,7 +149,7 @@ impl CnameChoice<'_> {
         self.desired.insert(cname.clone(), desired);
     }
 
-    /// Why no line of a name can have a CNAME.
+    /// Why a domain name cannot have a CNAME on any ISP line.
     fn obstacle_at_name(&self, served: &Served, name: &DomainName) -> Option<Message> {
         // These types do not prevent a CNAME: it replaces the addresses, and DNSSEC records may stand beside it (RFC
         // 4035 §2.5).
@@ -177,7 +177,7 @@ impl CnameChoice<'_> {
         Some(obstacle.to_owned())
     }
 
-    /// Why one line cannot have a CNAME in place of the record sets with these `keys`.
+    /// Why one ISP line cannot have a CNAME in place of the record sets with these `keys`.
     fn obstacle_on_line(
         &self,
         cname: &RecordKey,

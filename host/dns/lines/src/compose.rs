@@ -1,7 +1,7 @@
 //! Composes the desired record sets of a zone from the operator's records and those of services. Pure.
 //!
-//! The record sets of a service follow from the owners of its lines and the owners' addresses. Where these
-//! are not known, the existing record sets are kept.
+//! The record sets of a service follow from the sites that serve its ISP lines, and from those sites' addresses. Where
+//! these are not known, the existing record sets are kept.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,10 +17,11 @@ use crate::owners::{Owner, Owners};
 use crate::service::{Service, Target, WithoutLines};
 use crate::site::SiteAddresses;
 
-/// A service, with the line owners or cluster nodes from which its records are computed.
+/// A service, with the sites that serve its ISP lines or the cluster nodes that it points to. Its DNS records are
+/// computed from these.
 pub struct Served {
     pub service: Service,
-    /// The sites that own the service's lines.
+    /// The sites that serve the service's ISP lines.
     pub owners: Owners,
     /// The addresses of the cluster nodes that the service points to, or why they are not known. `None` if it points to
     /// sites.
@@ -132,7 +133,7 @@ impl Composition<'_> {
         self.out.refused.push(Refusal { key, reason });
     }
 
-    /// The addresses of a line's owners as record values. Fails with the reason if none is known.
+    /// The addresses of the sites that serve an ISP line, as DNS record values. Fails with the reason if none is known.
     fn values(
         &self,
         service: &Service,
@@ -169,7 +170,7 @@ impl Composition<'_> {
         })
     }
 
-    /// The addresses of one site that the record holds.
+    /// The addresses of one site that go into the service's DNS record.
     fn addresses(&self, owner: &Owner, code: &SiteCode, family: Family) -> Vec<IpAddr> {
         let known = self.sites.get(&(code.clone(), family));
         known.map_or_else(Vec::new, |known| owner.holds(known))
@@ -194,7 +195,7 @@ impl Composition<'_> {
         let shares: Vec<(&SiteCode, f64)> = shares.collect();
         let is_whole = shares.iter().all(|(_, share)| share.fract() == 0.0);
         let largest = shares.iter().map(|(_, share)| *share).fold(0.0, f64::max);
-        // Providers accept whole numbers, most of them up to a hundred.
+        // Scale the weights, because DNS providers accept only whole numbers, most of them up to 100.
         let scale = match is_whole {
             true => 1.0,
             false => LARGEST_SHARE / largest,

@@ -1,4 +1,5 @@
-//! The evacuated site, and the former line owners that are restored when it returns.
+//! The evacuated site, and the sites that served each ISP line before the evacuation, which get the lines back when it
+//! ends.
 
 use std::collections::BTreeSet;
 
@@ -16,8 +17,8 @@ pub struct EvacuatedSite {
     /// The site named to take over the evacuated site's lines, where it can serve them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<SiteCode>,
-    /// Whether the evacuated site is back in service. The document is kept afterwards, because its revision counts
-    /// towards that of the plans for DNS failover without a quorum, which must never decrease.
+    /// Whether the evacuated site is back in service. This stored entry is kept afterwards, because its revision counts
+    /// towards the revision of the plans for DNS failover without a quorum, which must never decrease.
     pub has_returned: bool,
 }
 
@@ -33,8 +34,8 @@ impl EvacuatedSite {
         }
     }
 
-    /// Removes the evacuated site from a line's site order. If it came first, the site named to take over comes first
-    /// instead.
+    /// Removes the evacuated site from the order in which sites are preferred for an ISP line. If it came first, the
+    /// site named to take over comes first instead.
     pub fn reorder(&self, order: &mut Vec<&Site>) {
         if order.first().is_some_and(|first| first.code == self.site) {
             order.sort_by_key(|site| Some(&site.code) != self.to.as_ref());
@@ -43,7 +44,7 @@ impl EvacuatedSite {
     }
 }
 
-/// The owner that a line had before one of its sites was evacuated. All fields but `site` mean the same as in
+/// The sites that served an ISP line before one of them was evacuated. All fields but `site` mean the same as in
 /// [`crate::Owner`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FormerOwner {

@@ -11,7 +11,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 const TIME_FORMAT: &str = "%H:%M";
-/// The length limit of a `fail_back` value, in bytes. It exceeds any window with the longest time zone name.
+/// The length limit of a `fail_back` value, in bytes. It exceeds the text of any daily time window, even with the
+/// longest time zone name.
 const MAX_LENGTH: usize = 64;
 
 /// When a line returns to a site that has recovered: `automatic`, `manual`, or a window of each day with its time
@@ -27,9 +28,10 @@ pub enum FailBack {
     Manual,
     /// The line returns within a daily time window, or when an operator triggers the fail-back.
     Window {
-        /// The first minute of the window.
+        /// The first minute of the daily window in which fail-back is allowed.
         from: NaiveTime,
-        /// The first minute after the window. If it is before `from`, the window spans midnight.
+        /// The first minute after the daily window in which fail-back is allowed. If it is before `from`, the window
+        /// spans midnight.
         to: NaiveTime,
         /// The time zone of `from` and `to`.
         time_zone: Tz,

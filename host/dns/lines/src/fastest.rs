@@ -1,4 +1,4 @@
-//! Decides whether a line goes to a faster site than the first in its order. Pure.
+//! Decides whether an ISP line goes to a site with lower latency than its preferred site. Pure.
 
 use portolan_dns::InvalidField;
 use portolan_types::message;
@@ -18,7 +18,8 @@ pub struct Fastest {
     /// A line moves to another site only if that site is faster than the current one by more than this many
     /// milliseconds.
     pub margin_ms: u32,
-    /// For this many milliseconds after a move, latency does not move the line again. A failure still does.
+    /// For this many milliseconds after an ISP line has moved to another site, latency does not move it again. A
+    /// failure still does.
     pub hold_ms: u64,
 }
 
@@ -29,11 +30,11 @@ impl Default for Fastest {
 }
 
 impl Fastest {
-    /// The index of the site that should serve a line, which the site at index `current` serves now. `latencies_ms` are
-    /// the latencies of the healthy sites, in the line's order.
+    /// The index of the site that should serve an ISP line, which the site at index `current` serves now.
+    /// `latencies_ms` are the latencies of the healthy sites, in order of preference.
     ///
-    /// The first site in the order gets the line back once it is as fast as the current site, so the margin acts as
-    /// hysteresis. An unknown latency never moves the line.
+    /// The preferred site gets the ISP line back once its latency is as low as the current site's, so `margin_ms` acts
+    /// as hysteresis. An unknown latency never moves the line.
     pub(crate) fn choose(&self, latencies_ms: &[Option<u32>], current: usize) -> usize {
         let Some(current_ms) = latencies_ms.get(current).copied().flatten() else {
             return current;

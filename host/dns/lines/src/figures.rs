@@ -73,10 +73,10 @@ pub struct Figure {
 /// The demand and load figures that were reported for a service's policy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Figures {
-    /// The demand of each line's clients.
+    /// The reported traffic demand of each ISP line's clients.
     #[serde(default)]
     pub demand: BTreeMap<LineCode, Figure>,
-    /// For each site, how much of its capacity is used by work other than this service's lines.
+    /// For each site, how much of its capacity is used by work other than serving this service's clients.
     #[serde(default)]
     pub load: BTreeMap<SiteCode, Figure>,
 }
@@ -88,9 +88,9 @@ impl Document for Figures {}
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct FigureReport {
-    /// The demand of each line's clients.
+    /// The traffic demand of each ISP line's clients.
     pub demand: BTreeMap<LineCode, Option<Amount>>,
-    /// For each site, how much of its capacity is used by work other than this service's lines.
+    /// For each site, how much of its capacity is used by work other than serving this service's clients.
     pub load: BTreeMap<SiteCode, Option<Amount>>,
     /// For how many milliseconds these figures stay valid. If left out, they stay valid until they are replaced.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -98,7 +98,7 @@ pub struct FigureReport {
 }
 
 impl Figures {
-    /// Whether there is no figure.
+    /// Whether no demand or load is reported.
     pub fn is_empty(&self) -> bool {
         self.demand.is_empty() && self.load.is_empty()
     }

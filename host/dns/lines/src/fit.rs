@@ -21,7 +21,7 @@ use crate::compose::{Composed, Served, record_key};
 use crate::service::Service;
 use crate::site::Site;
 
-/// The current state of a zone at its provider, and the sites that list the line `default`.
+/// The current state of a zone at its provider, and the sites that are configured for the ISP line `default`.
 pub struct ZoneContext<'a> {
     /// The record sets at the provider.
     pub observed: &'a Observation,
@@ -29,7 +29,7 @@ pub struct ZoneContext<'a> {
     pub owned: &'a Ownership,
     /// The lines that the provider serves as views: separate copies of the zone, which do not fall back to other lines.
     pub views: &'a [LineCode],
-    /// The sites that list the line `default`.
+    /// The sites that are configured to serve the ISP line `default`.
     pub default_sites: &'a [&'a Site],
 }
 
@@ -88,7 +88,8 @@ impl Fitting<'_> {
         let lines = served.owners.lines.keys().chain(self.zone.views);
         let lines: Vec<&LineCode> = lines.chain(service.lines.iter().flatten()).collect();
         let keys = |family| lines.iter().map(move |line| record_key(name, family, line));
-        // The families that have a site or node to serve them, even if the provider lacks their lines.
+        // Collect the address families that have a site or cluster node to serve them, even if the DNS provider does
+        // not support their ISP lines.
         let is_owned = |family| served.owners.lines.values().any(|it| it.contains_key(&family));
         let in_use = families()
             .filter(|it| is_owned(*it) || keys(*it).any(|key| self.desired.contains_key(&key)));
@@ -124,8 +125,8 @@ impl Fitting<'_> {
         }
     }
 
-    /// Keeps Portolan's existing record sets on lines that no site serves yet. These sets were written for the fixed
-    /// records or the service that had the name before.
+    /// Keeps Portolan's existing record sets on ISP lines that no site serves yet. These sets were written for the
+    /// operator-defined records or the service that had the name before.
     fn keep_until_decided(&mut self, served: &Served, name: &DomainName) {
         let (service, owners) = (&served.service, &served.owners.lines);
         let is_needed = |line: &LineCode| match &service.lines {
@@ -288,7 +289,7 @@ impl Fitting<'_> {
     }
 }
 
-/// Why the records of a service cannot follow its cluster.
+/// Why the DNS records of a service cannot point to the database cluster that the service follows.
 fn why_lost(served: &Served) -> Option<Message> {
     let service = &served.service;
     let is_asked = |family| service.types.iter().any(|rtype| rtype.family() == family);

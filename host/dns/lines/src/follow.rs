@@ -37,7 +37,7 @@ impl FollowedCluster {
     }
 }
 
-/// Checks the name of a namespace, a cluster or a site resource.
+/// Validates the name of a namespace, a cluster or a site resource (a database or the like that moves with a site).
 pub(crate) fn check_name(at: &str, name: &str) -> Result<(), InvalidField> {
     let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
     if (1..=MAX_NAME).contains(&name.len()) && !name.starts_with('.') && name.chars().all(is_plain)
@@ -51,8 +51,8 @@ pub(crate) fn check_name(at: &str, name: &str) -> Result<(), InvalidField> {
     Err(InvalidField::new(at, sentence))
 }
 
-/// A message that says which lines of a service are not served at the site of the masters that it follows. `None` if
-/// all lines are served there.
+/// A message that says which ISP lines of a service are not served at the site that hosts the masters of the database
+/// cluster that the service follows. `None` if all lines are served there.
 pub fn why_away(cluster: &str, masters: Option<&MasterSites>, owners: &Owners) -> Option<Message> {
     let Some(masters) = masters.filter(|it| !it.sites.is_empty()) else {
         return Some(match cluster.contains('/') {
@@ -88,7 +88,8 @@ pub struct MasterSites {
 impl Document for MasterSites {}
 
 impl MasterSites {
-    /// The updated document for masters that are now at `sites`. `None` if `before` already has these sites.
+    /// The updated value to store when most of a cluster's masters are now at `sites`. `None` if `before` already has
+    /// these sites.
     pub fn moved(before: Option<&Self>, sites: &BTreeSet<String>, now_ms: u64) -> Option<Self> {
         let sites = BTreeSet::from_iter(sites.iter().map(|it| it.to_ascii_lowercase()));
         before.is_none_or(|it| it.sites != sites).then(|| Self {

@@ -1,4 +1,4 @@
-//! The health of sites, as far as decisions on lines need it.
+//! The health of sites, as far as it is needed to decide which site serves each ISP line.
 
 use std::net::IpAddr;
 
@@ -14,9 +14,10 @@ use crate::site::{Intent, Site};
 pub enum Health {
     /// The site or address can serve clients.
     Up,
-    /// The site or address is up again, and waits to be stable before it gets its lines back.
+    /// The site or address is up again, and waits to be stable before it serves its ISP lines again.
     Returning {
-        /// When the wait ends and the lines may return. Milliseconds since 1970.
+        /// When the recovered site or address has been up for long enough to serve its ISP lines again. Milliseconds
+        /// since 1970.
         at_ms: u64,
     },
     /// The health is not known yet, but will be soon: either the check is new, or the target has stopped answering and
@@ -40,7 +41,7 @@ impl Health {
     }
 }
 
-/// What a decision on lines needs to know about the sites.
+/// The facts about sites that are needed to decide which site serves each ISP line.
 pub trait HealthView {
     /// The health of a site for a service in one family.
     fn health(&self, service: &Service, site: &Site, family: Family) -> Health;

@@ -22,7 +22,7 @@ const ANY_LABEL: &str = "portolan";
 pub struct SiteHost {
     /// The host name. The leader resolves it again whenever its TTL expires.
     pub name: DomainName,
-    /// Whether the site's lines always get the host's addresses, even where they could get a CNAME.
+    /// Whether the site's ISP lines always get the host name's addresses, even where they could get a CNAME to it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub flatten: bool,
     /// Whether the host name may resolve to addresses that are not global. `checks.private_networks` applies too.
@@ -31,7 +31,7 @@ pub struct SiteHost {
 }
 
 impl SiteHost {
-    /// Checks the name, and that nothing else gives the site its addresses.
+    /// Validates the site's host name, and checks that nothing else gives the site its addresses.
     pub(crate) fn check(&self, site: &Site) -> Result<(), InvalidField> {
         let name = self.name.as_str();
         let (at, sentence) = if name.parse::<IpAddr>().is_ok() {
@@ -131,7 +131,8 @@ pub fn host_for(name: &DomainName) -> String {
     name.as_str().replacen('*', ANY_LABEL, 1)
 }
 
-/// Why a service cannot run at one of its sites that is a host name. `None` if there is no conflict.
+/// Why a service cannot run at one of its sites that is given by a host name (such as a CDN) instead of addresses.
+/// `None` if there is no conflict.
 pub fn host_conflict(service: &Service, sites: &[Site], services: &[&Service]) -> Option<Message> {
     let own = service.domain().ok()?;
     hosts_of(service, sites).find_map(|(site, host)| {
@@ -155,7 +156,8 @@ fn hosts_of<'a>(
     runs.filter_map(|site| Some((site, &site.host.as_ref()?.name)))
 }
 
-/// Whether `start` is `end`, or leads to it through services that run at host-name sites. Used to detect loops.
+/// Whether the domain name `start` is `end`, or leads to it through services whose sites are given by host names. Used
+/// to detect loops.
 fn leads_to(start: &DomainName, end: &DomainName, sites: &[Site], services: &[&Service]) -> bool {
     let (mut open, mut passed) = (vec![start], BTreeSet::new());
     while let Some(name) = open.pop() {

@@ -6,11 +6,11 @@ use std::net::IpAddr;
 use crate::health::Health;
 use crate::site::{Intent, Site};
 
-/// The addresses of a site to leave out of its record; never all of them. `before` are the addresses that were left out
-/// so far, or `None` if the line is new at this site.
+/// The addresses of a site to leave out of an ISP line's DNS record; never all of them. `before` are the addresses that
+/// were left out so far, or `None` if the site did not serve the line before.
 ///
-/// A dead address is removed at once. It returns when it has been up for long enough, or when too few others are
-/// healthy.
+/// A dead address is removed from the DNS record at once. It returns when it has been up for long enough, or when too
+/// few of the site's other addresses are healthy.
 pub(crate) fn left_out(
     site: &Site,
     each: &[(IpAddr, Health)],
@@ -30,7 +30,8 @@ pub(crate) fn left_out(
         return unproven;
     }
     let dead = those(&|_, health| health == Health::Down);
-    // If all addresses are dead, the record stays as it is, unless an operator has forced the site up.
+    // If all of the site's addresses are dead, the DNS record stays as it is, unless an operator has forced the site
+    // up.
     let as_before = those(&|address, _| site.intent != Intent::ForcedUp && was_out(address));
     let mut choices = [dead, as_before].into_iter();
     choices.find(|out| out.len() < each.len()).unwrap_or_default()

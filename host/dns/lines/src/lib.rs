@@ -1,4 +1,4 @@
-//! Which site serves which line, and the records that follow from it. Pure.
+//! Which site serves which ISP line, and the DNS records that follow from that. Pure.
 //!
 //! * `site`, `service`: what operators configure, as stored.
 //! * `fail_back`, `fastest`: when lines return to a site, and when they follow latency.

@@ -1,4 +1,4 @@
-//! A day of latencies and outages between one line and one site. Pure: the time is an argument.
+//! A day of latencies and outages between one ISP line and one site. Pure: the time is an argument.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ const MAX_OUTAGES: usize = 64;
 pub enum Reachability {
     /// All checks pass.
     Up,
-    /// All checks pass again, and lines wait until the site is stable.
+    /// All health checks pass again, but the site gets its ISP lines back only once it is stable.
     Returning,
     /// Some of the site's addresses or services fail their checks.
     Partial,
@@ -64,8 +64,8 @@ impl LineHistory {
         self.latencies.is_empty() && self.outages.is_empty()
     }
 
-    /// Records the current state and latency, and drops entries older than a day. Within one step, only the start or
-    /// end of an outage changes the history.
+    /// Records a site's current reachability and latency from an ISP line, and drops entries older than a day. Within
+    /// one ten-minute interval, only the start or end of an outage changes the history.
     pub fn record(&mut self, now_ms: u64, state: Reachability, latency_ms: Option<u32>) {
         let step_ms = Self::step_of(now_ms);
         if let Some(latency_ms) = latency_ms {

@@ -13,15 +13,15 @@ use portolan_types::message;
 
 use crate::Composed;
 
-/// A provider's capabilities with lines and weights turned on. `None` if it already has both.
+/// A provider's capabilities with ISP lines and record weights turned on. `None` if it already has both.
 pub fn with_lines_and_weights(caps: &Caps) -> Option<Caps> {
     let mut full = caps.clone();
     (full.features.lines, full.features.weights) = (true, true);
     (full.features != caps.features).then_some(full)
 }
 
-/// The record sets of services that lose their line or weights at this provider. `full` was composed as if the provider
-/// had both features, and `composed` with its real ones.
+/// The record sets of services that lose their ISP line or weights because this provider does not support them. `full`
+/// was composed as if the provider had both features, and `composed` with its real ones.
 pub fn unheld(full: Composed, composed: &Composed, features: &Features) -> Vec<Desired> {
     let refused: BTreeSet<&RecordKey> = composed.refused.iter().map(|it| &it.key).collect();
     let is_lost = |set: &Desired| {
@@ -56,8 +56,9 @@ pub fn warning(set: &Desired, features: &Features) -> Refusal {
     Refusal { key: set.key.clone(), reason: reason.to_owned() }
 }
 
-/// Removes the lines and weights that the provider does not support. A record set on a line stays if no `default` set
-/// can replace it, and is refused later. Returns a warning for each set whose clients notice the difference.
+/// Removes from the desired record sets the ISP lines and weights that the provider does not support. A set on an ISP
+/// line stays if no set on the line `default` can replace it, and is refused later. Returns a warning for each set
+/// whose clients notice the difference.
 pub fn reduce(desired: &mut Vec<Desired>, features: &Features) -> Vec<Refusal> {
     let on_lines = desired.iter().filter(|set| lacks_line(set, features));
     let needed: BTreeSet<&DomainName> = on_lines.map(|set| &set.key.name).collect();

@@ -15,14 +15,14 @@ use crate::targets::{self, Target};
 /// Whether one target is up, as decided for each ISP line that has members probing from inside it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LineVerdicts {
-    /// The verdict of each line. There is at least one.
+    /// The target's health verdict for each ISP line. There is at least one.
     pub lines: BTreeMap<LineCode, LineVerdict>,
 }
 
 impl Document for LineVerdicts {}
 
 impl LineVerdicts {
-    /// The verdicts of a line and then of its parent lines, the nearest first.
+    /// The target's health verdicts for an ISP line and then for the wider lines that contain it, the nearest first.
     pub fn along(&self, line: &LineCode) -> impl Iterator<Item = &LineVerdict> {
         line.lineage().filter_map(|line| self.lines.get(&line))
     }

@@ -1,4 +1,4 @@
-//! The owners of a service's lines, and which lines move.
+//! Which sites serve each ISP line of a service, and which lines move to other sites.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -11,42 +11,45 @@ use serde::{Deserialize, Serialize};
 use crate::evacuation::FormerOwner;
 use crate::policy::Steered;
 
-/// The owner of a line: the sites that serve it.
+/// The sites that serve an ISP line, together called the line's owner.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owner {
-    /// One site, or several with `spread`, the best first.
+    /// The site that serves the ISP line, or several sites if the service sets `spread`, the best first.
     pub sites: Vec<SiteCode>,
-    /// Since when these sites have served the line. Milliseconds since 1970.
+    /// Since when these sites have served the ISP line. Milliseconds since 1970.
     pub since_ms: u64,
-    /// Why the line went to these sites.
+    /// Why the ISP line was assigned to the sites that serve it.
     pub why: Message,
-    /// The addresses of these sites that the record does not hold, because they are not known to be healthy.
+    /// The addresses of the serving sites that are left out of the ISP line's DNS record, because they are not known to
+    /// be healthy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub left_out: BTreeSet<IpAddr>,
     /// The addresses of health-checked sites that are in the DNS record. A site's new address is added only after its
     /// first check result.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub admitted: Vec<IpAddr>,
-    /// The better-ranked sites that are or were out of service. Until a fail-back, they get the line only if no other
-    /// site is healthy.
+    /// The better-ranked sites that are or were out of service. Until a fail-back, they get the ISP line only if no
+    /// other site is healthy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub held: BTreeSet<SiteCode>,
     /// The better-ranked sites that are healthy again and wait for a manual or scheduled fail-back, the best first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waits_for: Vec<SiteCode>,
-    /// Whether the site has the line because it is faster than the first in the line's order.
+    /// Whether the site serves the ISP line because its latency is lower than that of the line's preferred site.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_latency: bool,
-    /// Set if the service's policy has chosen or confirmed these sites.
+    /// Set if the service's policy plugin has chosen or confirmed the sites that serve the ISP line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steered: Option<Steered>,
-    /// The owner to restore when an evacuation ends. Set while the line is away from an evacuated site.
+    /// The sites that get the ISP line back when a site evacuation ends. Set while the line is away from an evacuated
+    /// site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before_evacuation: Option<Box<FormerOwner>>,
 }
 
 impl Owner {
-    /// The weights that a policy has given the owner's sites, in place of their configured weights.
+    /// The weights that a policy plugin has given the sites that serve the ISP line, in place of their configured
+    /// weights.
     pub fn policy_weights(&self) -> Option<&BTreeMap<SiteCode, u32>> {
         let weights = self.steered.as_ref().map(|it| &it.weights);
         weights.filter(|it| !it.is_empty())
@@ -65,37 +68,40 @@ impl Owner {
     }
 }
 
-/// The owners of a service's lines. They are stored before any record at a provider changes.
+/// Which sites serve each ISP line of a service. This is stored before any record at a provider changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owners {
-    /// The owners by line and address family. Clones share the map.
+    /// The serving sites by ISP line and address family. Clones share the map.
     pub lines: Arc<ByLine>,
 }
 
-/// The owners by line and family. Each is boxed, because a B-tree node has room for eleven values even if it holds one.
+/// The serving sites by ISP line and address family. Each value is boxed, because a B-tree node has room for eleven
+/// values even if it holds one.
 type ByLine = BTreeMap<LineCode, BTreeMap<Family, Box<Owner>>>;
 
 impl Document for Owners {}
 
 impl Owners {
-    /// Mutable access to the owners. Copies the map first if another clone shares it.
+    /// Mutable access to the map from ISP lines to the sites that serve them. Copies the map first if another clone
+    /// shares it.
     pub fn lines_mut(&mut self) -> &mut ByLine {
         Arc::make_mut(&mut self.lines)
     }
 
-    /// The owner of a line in a family.
+    /// The sites that serve an ISP line in one address family.
     pub fn of(&self, line: &LineCode, family: Family) -> Option<&Owner> {
         self.lines.get(line)?.get(&family).map(Box::as_ref)
     }
 
-    /// All owners, by line and family.
+    /// The serving sites of every ISP line and address family.
     pub fn each(&self) -> impl Iterator<Item = (&LineCode, Family, &Owner)> {
         self.lines.iter().flat_map(|(line, families)| {
             families.iter().map(move |(family, owner)| (line, *family, &**owner))
         })
     }
 
-    /// Lets the records hold all addresses of their sites.
+    /// Forgets which addresses were left out for their health, so that each ISP line's DNS record gets all addresses of
+    /// the sites that serve it.
     pub fn leave_nothing_out(&mut self) {
         for owner in self.lines_mut().values_mut().flat_map(BTreeMap::values_mut) {
             owner.left_out.clear();
@@ -103,8 +109,9 @@ impl Owners {
         }
     }
 
-    /// Performs a manual fail-back on one line, or on all: the recovered sites that wait for it may get the line at the
-    /// next assignment. Returns those sites by line. A site that is still down needs another fail-back later.
+    /// Performs a manual fail-back on one ISP line, or on all: the recovered sites that wait for it may get the line
+    /// when lines are next assigned to sites. Returns those sites by line. A site that is still down needs another
+    /// fail-back later.
     pub fn fail_back(&mut self, only: Option<&LineCode>) -> BTreeMap<LineCode, BTreeSet<SiteCode>> {
         let mut released: BTreeMap<LineCode, BTreeSet<SiteCode>> = BTreeMap::new();
         let lines = self.lines_mut().iter_mut();
@@ -128,20 +135,20 @@ impl Owners {
     }
 }
 
-/// A line that moves to other sites.
+/// An ISP line that moves to other sites.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Move {
     pub line: LineCode,
     pub family: Family,
-    /// The previous owners. Empty if no site served the line.
+    /// The sites that served the ISP line before. Empty if none did.
     pub from: Vec<SiteCode>,
-    /// The new owners.
+    /// The sites that serve the ISP line after the move.
     pub to: Vec<SiteCode>,
-    /// Why the line moves, as in [`Owner::why`].
+    /// Why the ISP line moves to other sites, as in [`Owner::why`].
     pub why: Message,
 }
 
-/// The lines that move from one decision to the next.
+/// The ISP lines whose serving sites differ between one assignment of lines to sites and the next.
 pub fn moves(before: &Owners, after: &Owners) -> Vec<Move> {
     let mut moves = Vec::new();
     for (line, families) in after.lines.iter() {
@@ -162,7 +169,8 @@ pub fn moves(before: &Owners, after: &Owners) -> Vec<Move> {
     moves
 }
 
-/// A message for each line that moves, gets new weights from a policy, or begins to wait for a fail-back.
+/// A message for each ISP line that moves to other sites, gets new weights from a policy plugin, or begins to wait for
+/// a fail-back.
 pub fn line_news(before: &Owners, after: &Owners) -> Vec<Message> {
     let joined = |codes: &[SiteCode]| Vec::from_iter(codes.iter().map(SiteCode::as_str)).join(", ");
     let mut sentences = Vec::new();

@@ -22,16 +22,16 @@ const MAX_NAME: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServicePolicy {
-    /// The name of a steering policy.
+    /// The name of the policy plugin, which proposes the sites that serve each ISP line.
     pub plugin: String,
     /// The plugin's settings.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub settings: Map<String, Value>,
-    /// The capacity of each site, in the same unit as the service's demand and load.
+    /// The capacity of each site, in the same unit as the demand and load that are reported for the service.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub capacity: BTreeMap<SiteCode, Amount>,
-    /// After the policy has moved a line or changed its weights, only a failure moves the line for this many
-    /// milliseconds.
+    /// After the policy plugin has moved an ISP line to other sites or changed their weights, only a failure moves the
+    /// line for this many milliseconds.
     #[serde(default = "standard_hold_ms")]
     pub hold_ms: u64,
 }
@@ -71,20 +71,21 @@ impl ServicePolicy {
     }
 }
 
-/// The latest result of a service's policy plugin. It may be older than the health that a decision is based on.
+/// The latest proposal of a service's policy plugin for which sites serve each ISP line. It may be older than the site
+/// health that it is combined with.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Advice {
-    /// The policy has not answered this leader yet. Lines stay where it put them earlier, as long as those sites are
-    /// healthy.
+    /// The policy plugin has not answered this leader yet. ISP lines stay at the sites that it chose earlier, as long
+    /// as those sites are healthy.
     #[default]
     Pending,
-    /// The policy has failed, so the built-in rule decides.
+    /// The policy plugin has failed, so the built-in ranking of sites decides which site serves each ISP line.
     Failed,
-    /// The policy's proposals, by line and address family.
+    /// The sites that the policy plugin proposes, by ISP line and address family.
     Given(BTreeMap<LineCode, BTreeMap<Family, Proposed>>),
 }
 
-/// The sites that a policy proposes for one line in one address family.
+/// The sites that a policy plugin proposes for one ISP line in one address family.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Proposed {
     pub(crate) sites: BTreeSet<SiteCode>,
@@ -96,12 +97,12 @@ pub struct Proposed {
 /// Present on a line's assignment to sites if a policy plugin has chosen or confirmed those sites.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Steered {
-    /// The weights that the policy gave the owner's sites. Empty if there is only one site, or if the built-in rule's
-    /// weights apply.
+    /// The weights that the policy plugin gave the sites that serve the ISP line. Empty if there is only one site, or
+    /// if the sites' configured weights apply.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub weights: BTreeMap<SiteCode, u32>,
-    /// When the policy last moved the line, in milliseconds since 1970. `None` if a failure or the built-in rule made
-    /// the last move.
+    /// When the policy plugin last moved the ISP line to other sites, in milliseconds since 1970. `None` if a failure
+    /// or the built-in ranking of sites caused the last move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved_ms: Option<u64>,
 }
@@ -109,7 +110,7 @@ pub struct Steered {
 /// The outcome of the last call of a service's policy. It is stored only while there is a failure or a warning.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PolicyStatus {
-    /// Why the policy failed, so that the built-in rule decides instead.
+    /// Why the policy plugin failed, so that the built-in ranking of sites decides instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Message>,
     /// Since when the policy has been failing. Milliseconds since 1970.

@@ -33,8 +33,8 @@ pub fn beyond_its_zone(service: &Service, around: &Surroundings<'_>) -> Option<I
         );
         return Some(InvalidField::new("survivor", why));
     }
-    // Any change to a service with `follow` reaches beyond its zone, because its check and its sites decide where the
-    // cluster's masters go.
+    // Any change to a service that follows a database cluster (`follow`) has effects outside its DNS zone, because its
+    // health check and its sites decide where the cluster's masters go.
     if service.follow.is_some() && before != Some(&service) {
         let why = message!(
             "line-masters-cluster-move-when-service",
@@ -111,7 +111,8 @@ mod tests {
             .unwrap()
     }
 
-    /// The field that is refused when the stored service `before` is changed to `service`.
+    /// The field that a user who may only change one zone is not allowed to set, when the stored service `before` is
+    /// changed to `service`.
     fn refused(service: &Service, before: Option<&Service>) -> Option<String> {
         let tcp = json!({"type": "tcp", "port": 8080});
         let sites: Vec<Site> = from_value(json!([

@@ -48,13 +48,16 @@ pub struct Service {
     /// The health check that runs against every site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<Check>,
-    /// Where the service's records point: to sites, to the nodes of a cluster, or to a site resource.
+    /// Where the service's records point: to sites, to the nodes of a cluster, or to a site resource (a database or the
+    /// like that is active at one site at a time).
     #[serde(default)]
     pub target: Target,
-    /// The lines that the service has records on. If left out, these are `default` and all lines that its sites serve.
+    /// The ISP lines that the service has records on. If left out, these are `default` and all lines that its sites
+    /// serve.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lines: Option<BTreeSet<LineCode>>,
-    /// Whether a line's record holds all healthy sites that serve the line, instead of the best one.
+    /// Whether an ISP line's DNS record holds the addresses of all healthy sites that serve the line, instead of only
+    /// the best site's.
     #[serde(default)]
     pub spread: bool,
     /// The site that serves all lines of the service, whatever lines the sites list. Only the `spares` take over from
@@ -67,8 +70,8 @@ pub struct Service {
     /// For each site, the lines, priorities and weight that this service uses in place of the site's own.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub overrides: BTreeMap<SiteCode, SiteOverride>,
-    /// When a line returns to a site that has recovered: `automatic` (the default), `manual`, or a window of each day
-    /// with its time zone, such as `02:00-04:00 Asia/Shanghai`.
+    /// When an ISP line returns to a site that has recovered: `automatic` (the default), `manual`, or a window of each
+    /// day with its time zone, such as `02:00-04:00 Asia/Shanghai`.
     #[serde(default, skip_serializing_if = "FailBack::is_automatic")]
     pub fail_back: FailBack,
     /// The site that serves a line only while no other site is healthy, such as a maintenance page. The service's check
@@ -90,7 +93,7 @@ pub struct Service {
     /// served at the site where the resource is active, as long as that site is healthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follow_resource: Option<String>,
-    /// What happens to the service's lines if the provider does not support lines.
+    /// What happens to the service's per-line records if the DNS provider does not support ISP lines.
     #[serde(default)]
     pub without_lines: WithoutLines,
     /// Whether the service takes over unmanaged record sets that already exist at its name.
@@ -100,7 +103,8 @@ pub struct Service {
     /// values as they are.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub update_only: bool,
-    /// Survivor mode, if enabled: the service's sites keep failing over its lines while the Raft group has no quorum.
+    /// Survivor mode, if enabled: the service's sites keep failing over its DNS records while the Raft group has no
+    /// quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survivor: Option<SurvivorMode>,
     /// The recovery time objective: for how many milliseconds the service's clients may fail after the loss of a site.
@@ -164,14 +168,14 @@ impl AddressType {
     }
 }
 
-/// What happens to a service's lines if the provider does not support lines.
+/// What happens to a service's per-line records if the DNS provider does not support ISP lines.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum WithoutLines {
     /// The provider gets only the records of the line `default`.
     #[default]
     Default,
-    /// Lines other than `default` are refused, and the plan says why.
+    /// Records on ISP lines other than `default` are not written, and the zone's list of planned changes says why.
     Refuse,
 }
 
@@ -186,18 +190,20 @@ pub enum Target {
     Sites(#[serde(deserialize_with = "portolan_types::object")] SitesTarget),
     /// The records point to nodes of a sharded cluster.
     Cluster(#[serde(deserialize_with = "portolan_types::object")] ClusterTarget),
-    /// The records point to the active instance of a site resource.
+    /// The records point to the active instance of a site resource (a database or the like that is active at one site
+    /// at a time).
     Resource(#[serde(deserialize_with = "portolan_types::object")] ResourceTarget),
 }
 
 impl Target {
-    /// Whether the records point to individual servers (cluster nodes, or a resource's active instance) rather than to
-    /// sites.
+    /// Whether the records point to individual servers (cluster nodes, or the active instance of another replicated
+    /// system) rather than to sites.
     pub fn is_of_nodes(&self) -> bool {
         !matches!(self, Self::Sites(_))
     }
 
-    /// The role of the nodes that the records point to. The active instance of a resource counts as a master.
+    /// The role of the cluster nodes that the records point to. For a site resource (a replicated system that is active
+    /// at one site at a time), the active instance counts as a master.
     pub fn role(&self) -> NodeRole {
         match self {
             Self::Cluster(it) => it.role,
@@ -206,11 +212,11 @@ impl Target {
     }
 }
 
-/// The active instance of a site resource.
+/// The active instance of a site resource (a database or the like that is active at one site at a time).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ResourceTarget {
-    /// The name of the resource.
+    /// The name of the site resource (a database or the like that is active at one site at a time).
     pub resource: String,
 }
 
@@ -269,15 +275,16 @@ pub enum NodeRole {
     /// The node that takes writes.
     #[default]
     Master,
-    /// The replicas that are up, within the lag limit and not drained; the master if there is none.
+    /// The replicas that are up, do not lag too far behind their master, and were not taken out of service (drained);
+    /// the master if there is none.
     Replica,
 }
 
 impl Document for Service {}
 
 impl Service {
-    /// Whether this service's lines are always assigned like those of `other`: only their names differ, and they have
-    /// no check or policy that could tell them apart.
+    /// Whether this service's ISP lines are always assigned to the same sites as those of `other`: only their names
+    /// differ, and they have no health check or policy plugin that could tell them apart.
     pub fn is_steered_like(&self, other: &Self) -> bool {
         let renamed = || Self {
             name: other.name.clone(),
@@ -288,12 +295,14 @@ impl Service {
         self.check.is_none() && self.policy.is_none() && renamed() == *other
     }
 
-    /// The cluster (as `namespace/name`) or the site resource (whose name has no `/`) whose site the service follows.
+    /// The database at whose current site the service is served: a cluster (as `namespace/name`), or a site resource
+    /// (another replicated system, whose name has no `/`).
     pub fn followed(&self) -> Option<String> {
         self.follow.as_ref().map(ToString::to_string).or_else(|| self.follow_resource.clone())
     }
 
-    /// The cluster or the resource that the service follows or points to, named as in [`Self::followed`].
+    /// The database that the service follows or points to: a cluster, or a site resource (another replicated system).
+    /// It is named as in [`Self::followed`].
     pub fn cluster(&self) -> Option<String> {
         match &self.target {
             Target::Cluster(it) => Some(format!("{}/{}", it.namespace, it.cluster)),

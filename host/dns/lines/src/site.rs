@@ -1,4 +1,4 @@
-//! A site: a place with public addresses that serves lines.
+//! A site: a place with public addresses that serves the clients of some ISP lines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -14,7 +14,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::host::SiteHost;
 
-/// The default priority: of a line that is given by its code alone, and of a site's `fallback`.
+/// A site's default priority: for an ISP line that is configured without one, and for taking over other sites' lines
+/// (`fallback`).
 pub const STANDARD_PRIORITY: u32 = 100;
 /// The most addresses of one family at a site. More would not fit into one DNS answer.
 const MAX_ADDRESSES: usize = 16;
@@ -42,16 +43,16 @@ pub struct Site {
     /// for evacuating it.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub other_members: BTreeSet<MemberId>,
-    /// The names of fixed records that are allowed to go down with the site; `*.sh.example.com` stands for all names
-    /// below. Any other fixed record that points to the site is reported as a risk when the loss of the site is
-    /// predicted.
+    /// The names of operator-defined DNS records that are allowed to go down with the site; `*.sh.example.com` stands
+    /// for all names below. Any other such record that points to the site is reported as a risk when the loss of the
+    /// site is predicted.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub own_names: BTreeSet<DomainName>,
     /// The differences between this site's web servers and those of other sites that the operator accepts as harmless,
     /// by the IDs under which they are reported.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub accepted_differences: BTreeSet<String>,
-    /// The lines that the site serves.
+    /// The ISP lines whose clients the site serves.
     #[serde(default)]
     pub lines: Vec<SiteLine>,
     /// The priority with which the site takes over a line that none of the line's own sites can serve; the lowest
@@ -99,13 +100,13 @@ fn by_family<'de, D: Deserializer<'de>>(map: D) -> Result<BTreeMap<Family, Addre
     Ok(families)
 }
 
-/// A line that a site serves.
+/// An ISP line that a site serves.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(from = "LineSpec")]
 pub struct SiteLine {
-    /// The code of the line.
+    /// The code of the ISP line, such as `CT`.
     pub line: LineCode,
-    /// The site with the lowest number serves the line. Among equal numbers, the site's code decides.
+    /// The site with the lowest number serves the ISP line. Among equal numbers, the site's code decides.
     pub priority: u32,
 }
 
@@ -188,7 +189,7 @@ pub enum Intent {
     /// The site is used while it is healthy.
     #[default]
     Auto,
-    /// The site gives up each of its lines that another site can serve.
+    /// The site gives up each of its ISP lines that another site can serve.
     Draining,
     /// The site counts as up, whatever its checks say.
     ForcedUp,
@@ -223,7 +224,7 @@ impl Site {
         self.check.is_some() || self.member.is_some()
     }
 
-    /// The priority with which the site serves a line. `None` if it does not list the line.
+    /// The priority with which the site serves an ISP line. `None` if it is not configured for the line.
     pub fn priority(&self, line: &LineCode) -> Option<u32> {
         let mut lines = self.lines.iter();
         lines.find(|own| own.line == *line).map(|own| own.priority)

@@ -11,15 +11,15 @@ use crate::site::Intent;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum SiteState {
-    /// The site can serve its lines.
+    /// The site can serve the clients of its ISP lines.
     Up,
-    /// The site is up again and gets its lines back soon.
+    /// The site is up again and soon serves its ISP lines again.
     Returning,
     /// A majority of the voters cannot reach the site.
     Down,
     /// The site's health is not known yet.
     Unknown,
-    /// The site is handing its lines over to other sites.
+    /// The site is handing its ISP lines over to other sites.
     Draining,
     /// An operator has forced the site up or down.
     Forced,

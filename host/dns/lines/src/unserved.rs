@@ -45,7 +45,7 @@ pub fn why_unserved(
         let outage = Outage { service, owners, runs: &runs, view };
         outage.report(sites)
     };
-    // Do not report an outage that the leader's next assignment will fix.
+    // Do not report an outage that the leader will fix when it next assigns ISP lines to sites.
     report(owners).and_then(|_| report(&assign(service, sites, view, owners, 0)))
 }
 
@@ -59,7 +59,7 @@ struct Outage<'a, S> {
 impl<S: HealthView> Outage<'_, S> {
     fn report(&self, sites: &[Site]) -> Option<Message> {
         let lines = service_lines(self.service, sites);
-        // Group the lines by problem, because many lines usually have the same one.
+        // Group the ISP lines by problem, because many lines usually have the same one.
         let mut findings: BTreeMap<Message, Vec<&str>> = BTreeMap::new();
         for family in service_families(self.service, sites, self.view) {
             for line in &lines {
@@ -89,7 +89,7 @@ impl<S: HealthView> Outage<'_, S> {
         (!sentences.is_empty()).then(|| sentences.joined(". "))
     }
 
-    /// Describes what clients get from a line's owner when none of its sites is fit to serve them.
+    /// Describes what the clients of an ISP line get when none of the sites assigned to the line is fit to serve them.
     fn of_owner(&self, owner: &Owner, line: &LineCode, family: Family) -> Option<Message> {
         let flaws = owner.sites.iter().map(|code| {
             let flaw = self.flaw(code, line, family)?;
@@ -128,7 +128,7 @@ impl<S: HealthView> Outage<'_, S> {
         ))
     }
 
-    /// Why a site is unfit to serve a line. `None` if it is fit.
+    /// Why a site is unfit to serve an ISP line. `None` if it is fit.
     fn flaw(&self, code: &SiteCode, line: &LineCode, family: Family) -> Option<Message> {
         let Some(site) = self.runs.iter().find(|site| site.code == *code) else {
             return Some(message!("line-no-longer-one-sites", "is no longer one of its sites"));
@@ -164,13 +164,13 @@ impl<S: HealthView> Outage<'_, S> {
         }
     }
 
-    /// Describes what the clients of a line without an owner get.
+    /// Describes what the clients of an ISP line get when no site is assigned to the line.
     fn without_owner(&self, line: &LineCode, family: Family) -> Option<Message> {
         let rtype = family.record_type();
         let mut above = line.ancestors();
         let gets = match above.find(|it| self.owners.of(it, family).is_some()) {
-            // Nothing to report: the line has an owner in the other family, and this family falls back to a parent
-            // line.
+            // Nothing to report: a site serves the ISP line in the other address family, and in this family clients get
+            // the records of a wider line.
             Some(_) if self.owners.lines.contains_key(line) => return None,
             Some(above) => message!("line-record-of", "the {rtype} record of {above}"),
             None => message!("line-no-record", "no {rtype} record"),
@@ -178,7 +178,7 @@ impl<S: HealthView> Outage<'_, S> {
         Some(message!("{gets}: {why_no_owner}", why_no_owner = self.why_no_owner(line, family)?))
     }
 
-    /// Why a line has no owner, and what to do. `None` while a first verdict is expected.
+    /// Why no site serves an ISP line, and what to do. `None` while a site's first health check result is expected.
     fn why_no_owner(&self, line: &LineCode, family: Family) -> Option<Message> {
         let health = |site: &Site| self.view.health_on(line, self.service, site, family);
         let has_address = |site: &Site| self.view.has_address(site, family);
@@ -316,7 +316,7 @@ mod tests {
         }
         let reason = given(json!({}), &[sh()], &["sh"]).unwrap();
         assert!(reason.contains("down at all of its sites: sh"), "{reason}");
-        // The second case: the line was already served when its only site went down.
+        // The outage is also reported if the ISP line was already served when its only site went down.
         let (service, sites) = (service_of(json!({})), [sh()]);
         let owners = assign(&service, &sites, &Down(&[]), &Owners::default(), 7);
         let reason = why_unserved(&service, &owners, &sites, &Down(&["sh"])).unwrap();

@@ -1,5 +1,5 @@
-//! Groups the changes of a plan: which go into one provider call, and which must wait when another cannot be made.
-//! Pure.
+//! Groups the planned record changes of a zone: which go into one provider call, and which must wait when another
+//! cannot be made. Pure.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -7,9 +7,9 @@ use crate::names::DomainName;
 use crate::plan::{Action, ActionKind};
 use crate::record::{RecordKey, at_name, cannot_coexist};
 
-/// Splits a plan into batches of up to `size` changes, in the plan's order. If one record set replaces another at a
-/// name, all changes at that name go into one batch, even if it exceeds `size`, so that the provider can apply them
-/// atomically.
+/// Splits a zone's planned record changes into batches of up to `size`, keeping their order. If one record set replaces
+/// another at a name, all changes at that name go into one batch, even if it exceeds `size`, so that the provider can
+/// apply them atomically.
 pub fn batches(actions: &[Action], size: usize) -> Vec<Vec<&Action>> {
     let names = |kind| -> HashSet<&DomainName> {
         let of_kind = actions.iter().filter(|action| action.kind == kind);

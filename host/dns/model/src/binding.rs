@@ -14,7 +14,7 @@ use crate::{BindingName, DnsProvider};
 /// A provider binding (a DNS account and the plugin that serves it) with its secrets decrypted.
 #[derive(Debug, Clone)]
 pub struct UnsealedBinding {
-    /// The binding's name.
+    /// The name of the provider binding (a configured DNS account).
     pub binding: BindingName,
     /// The plugin's name.
     pub plugin: String,
@@ -43,13 +43,14 @@ pub struct UnsealedAccess {
     pub client_key: Option<SecretString>,
 }
 
-/// Why a binding cannot be connected.
+/// Why a provider binding (a configured DNS account) cannot be connected to its plugin.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum ConnectError {
-    /// The binding does not fit the installed plugins.
+    /// The provider binding (a configured DNS account) does not fit the installed plugins.
     #[error("{at}: {message}")]
     Refused {
-        /// The path of the binding's field: `plugin`, `credentials.api-key`, `settings.url`.
+        /// The path of the invalid field in the DNS provider's configuration: `plugin`, `credentials.api-key`,
+        /// `settings.url`.
         at: String,
         /// What is wrong and what to do.
         message: Message,
@@ -91,7 +92,8 @@ pub trait Providers: Send + Sync {
         Ok((self.connect(binding)?, Box::new(|| None)))
     }
 
-    /// Called before a new binding is connected. Waits a while for a plugin that is compiled on its first use.
+    /// Called before a new provider binding (a configured DNS account) is connected. Waits a while for a plugin that is
+    /// compiled on its first use.
     async fn prepare(&self, _plugin: &str) {}
 
     /// Checks on this member the file from which a provider binding reads its `rotating_credentials`. Returns the

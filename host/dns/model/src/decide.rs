@@ -83,8 +83,8 @@ fn only_adds_weights(observed: &RecordData, desired: &RecordData) -> bool {
     unweighted == *desired
 }
 
-/// Compares the desired, existing and owned record sets of a zone, and returns the plan. See the module's documentation
-/// for the rules.
+/// Compares the desired and existing record sets of a zone and those that Portolan owns, and returns the changes to
+/// make at the provider. See the module's documentation for the rules.
 pub fn decide(input: PlanInput<'_>) -> Plan {
     let mut decision = Decision::new(input);
     let mut observed = SortedLookup::new(&input.observed.sets);
@@ -300,8 +300,8 @@ impl<'a> Decision<'a> {
         }
     }
 
-    /// Warns about each set that is created after a delete makes room for it, because the name has no record in
-    /// between. There is no gap if the provider does both atomically.
+    /// Warns about each record set that can be created only after a conflicting set (such as a CNAME) is deleted,
+    /// because the name has no record in between. There is no gap if the provider does both atomically.
     fn warn_of_gaps(&mut self) {
         if self.input.caps.features.atomic_cname {
             return;
@@ -340,7 +340,7 @@ impl<'a> Decision<'a> {
         });
     }
 
-    /// Plans the action for an owned set that is no longer desired.
+    /// Plans the action for a record set that Portolan has written or adopted, and that is no longer desired.
     fn retire(&mut self, key: &RecordKey, owned: &Owned) {
         if let Some(why) = self.input.kept.get(key) {
             return self.leave_unchanged(key, why.clone());
@@ -435,8 +435,8 @@ impl<'a> Decision<'a> {
         beside.filter(move |set| cannot_coexist(key, &set.key))
     }
 
-    /// Calls `withhold` repeatedly until it removes no further action from the plan, because removing one action can
-    /// rule out another. The loop ends because each pass removes actions.
+    /// Repeatedly removes from a zone's planned changes those that must not be made (`withhold`), because removing one
+    /// change can rule out another. The loop ends because each pass but the last removes changes.
     fn withhold_until_settled(&mut self, withhold: impl Fn(&mut Self)) {
         loop {
             let left = self.actions.len();
@@ -505,7 +505,7 @@ impl<'a> Decision<'a> {
         });
     }
 
-    /// Refuses the actions for which `against` gives a reason.
+    /// Removes from the zone's planned changes those for which `against` gives a reason, and reports them as refused.
     fn withhold(&mut self, against: impl Fn(&Action) -> Option<Message>) {
         let refused = &mut self.refused;
         self.actions.retain(|action| match against(action) {

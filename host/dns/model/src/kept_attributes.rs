@@ -147,7 +147,8 @@ impl KeptAttributes {
     }
 }
 
-/// Applies the change from `before` to `after` to each attribute that still has its value from `before`.
+/// Applies the change from `before` to `after` to each remembered record attribute that still has its value from
+/// `before`.
 fn follow(attributes: &mut Attributes, before: &Attributes, after: &Attributes) {
     for name in before.0.keys().chain(after.0.keys()) {
         if attributes.0.get(name) == before.0.get(name) {

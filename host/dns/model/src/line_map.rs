@@ -25,7 +25,8 @@ pub struct LineMap {
 pub struct Translation {
     /// For each provider's line code that was substituted, Portolan's code that it replaced, such as `CT-gd`.
     pub nested: BTreeMap<LineCode, LineCode>,
-    /// The desired sets that were removed because their line cannot be translated.
+    /// The desired record sets that were removed because their ISP line cannot be translated to one of the provider's
+    /// line codes.
     pub refused: Vec<Refusal>,
 }
 

@@ -120,7 +120,8 @@ checked_text! {
     "continent-AN", "continent-AS", "continent-EU", "continent-NA", "continent-OC", "continent-SA"
 }
 checked_text! {
-    /// The set identifier, for providers that allow several record sets with one name, type and line. Usually empty.
+    /// The set identifier, for providers that allow several record sets with one name, type and ISP line. Usually
+    /// empty.
     SetId, set_id, ""
 }
 checked_text! {
@@ -255,7 +256,7 @@ impl LineCode {
         Self::parse(known.map_or(word, |(code, _)| code))
     }
 
-    /// The Chinese names of this line, if it is a common one.
+    /// The Chinese names of this ISP line, if it is one that providers have in common.
     pub fn names(&self) -> &'static [&'static str] {
         let known = KNOWN_LINES.iter().find(|(code, _)| *code == self.as_str());
         known.map_or(&[], |(_, names)| names)

@@ -1,4 +1,4 @@
-//! The hierarchy of lines, with codes that mean the same at every provider.
+//! The hierarchy of ISP and regional lines (`CT-gd` lies within `CT`), with codes that mean the same at every provider.
 //!
 //! ```text
 //! CT-gd → CT → country-CN → default

@@ -5,8 +5,8 @@
 
 use crate::{Action, ActionKind, Outcome, Owned, Ownership, Plan, ProviderError, RecordSet};
 
-/// Updates the list of Portolan's own record sets with the results of a plan that need no provider call: removes the
-/// sets that are no longer its own, and stores the data of the sets that were found correct.
+/// Updates the list of Portolan's own record sets with the results of planning a zone that need no provider call:
+/// removes the sets that are no longer its own, and stores the data of the sets that were found correct.
 pub fn settle(owned: &mut Ownership, plan: &Plan) {
     for key in &plan.forgotten {
         owned.remove(key);
@@ -18,7 +18,7 @@ pub fn settle(owned: &mut Ownership, plan: &Plan) {
     }
 }
 
-/// Records that `action` is about to be tried.
+/// Records in the list of Portolan's own record sets that the change `action` is about to be tried at the provider.
 pub fn intend(owned: &mut Ownership, action: &Action, now_ms: u64) {
     if action.kind == ActionKind::None {
         return;
@@ -31,7 +31,7 @@ pub fn intend(owned: &mut Ownership, action: &Action, now_ms: u64) {
     };
     match action.kind {
         ActionKind::Create => entry = entry.in_doubt(),
-        // The set exists, and is owned or being adopted.
+        // A record set that is updated already exists, and is either Portolan's own or being adopted.
         ActionKind::Update => {
             entry.last = entry.last.or_else(|| action.before.as_ref().map(|set| set.data.clone()));
         }

@@ -1,6 +1,6 @@
 //! The types for planning a zone: the desired, the owned and the existing record sets, and the resulting actions.
 //!
-//! `decide` makes a plan from the desired, the owned and the existing record sets.
+//! `decide` plans a zone's changes from the desired record sets, the existing ones, and those that Portolan owns.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +31,8 @@ pub struct Desired {
     /// The attributes that records get back when they are created again.
     #[serde(skip)]
     pub carried: ValueAttributes,
-    /// Why a service wants the set, such as the reason of a failover. `None` for a fixed record.
+    /// Why a service wants the record set, such as the reason of a failover. `None` for a record that an operator has
+    /// defined directly.
     #[serde(skip)]
     pub why: Option<Message>,
 }
@@ -76,7 +77,8 @@ impl Desired {
         self.values.iter().any(|value| value.enabled)
     }
 
-    /// Whether the set comes from a service rather than from a fixed record. Only services set `why`.
+    /// Whether the record set comes from a service rather than from a record that an operator has defined directly.
+    /// Only services set `why`.
     pub fn is_of_service(&self) -> bool {
         self.why.is_some()
     }
@@ -156,7 +158,7 @@ pub struct PlanInput<'a> {
     pub normalized: &'a Normalized,
     /// The existing record sets.
     pub observed: &'a Observation,
-    /// The owned record sets.
+    /// The record sets that Portolan has written or adopted.
     pub owned: &'a Ownership,
     /// Sets that stay unchanged because their desired state is not known, with the reason.
     pub kept: &'a BTreeMap<RecordKey, Message>,
@@ -234,7 +236,7 @@ pub struct Refusal {
     pub reason: Message,
 }
 
-/// What to do with a zone: the result of `decide`.
+/// The changes to make to a zone's record sets at its provider: the result of `decide`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
     pub zone: ZoneName,
@@ -248,12 +250,13 @@ pub struct Plan {
     pub refused_texts: Vec<Refusal>,
     /// Warnings about record sets that are handled differently than desired.
     pub warnings: Vec<Refusal>,
-    /// How many sets of the zone are neither desired nor owned.
+    /// How many record sets of the zone are neither desired nor written or adopted by Portolan.
     pub unmanaged: usize,
     /// Portolan's own record sets that were found correct at the provider, with the data to store as their last known
     /// state.
     pub confirmed: BTreeMap<RecordKey, RecordData>,
-    /// Sets that are no longer owned, or no longer exist.
+    /// The record sets to remove from the list of Portolan's own, because they are no longer its own or no longer
+    /// exist.
     pub forgotten: BTreeSet<RecordKey>,
 }
 

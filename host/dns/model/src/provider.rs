@@ -42,7 +42,7 @@ pub enum Outcome {
 /// What a provider can do.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Features {
-    /// The provider can give different answers to different lines.
+    /// The provider can give different answers to the clients of different ISP lines.
     pub lines: bool,
     /// Values carry weights.
     pub weights: bool,
@@ -54,7 +54,7 @@ pub struct Features {
     pub atomic_zone: bool,
     /// One change is made completely or not at all.
     pub atomic_rrset: bool,
-    /// A set on another line needs one of the same name and type on the line `default`.
+    /// A record set on an ISP line requires one of the same name and type on the line `default`.
     pub needs_default_line: bool,
     /// A name can have a CNAME on one line, and addresses on others.
     pub cname_per_line: bool,
@@ -103,7 +103,7 @@ pub struct ZonePage {
     pub next: Option<String>,
 }
 
-/// A line that records can use.
+/// An ISP or regional line that a zone's records can use.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Line {
     /// The line's code, as in [`RecordKey::line`].
@@ -232,13 +232,13 @@ pub trait DnsProvider: Send + Sync {
     /// The provider's capabilities.
     async fn describe(&self) -> Result<Caps, ProviderError>;
 
-    /// Checks the binding's settings, beyond their schema.
+    /// Checks the settings of the DNS account beyond what their JSON schema checks.
     async fn validate(&self) -> Result<(), ProviderError>;
 
     /// The account's zones, page by page.
     async fn zones(&self, cursor: Option<&str>) -> Result<ZonePage, ProviderError>;
 
-    /// The lines that a zone's records can use.
+    /// The ISP and regional lines that a zone's records can use.
     async fn lines(&self, zone: &ZoneName) -> Result<Vec<Line>, ProviderError>;
 
     /// A zone's record sets, or one name's, page by page.

@@ -22,7 +22,7 @@ pub struct RecordKey {
     /// The type.
     #[serde(rename = "type")]
     pub rtype: RecordType,
-    /// The line whose clients get this set.
+    /// The ISP line whose clients get this record set.
     pub line: LineCode,
     /// Distinguishes sets of one name, type and line.
     pub set_id: SetId,

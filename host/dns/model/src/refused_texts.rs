@@ -14,9 +14,9 @@ use crate::{
 /// Which text attributes (comments, tags) a retry of a refused set leaves out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Omission {
-    /// Leaves out the texts that an operator has set. They stay in the desired state, so nothing is lost.
+    /// Leaves out the comments and tags that an operator has set. They stay in the desired state, so nothing is lost.
     Requested,
-    /// Leaves out all texts, including those that the set inherits from earlier records.
+    /// Leaves out all comments and tags, including those that the record set inherits from earlier records.
     All,
 }
 

@@ -48,7 +48,7 @@ pub struct RecordSets<S> {
 }
 
 impl<S: RecordService> RecordSets<S> {
-    /// The provider for one binding.
+    /// Creates the provider for one DNS account.
     pub fn new(service: S) -> Self {
         Self { service, description: Arc::default() }
     }
@@ -81,7 +81,8 @@ impl<S: RecordService> RecordSets<S> {
         }
     }
 
-    /// The records at the names of these changes, and perhaps others.
+    /// Reads the vendor's records at the names that these changes affect. The result may include records of other
+    /// names.
     async fn concerned(
         &self,
         zone: &ZoneName,
@@ -156,8 +157,8 @@ impl<S: RecordService> RecordSets<S> {
         Ok(Outcome::Applied)
     }
 
-    /// Reads the name again to find out why a change's first step was refused. Many vendors have one error for a
-    /// duplicate, a record that is gone, a clash with a CNAME and bad input.
+    /// Reads the name's records again to find out why the vendor refused the first request of a change. Many vendors
+    /// have one error for a duplicate, a record that is gone, a clash with a CNAME and bad input.
     async fn explain(
         &self,
         zone: &ZoneName,
@@ -183,7 +184,8 @@ impl<S: RecordService> RecordSets<S> {
         }
     }
 
-    /// Finds out whether a list was refused because the account does not have the zone, and returns `NotFound` if so.
+    /// Finds out whether the vendor refused to list a zone's records because the account does not have the zone, and
+    /// returns `NotFound` if so.
     async fn explain_list(&self, zone: &ZoneName, error: ProviderError) -> ProviderError {
         let ProviderError::Invalid(text) = &error else {
             return error;
@@ -291,7 +293,7 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
         Ok(results)
     }
 
-    /// Applies the changes one by one, in the order that the plan has chosen.
+    /// Applies the changes one by one, in the given order.
     async fn apply(
         &self,
         zone: &ZoneName,

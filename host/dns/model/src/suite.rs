@@ -288,7 +288,8 @@ impl<'a> Suite<'a> {
         let is_ours = |set: &RecordSet| self.is_own(&set.key.name);
         let all = self.observe(STEP).await?.sets.into_values();
         let mut existing: Vec<RecordSet> = all.filter(is_ours).rev().collect();
-        // The line `default` is deleted last, because some providers insist on that.
+        // Delete the record set on the line `default` after those on other ISP lines, because some providers insist on
+        // that.
         existing.sort_by_key(|set| set.key.line.is_default());
         for set in &existing {
             let outcome = self.change(STEP, Some(set), None).await?;

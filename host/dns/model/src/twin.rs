@@ -237,7 +237,7 @@ impl Twin {
         state.lie = None;
     }
 
-    /// The binding that was connected last.
+    /// The provider binding (a configured DNS account) that was last connected to this in-memory provider.
     pub fn account(&self) -> Option<UnsealedBinding> {
         self.state.lock().account.clone()
     }

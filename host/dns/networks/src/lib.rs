@@ -1,5 +1,5 @@
-//! Which networks are on which line: readers of the published formats, a compact form, and the table for lookups.
-//! Nothing here does I/O.
+//! Which IP networks belong to which ISP line: readers of the published formats, a compact form, and the table for
+//! lookups. Nothing here does I/O.
 //!
 //! * `read` recognises a file's format and unpacks it (`archive`). `list`, `ip2region`, `delegated` and `mmdb` read one
 //!   format each, and `place` maps a country, a province and an ISP to a line.

@@ -1,7 +1,7 @@
 //! Reads one file of networks, as people write it and as public lists have it.
 //!
-//! A row has a line code and networks, in any order, separated by spaces or commas. A file for a single line needs no
-//! codes. `#` begins a comment, and so does `;` unless data follows.
+//! A row has the code of an ISP line and IP networks, in any order, separated by spaces or commas. A file for a single
+//! ISP line needs no codes. `#` begins a comment, and so does `;` unless data follows.
 
 use std::net::IpAddr;
 
@@ -17,10 +17,10 @@ const MAX_ROW_MIB: usize = 1;
 /// Parsing stops after this many invalid rows.
 const MAX_WRONG: usize = 100_000;
 
-/// A network on a line.
+/// An IP network, and the ISP line that it belongs to.
 pub type ListEntry = (LineCode, IpNet);
 
-/// The parsed content of a lines file.
+/// The parsed content of a file that assigns IP networks to ISP lines.
 #[derive(Debug, Default)]
 pub struct LineList {
     /// The networks of all valid rows, with their lines.
@@ -32,7 +32,8 @@ pub struct LineList {
 }
 
 impl LineList {
-    /// Parses a lines file. `line` is given if the file lists the networks of only that line.
+    /// Parses a file that assigns IP networks to ISP lines. `line` is given if the file lists the networks of only that
+    /// ISP line.
     pub fn parse(text: &str, line: Option<&LineCode>) -> Self {
         let (mut list, mut wrong) = (Self::default(), 0);
         if let Some((row, fault)) = overlong_row(text) {

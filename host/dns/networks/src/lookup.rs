@@ -1,4 +1,4 @@
-//! Explains why a client address is on its line.
+//! Explains why a client address belongs to its ISP line.
 
 use std::net::IpAddr;
 
@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 use crate::merge::RankedNetworks;
 use crate::range::private_prefix;
 
-/// The line of a client, and the reason.
+/// The ISP line of a client address, and the networks that put it there.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LineLookup {
     /// The client's address.
     pub address: IpAddr,
-    /// The client's line.
+    /// The client's ISP line.
     pub line: LineCode,
     /// The lines whose records the client gets if a name has none on the client's own line, in the order in which they
     /// are tried.
@@ -29,14 +29,16 @@ pub struct LineLookup {
 /// A network that contains the address that was looked up.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LineMatch {
-    /// The name of the line source, or the path of a lines file of the member that answers.
+    /// The name of the imported data set that assigns the network to an ISP line, or the path of the answering member's
+    /// local file that does so.
     pub source: String,
-    /// The priority of the line source. Lines files have none, because they always take precedence.
+    /// The priority of the imported data set that lists the network. A member's local files have none, because they
+    /// always take precedence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<u32>,
     /// The network in CIDR notation, or its first and last address joined by a hyphen.
     pub network: String,
-    /// The line that the source assigns to the network.
+    /// The ISP line that the data set or file assigns to the network.
     pub line: LineCode,
 }
 
@@ -56,8 +58,8 @@ impl LineLookup {
 }
 
 impl LineMatch {
-    /// The networks of the named sources that contain `address`, in the order by which [`merge`](crate::merge) decides.
-    /// This scans all networks.
+    /// The networks in the named geolocation data sets that contain `address`, in the order by which
+    /// [`merge`](crate::merge) decides. This scans all networks.
     pub fn all<'a>(
         sources: impl IntoIterator<Item = (&'a str, RankedNetworks<'a>)>,
         address: IpAddr,

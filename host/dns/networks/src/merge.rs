@@ -1,7 +1,7 @@
-//! Merges the networks of several sources into one table.
+//! Merges several data sets that assign IP networks to ISP lines into one lookup table.
 //!
-//! An address gets the line of the matching network with the lowest priority number. Ties go to the narrowest network,
-//! then to the earlier source, then to the network that its source lists first.
+//! An address gets the ISP line of the matching network with the lowest priority number. Ties go to the narrowest
+//! network, then to the earlier data set, then to the network that its data set lists first.
 
 use std::collections::HashMap;
 
@@ -12,26 +12,26 @@ use crate::packed::PackedNetworks;
 use crate::range::{highest, index};
 use crate::table::{LineTable, NO_LINE, Partition};
 
-/// The networks of a source, with its priority.
+/// The IP networks of one geolocation data set, with the data set's priority.
 #[derive(Debug, Clone, Copy)]
 pub struct RankedNetworks<'a> {
-    /// The source's priority. The lowest number wins.
+    /// The priority of the geolocation data set. The lowest number wins.
     pub priority: u32,
     pub networks: &'a PackedNetworks,
 }
 
 /// A network that contains the current address of the merge's sweep.
 struct Open {
-    /// The network's precedence, lowest first: its source's priority, its size, and its source's index.
+    /// The network's precedence, lowest first: its data set's priority, its size, and its data set's index.
     rank: (u32, u128, usize),
     last: u128,
     line: u32,
     is_overruled: bool,
 }
 
-/// Merges the sources' networks into one table from addresses to lines. Also returns, for each source, how many of its
-/// networks ended up wholly or partly on a different line. That count ignores a change to a sub-line (such as `CT` to
-/// `CT-gd`), and one caused by a narrower network of the same source.
+/// Merges geolocation data sets into one table from addresses to ISP lines. Also returns, for each data set, how many
+/// of its networks ended up wholly or partly on a different line. That count ignores a change to a sub-line (such as
+/// `CT` to `CT-gd`), and one caused by a narrower network of the same data set.
 pub fn merge(sources: &[RankedNetworks<'_>]) -> (LineTable, Vec<usize>) {
     let (mut lines, mut known) = (Vec::new(), HashMap::new());
     let mut numbers = Vec::new();
@@ -61,7 +61,7 @@ pub fn merge(sources: &[RankedNetworks<'_>]) -> (LineTable, Vec<usize>) {
 struct Sweep<'a> {
     sources: &'a [RankedNetworks<'a>],
     lines: &'a [LineCode],
-    /// For each source, the numbers that its lines have in the table.
+    /// For each geolocation data set, the indexes that its ISP lines have in the merged table.
     numbers: Vec<Vec<u32>>,
     /// The networks that contain the current address, the winner first.
     open: Vec<Open>,

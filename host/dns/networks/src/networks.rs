@@ -1,4 +1,4 @@
-//! Collects the networks of one source while its files are read.
+//! Collects the IP networks of one geolocation data set while its files are read.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -29,7 +29,7 @@ const NOT_PUBLIC: [&str; 11] = [
     "8000::/1",
 ];
 
-/// A range of addresses, with the index of its line among the lines of its source. It is packed so that a million
+/// A range of addresses, with the index of its ISP line among the lines of its data set. It is packed so that a million
 /// ranges take 36 MB instead of 48.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(C, packed(4))]
@@ -46,10 +46,10 @@ impl Span {
     }
 }
 
-/// The networks of one source, from one file or several.
+/// The IP networks of one geolocation data set with their ISP lines, from one file or several.
 #[derive(Debug, Default)]
 pub struct Networks {
-    /// The format of the source's first file.
+    /// The format of the first file that the networks were read from.
     pub(crate) format: Option<LineFormat>,
     pub(crate) is_inverted: bool,
     pub(crate) lines: Vec<LineCode>,

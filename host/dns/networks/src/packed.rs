@@ -1,4 +1,4 @@
-//! The compact form of a source's networks, in which they are sent and stored: about five bytes for each.
+//! The compact form in which the IP networks of a geolocation data set are sent and stored: about five bytes for each.
 //!
 //! All numbers are varints: seven bits per byte, the lowest first. After the signature come the format, whether the
 //! list is inverted, the number of lines, and each line code with its length. Then, for IPv4 and for IPv6, come the
@@ -23,15 +23,15 @@ pub(crate) const SIGNATURE: &[u8] = b"\x89lines\x00\x01";
 const FORMATS: [LineFormat; 4] =
     [LineFormat::List, LineFormat::Ip2region, LineFormat::Delegated, LineFormat::Mmdb];
 
-/// The most networks in one source, and in all of them together.
+/// The most IP networks in one geolocation data set, and in all data sets together.
 pub const MAX_NETWORKS: usize = 4_000_000;
-/// The most lines in one source.
+/// The most ISP lines in one geolocation data set.
 pub(crate) const MAX_LINES: usize = 1_000;
-/// The most networks of one source that may overlap at one address. That exceeds the 129 prefixes that an IPv6 address
-/// has.
+/// The most networks of one geolocation data set that may overlap at one address. That exceeds the 129 prefixes that an
+/// IPv6 address has.
 const MAX_DEPTH: usize = 200;
 
-/// The networks of one source, sorted and compact.
+/// The IP networks of one geolocation data set, sorted and compact.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PackedNetworks {
     bytes: Vec<u8>,
@@ -113,7 +113,8 @@ impl PackedNetworks {
         })
     }
 
-    /// Checks the limits for one source: the number of networks, of lines, and of networks that overlap.
+    /// Checks the limits for one geolocation data set: the number of networks, of ISP lines, and of networks that
+    /// overlap.
     pub fn check_limits(&self) -> Result<(), NetworksError> {
         let networks = self.counts().iter().sum();
         let limits = [("networks", networks, MAX_NETWORKS), ("lines", self.lines.len(), MAX_LINES)];
@@ -155,7 +156,8 @@ impl PackedNetworks {
         self.format
     }
 
-    /// The default priority of a source. Formats that locate a client more precisely get a lower number, and so win.
+    /// The default priority of a geolocation data set. Formats that locate a client more precisely get a lower number,
+    /// and so win.
     pub fn usual_priority(&self) -> u32 {
         match self.format {
             _ if self.is_inverted => 500,
@@ -171,7 +173,7 @@ impl PackedNetworks {
         self.sections.map(|(_, count)| count)
     }
 
-    /// The number of networks on each line.
+    /// The number of networks on each ISP line.
     pub fn by_line(&self) -> BTreeMap<LineCode, usize> {
         let mut counts = vec![0; self.lines.len()];
         for span in Family::ALL.into_iter().flat_map(|family| self.spans(family)) {

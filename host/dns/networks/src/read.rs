@@ -23,11 +23,11 @@ const FIRST_ROWS: usize = 20;
 /// The column separators of tables. They are published with `|`, and spreadsheets save them with the others.
 const SEPARATORS: [char; 4] = ['|', '\t', ';', ','];
 
-/// A format in which line data is published.
+/// A format in which data that assigns IP networks to ISP lines is published.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum LineFormat {
-    /// One network per row, with its line unless the whole file is of one line.
+    /// One network per row, with its ISP line unless all networks of the file belong to one ISP line.
     List,
     /// ip2region's text: `first|last|country|province|city|ISP|code`.
     Ip2region,
@@ -48,10 +48,10 @@ impl fmt::Display for LineFormat {
     }
 }
 
-/// The options for reading the files of a source. The file format is detected from the content.
+/// The options for reading the files of a geolocation data set. The file format is detected from the content.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReadOptions {
-    /// The line of all networks in a list that has no line codes.
+    /// The ISP line of all networks in a list whose rows name no ISP line.
     pub line: Option<LineCode>,
     /// Whether `line` gets all public addresses that the list does not have.
     pub invert: bool,
@@ -69,7 +69,7 @@ impl ReadOptions {
         }
     }
 
-    /// Reads the only file of a source, which may also be in the packed form.
+    /// Reads a geolocation data set that consists of one file. The file may also be in Portolan's compact binary form.
     pub fn read(&self, bytes: Vec<u8>) -> Result<PackedNetworks, NetworksError> {
         if bytes.starts_with(&SIGNATURE[..SIGNATURE.len() - 1]) && *self == Self::default() {
             let packed = PackedNetworks::parse(bytes)?;
@@ -113,7 +113,8 @@ impl ReadOptions {
         }
     }
 
-    /// Packs the networks after all files of a source have been added, and inverts them if the options say so.
+    /// Converts the networks to their compact form after all files of a data set have been added. If `invert` is set,
+    /// they are replaced with all other public addresses.
     pub fn pack(&self, networks: Networks) -> Result<PackedNetworks, NetworksError> {
         let packed = match self.line.as_ref().filter(|_| self.invert) {
             Some(line) => networks.inverted(line).pack(),

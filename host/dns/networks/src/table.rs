@@ -1,4 +1,4 @@
-//! Finds the line of an address.
+//! Finds the ISP line of a client address.
 //!
 //! A table has ranges that do not overlap and cover all addresses. The range of an address also gives the size of the
 //! network for which an answer is valid: the scope of RFC 7871.
@@ -14,12 +14,12 @@ use crate::range::{address, private_prefix};
 /// imported.
 pub const UNASSIGNED: IpAddr = IpAddr::V4(Ipv4Addr::new(240, 0, 0, 1));
 
-/// The line index that marks addresses which no source lists.
+/// The ISP line index that marks addresses which no geolocation data set lists.
 pub(crate) const NO_LINE: u32 = u32::MAX;
 /// The lookup index stores the start of every n-th address range, and this is n. The index then fits into the
 /// processor's cache even if the ranges do not.
 const BLOCK: usize = 16;
-/// How many addresses of each line are kept as examples.
+/// How many addresses of each ISP line are kept as examples.
 const EXAMPLES: usize = 8;
 
 /// A lookup table from addresses to lines.
@@ -28,7 +28,7 @@ pub struct LineTable {
     v4: Partition<u32>,
     v6: Partition<u128>,
     lines: Vec<LineCode>,
-    /// For each line, some addresses on it.
+    /// For each ISP line, some addresses that belong to it.
     examples: Vec<Vec<IpAddr>>,
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct Partition<A: Copy> {
     index: Vec<A>,
 }
 
-/// The addresses from `first` up to the next start are on `line`.
+/// The addresses from `first` up to the start of the next range belong to the ISP line `line`.
 #[derive(Debug, Clone, Copy)]
 #[repr(C, packed(4))]
 struct Start<A: Copy> {
@@ -95,7 +95,7 @@ impl LineTable {
         self.v4.starts.len() + self.v6.starts.len()
     }
 
-    /// The lines that have addresses.
+    /// The ISP lines that have addresses in the table.
     pub fn lines(&self) -> impl Iterator<Item = &LineCode> {
         let lines = self.lines.iter().zip(&self.examples);
         lines.filter_map(|(line, examples)| (!examples.is_empty()).then_some(line))
@@ -143,10 +143,11 @@ impl<A: Copy + Default + Ord + Into<u128>> Partition<A> {
     }
 
     fn locate(&self, client: A) -> (u32, u8) {
-        // The first range begins at 0, so every address has a block and a range.
+        // The first address range begins at 0, so every address falls into a range, and into a block of the lookup
+        // index.
         let block = (self.index.partition_point(|first| *first <= client) - 1) * BLOCK;
-        // Count linearly within the block: unlike a binary search, this lets the processor fetch the whole block at
-        // once.
+        // Search the block of range starts linearly: unlike a binary search, this lets the processor fetch the whole
+        // block at once.
         let within = self.starts[block..].iter().take(BLOCK);
         let after = block + within.filter(|it| { it.first } <= client).count();
         let Start { first, line } = self.starts[after - 1];

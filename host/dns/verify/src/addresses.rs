@@ -9,7 +9,7 @@ use portolan_dns::{DomainName, Family, LineCode, RecordKey, RecordValue, Service
 /// eight values.
 const ANSWERED_WHOLE: usize = 8;
 
-/// The addresses of one family on one line.
+/// The addresses that a name has in one address family on one ISP line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct AddressSet {
     pub(crate) family: Family,
@@ -45,7 +45,7 @@ impl AddressSet {
     }
 }
 
-/// The CNAME on one line.
+/// A name's CNAME on one ISP line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Alias {
     pub(crate) line: LineCode,

@@ -20,7 +20,7 @@ const TYPICAL: [(&str, &str); 5] = [
     ("OverSea", "8.8.8.0/24"),
 ];
 
-/// How to query a name server as a client of a line.
+/// How to query a name server as if from a client on a given ISP line.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Client {
     /// The EDNS client subnet to send in the query.
@@ -98,8 +98,9 @@ pub(crate) fn add_imported(found: &mut Servers, setup: &ZoneSetup<'_>, table: &L
     }
 }
 
-/// Finds a sample client for a line that has no networks of its own. It borrows the client of a nested line (such as
-/// `CT-gd` for `CT`) that gets this line's records, because `with_sets` is false for every nearer line.
+/// Finds a sample client subnet for an ISP line that has no networks of its own. It borrows that of a narrower line
+/// (such as `CT-gd` for `CT`) whose clients get this line's records, because no line in between has record sets
+/// (`with_sets`).
 pub(crate) fn within(
     clients: &BTreeMap<LineCode, Client>,
     line: &LineCode,

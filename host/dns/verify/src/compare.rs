@@ -12,7 +12,7 @@ use crate::query::Reply;
 use crate::report::{Answer, LineReport, NameReport, Verdict};
 use crate::servers::{Problem, Server, Servers};
 
-/// The most lines that a reason names, and the most addresses of a set.
+/// The most ISP lines, and the most addresses of one record set, that a message about wrong DNS answers names.
 const NAMED: usize = 4;
 
 /// A query to one name server for one line, with its reply.
@@ -343,8 +343,8 @@ impl<'a> Comparison<'a> {
         verdict
     }
 
-    /// Builds the reason for a verdict: which clients get which answer, for the first few lines, and the cause of the
-    /// first discrepancy.
+    /// Builds the explanation of a name's wrong or unverified DNS answers: which clients get which answer, for the
+    /// first few ISP lines, and the cause of the first discrepancy.
     fn reason(&self, verdict: Verdict) -> Message {
         let mut notes = self.notes.iter().filter(|note| note.verdict == verdict);
         let Some(first) = notes.next() else {

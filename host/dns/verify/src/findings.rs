@@ -9,7 +9,7 @@ use crate::report::Verdict;
 /// The names of a zone that get wrong answers or cannot be verified.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Findings {
-    /// The first names that get wrong answers, and the first one that is not verified.
+    /// The first few names that get wrong answers, and the first name that could not be verified.
     pub listed: Vec<Finding>,
     /// How many names get wrong answers.
     pub wrong: usize,
@@ -27,7 +27,7 @@ pub struct Finding {
     pub services: Vec<ServiceName>,
     /// Whether the name gets wrong answers or is not verified.
     pub verdict: Verdict,
-    /// Which clients get what, why, and what to do.
+    /// Which clients get which DNS answer, why, and what to do.
     pub reason: Message,
     /// When the problem was first seen. Milliseconds since 1970.
     pub since_ms: u64,

@@ -25,7 +25,7 @@ const MISDATED: &str = "verify/misdated";
 /// city.
 const ROUND_TRIP: Duration = Duration::from_secs(2);
 
-/// A sample client address for each line.
+/// A sample client address for each ISP line.
 type LineClients = BTreeMap<LineCode, IpAddr>;
 
 /// The embedded DNS server of this member.

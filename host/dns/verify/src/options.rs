@@ -36,7 +36,7 @@ impl Default for VerifyOptions {
 }
 
 impl VerifyOptions {
-    /// Checks the rules that the types cannot express.
+    /// Checks that the options which must be positive are not 0.
     ///
     /// # Errors
     /// If an option that must be positive is 0. The error is the option's name.

@@ -92,7 +92,8 @@ fn reply(response: &DnsMessage) -> Result<Reply, Message> {
         ResponseCode::NoError | ResponseCode::NXDomain => {}
         ResponseCode::Refused => return Ok(Reply::Other(Message::verbatim("REFUSED"))),
         ResponseCode::ServFail => return Ok(Reply::Other(Message::verbatim("SERVFAIL"))),
-        // These errors concern the form of the query, and say nothing about the zone.
+        // Treat FORMERR and NOTIMP as a failed query: they concern the form of the query, and say nothing about the
+        // zone.
         code @ (ResponseCode::FormErr | ResponseCode::NotImp) => {
             return Err(message!(
                 "verify-not-understand-query",
@@ -102,7 +103,8 @@ fn reply(response: &DnsMessage) -> Result<Reply, Message> {
         code => return Ok(Reply::Other(message!("verify-error", "the error `{code}`"))),
     }
     if !head.authoritative {
-        // Some routers answer all queries on port 53 from their cache.
+        // A non-authoritative response that offers recursion comes from a resolver, not from the name server. Some
+        // routers answer all queries on port 53 from their cache.
         if head.recursion_available {
             return Err(message!(
                 "verify-resolver-responds-place",

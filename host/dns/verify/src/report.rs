@@ -43,7 +43,7 @@ pub struct NameReport {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "VerifiedLine")]
 pub struct LineReport {
-    /// The line.
+    /// The ISP line whose answers were verified.
     pub line: LineCode,
     /// The family.
     pub family: Family,

@@ -1,4 +1,5 @@
-//! When each name of a zone is verified next, and which differences have lasted. Pure: the time is an argument.
+//! When each name of a zone is verified next, and which names have had wrong or unverified answers for long enough to
+//! be reported. Pure: the time is an argument.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
@@ -11,12 +12,12 @@ use crate::report::{NameReport, Verdict};
 
 /// How many names are verified together.
 const BATCH: usize = 20;
-/// How many names with wrong answers are reported individually. Those names are queried often, so that their trouble
-/// clears soon after the cause is fixed.
+/// How many names with wrong answers are reported individually. Those names are queried often, so that the reported
+/// problem clears soon after the cause is fixed.
 const LISTED: usize = 20;
 /// The shortest time between two checks of a name with wrong answers, whatever the grace period is.
 const LEAST_PAUSE: Duration = Duration::from_millis(100);
-/// The longest time between two checks of a listed name with wrong answers.
+/// The longest time between two checks of a name whose wrong answers are reported individually.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
 /// Names by the time at which they are due.
@@ -53,7 +54,8 @@ struct Difference {
     /// Since when the name has had its current verdict, as an `Instant` and in milliseconds since 1970.
     since: (Instant, u64),
     verdict: Verdict,
-    /// The finding that is reported: the last verdict that outlasted the grace period.
+    /// The problem that is reported for the name: its last verification result that was wrong or inconclusive for
+    /// longer than the grace period.
     reported: Option<Finding>,
 }
 
@@ -74,8 +76,8 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Creates a schedule that continues from an earlier leader's findings. Those stay reported until they are verified
-    /// again.
+    /// Creates a verification schedule that starts from the names for which an earlier leader reported wrong or
+    /// unverified answers. Those stay reported until they are verified again.
     pub fn new(interval: Duration, earlier: Findings, now: Instant) -> Self {
         let mut schedule =
             Self { interval, queues: Default::default(), differences: BTreeMap::new() };
@@ -133,8 +135,8 @@ impl Schedule {
         self.queues[usize::from(is_urgent)].turn = Some(turn);
     }
 
-    /// Records the reports of a batch and reschedules its names. A difference is reported once it has outlasted
-    /// `grace`.
+    /// Records the verification results of a batch of names and reschedules the names. A wrong or unverified answer is
+    /// reported once it has outlasted `grace`.
     pub fn record(&mut self, reports: Vec<NameReport>, grace: Duration, now: Instant, now_ms: u64) {
         let mut has_recovered = false;
         for report in reports {
@@ -177,7 +179,7 @@ impl Schedule {
         }
     }
 
-    /// The findings: the differences that have outlasted the grace period.
+    /// The names whose answers have been wrong or unverified for longer than the grace period.
     pub fn findings(&self) -> Findings {
         let mut findings = Findings::default();
         let reported = self.differences.values();

@@ -39,9 +39,9 @@ pub struct NoReply(pub Message);
 #[derive(Debug, Clone)]
 pub struct ZoneSetup<'a> {
     pub zone: &'a ZoneName,
-    /// The binding's own settings for verification.
+    /// The provider's own settings for verifying the answers of the zone's name servers.
     pub verify: &'a VerifySettings,
-    /// The lines that the provider serves as separate views of the zone.
+    /// The ISP lines that the provider serves as separate DNS views of the zone.
     pub views: Vec<LineCode>,
     /// The plugin's settings. Two of them are read, if they exist: `lines` (networks by line) and `server`.
     pub plugin_settings: &'a Map<String, Value>,

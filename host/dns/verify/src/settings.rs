@@ -1,4 +1,4 @@
-//! How the zones of a binding are verified.
+//! The settings for checking that the name servers of a provider's zones give the desired answers.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -43,7 +43,7 @@ impl VerifySettings {
         *self == Self::default()
     }
 
-    /// Checks the values.
+    /// Validates the verification settings.
     ///
     /// # Errors
     /// If a field is invalid. The error has the field's path and the reason.

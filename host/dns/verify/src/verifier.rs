@@ -66,7 +66,8 @@ impl Verifier {
         Self::new(Arc::new(network), options)
     }
 
-    /// Makes the verifier also take client subnets from the imported line data.
+    /// Makes the verifier also take the client subnets for its queries from the imported data that assigns IP networks
+    /// to ISP lines.
     #[must_use]
     pub fn with_imported_lines(self, imported: watch::Receiver<Arc<LineTable>>) -> Self {
         let imported = Some(imported);
@@ -196,7 +197,8 @@ impl Verifier {
     }
 }
 
-/// How to ask a server as a client of a line. For `default`, a plain query will do.
+/// The client subnet with which to query a name server for an ISP line's answers. For the line `default`, a query
+/// without a subnet will do.
 fn client(server: &Server, line: &LineCode) -> Option<Client> {
     let known = server.clients.get(line).copied();
     known.or_else(|| line.is_default().then(Client::default))

@@ -93,8 +93,9 @@ impl Selection {
         }
     }
 
-    /// Plans the adoption at each provider and drops the chosen sets that would cause a write, until no plan changes a
-    /// chosen name. The loop ends because each pass but the last drops at least one set.
+    /// Computes the writes that adopting the chosen record sets would cause at each provider, and drops the sets that
+    /// would cause one, until no write to a chosen name remains. The loop ends because each pass but the last drops at
+    /// least one set.
     pub(super) async fn prove(&mut self, drafts: &mut [ZoneDraft]) -> Result<(), SteeringError> {
         while !self.chosen.is_empty() {
             let before = self.chosen.len();
@@ -126,8 +127,8 @@ impl Selection {
                 self.leave(key, reason);
             }
         }
-        // If the plan changes another record set at a name that is being adopted, the adoption may be the cause. So
-        // adopt nothing at that name.
+        // If the writes planned for the provider change another record set at a name that is being adopted, the
+        // adoption may be the cause. So adopt nothing at that name.
         for Action { key, .. } in plan.changes().filter(|it| !blamed.contains(&it.key.name)) {
             let reason = message!(
                 "adopt-about-change-try-again-when",

@@ -37,7 +37,8 @@ fn check_for(scheme: Scheme, visit: &Visit) -> Option<Value> {
         _ => return None,
     }
     match &visit.certificate {
-        // The certificate is for another name, so the port belongs to another website on the same machine.
+        // Choose no check for this port if its certificate is for another host name: the port belongs to another
+        // website on the same machine.
         Some(it) if !it.has_name => return None,
         Some(it) if !it.is_trusted => {
             (check["danger_accept_any_certificate"], check["min_days"]) = (json!(true), json!(0))

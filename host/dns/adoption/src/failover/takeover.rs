@@ -13,10 +13,10 @@ use portolan_types::{Message, message};
 use super::NameFailoverSpec;
 use crate::conversion::present_sets;
 
-/// How the providers will serve the name.
+/// How the DNS providers will serve a name once a failover service has taken over its records.
 #[derive(Default)]
 pub(super) struct Takeover {
-    /// The longest time for which resolvers cache an answer, in seconds.
+    /// The longest time for which resolvers cache an answer for the failover name, in seconds.
     pub(super) ttl: Option<u32>,
     pub(super) is_proxied: bool,
     pub(super) notes: Vec<Message>,
@@ -120,8 +120,8 @@ fn check_control(spec: &NameFailoverSpec, draft: &ZoneDraft) -> Result<(), Steer
 }
 
 impl Takeover {
-    /// Derives the effective TTL, the proxy state and the warnings from the providers' plans. Fails if a provider
-    /// refuses one of the changes.
+    /// Derives the effective TTL, whether a provider proxies the name, and the warnings from the record changes planned
+    /// at the providers. Fails if a provider refuses one of the changes.
     pub(super) fn of(
         service: &Service,
         drafts: &[ZoneDraft],

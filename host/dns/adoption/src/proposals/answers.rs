@@ -8,12 +8,12 @@ use portolan_dns::{Family, LineCode, RecordData, RecordKey};
 /// A record set, either defined by an operator or read from a provider.
 pub(crate) type Set<'a> = (&'a RecordKey, &'a RecordData);
 
-/// The addresses that a line gets, each with its weight.
+/// The addresses that the clients on one ISP line get, each with its weight.
 pub(crate) type Weighted = BTreeMap<IpAddr, Option<u32>>;
 
 /// The record sets of a name, divided into those that a service can replace and those that stay.
 pub(crate) struct Answers<'a> {
-    /// The address families of the service. Every line has addresses in each of these families.
+    /// The address families of the proposed service. Every ISP line has addresses in each of these families.
     pub(crate) families: Vec<Family>,
     pub(crate) lines: BTreeMap<&'a LineCode, Weighted>,
     /// The record sets that the service replaces, which are the source of the addresses in `lines`.
@@ -49,7 +49,7 @@ impl<'a> Answers<'a> {
         answers
     }
 
-    /// Whether the addresses depend on the line.
+    /// Whether the name's addresses depend on the client's ISP line.
     pub(crate) fn differ_by_line(&self) -> bool {
         let mut lines = self.lines.values();
         lines.next().is_some_and(|first| lines.any(|it| !it.keys().eq(first.keys())))
@@ -61,8 +61,8 @@ fn family_of(key: &RecordKey) -> Option<Family> {
     families.find(|family| key.rtype.is(family.record_type()))
 }
 
-/// Returns the lines that have exactly one record set of `family`, without a set id and with served addresses, and no
-/// CNAME.
+/// Returns the ISP lines that have exactly one record set of `family`, without a set id and with served addresses, and
+/// no CNAME.
 fn usable_lines<'a>(sets: &[Set<'a>], family: Family) -> BTreeSet<&'a LineCode> {
     let (mut usable, mut blocked) = (BTreeSet::new(), BTreeSet::new());
     for &(key, data) in sets {

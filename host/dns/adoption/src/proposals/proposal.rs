@@ -48,7 +48,7 @@ pub struct ServiceProposal {
     pub replaces: Vec<RecordKey>,
     /// Warnings to read before accepting the proposal.
     pub notes: Vec<Message>,
-    /// The sites that serve each line as long as all are healthy.
+    /// The sites that serve each ISP line as long as all sites are healthy.
     #[serde(skip)]
     pub owners: Owners,
 }
@@ -60,7 +60,7 @@ pub struct ProposedSite {
     pub code: SiteCode,
     /// The name's addresses at this site.
     pub addresses: Vec<IpAddr>,
-    /// The lines that are answered with this site's addresses.
+    /// The ISP lines whose clients get this site's addresses.
     pub lines: Vec<LineCode>,
     /// The site to create, if it does not exist yet.
     #[serde(skip_serializing_if = "Option::is_none")]

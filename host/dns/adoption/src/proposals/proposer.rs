@@ -50,7 +50,7 @@ pub(crate) fn service_name(
     ServiceName::parse(&unused(&stem[..stem.len().min(NAME_STEM)], is_taken))
 }
 
-/// The lines that a site serves for a name, and its weight.
+/// The ISP lines that a site serves for a domain name, and the site's weight.
 #[derive(Default)]
 struct Duty {
     lines: Vec<LineCode>,
@@ -130,7 +130,7 @@ impl Proposer {
         let mut service = self.plain_service(zone, name, &answers, choices)?;
         let first_new = self.pool.sites.len();
         let (mut duties, mut owners) = (BTreeMap::<usize, Duty>::new(), Owners::default());
-        // Process the lines with the fewest addresses first, because they show best which IPv4 and IPv6 addresses
+        // Process the ISP lines with the fewest addresses first, because they show best which IPv4 and IPv6 addresses
         // belong to the same site.
         let mut lines = Vec::from_iter(&answers.lines);
         lines.sort_by_key(|(_, addresses)| addresses.len());
@@ -166,8 +166,8 @@ impl Proposer {
         service.target = Target::Sites(SitesTarget { sites: SiteChoice::Some(codes.collect()) });
         let mut sites = Vec::new();
         for (index, duty) in duties {
-            // Give a new site lines only if no service runs at all sites, because such a service would start to use the
-            // site too.
+            // Configure ISP lines on a new site only if no existing service runs at all sites, because such a service
+            // would start to use the site too.
             if index >= first_new && !self.has_open_service {
                 let site = &mut self.pool.sites[index];
                 (site.lines, site.fallback) = (site_lines(&duty), Some(STANDARD_PRIORITY));
@@ -260,8 +260,8 @@ impl Proposer {
         let counts = answers.families.iter().map(|it| self.pool.addresses(index, &[*it]).len());
         let count = u32::try_from(counts.max().unwrap_or(1)).unwrap_or(1);
         let weight = duty.weight.map(|weight| weight.saturating_mul(count));
-        // Let the site take over other lines only if it has neither lines nor `fallback` configured. A site with lines
-        // and no `fallback` is meant to serve only those lines.
+        // Let the site take over other ISP lines only if it has neither lines nor `fallback` configured. A site with
+        // lines and no `fallback` is meant to serve only those lines.
         let is_idle = site.lines.is_empty() && site.fallback.is_none();
         let own = SiteOverride {
             lines: (!lists_them).then(|| site_lines(&duty)),

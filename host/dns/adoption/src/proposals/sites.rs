@@ -1,4 +1,4 @@
-//! Finds the sites that have the addresses of a line, and proposes new sites for the remaining addresses.
+//! Finds the sites that have the addresses served on an ISP line, and proposes new sites for the remaining addresses.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -63,10 +63,11 @@ impl SitePool {
         Ok(chosen)
     }
 
-    /// Finds the site with the most addresses among the sites whose addresses are all on the line with equal weights.
+    /// Finds the site with the most addresses among the sites whose addresses are all served on the given ISP line,
+    /// with equal weights.
     fn best_fit(&self, line: &Weighted, families: &[Family]) -> Option<usize> {
-        // Skip sites that are given by a host name: their addresses can change at any time, so a match is a
-        // coincidence.
+        // Skip sites that are given by a host name: their addresses can change at any time, so it is a coincidence if
+        // they equal those in the existing records.
         let indices = (0..self.sites.len()).filter(|index| self.sites[*index].host.is_none());
         let fitting = indices.filter_map(|index| {
             let addresses = self.addresses(index, families);
@@ -126,7 +127,7 @@ impl SitePool {
         Ok(SiteCode::parse(&code)?)
     }
 
-    /// Adds a proposed site with these addresses and no lines.
+    /// Adds a proposed site that has these addresses and serves no ISP line.
     fn add(
         &mut self,
         address: IpAddr,

@@ -24,18 +24,19 @@ pub(crate) struct DesiredDeployment {
     pub(crate) services: Vec<Service>,
     pub(crate) removed_services: BTreeSet<ServiceName>,
     pub(crate) removed_sites: BTreeSet<SiteCode>,
-    /// The pushed data that does not fit into sites, services or bindings, without the new secrets.
+    /// The data from CocoaSyncer that does not fit into sites, services or provider bindings, without the nodes' new
+    /// secrets.
     pub(crate) data: ContractData,
-    /// The new secrets of nodes, by the keys of the nodes.
+    /// The new secrets of CocoaSyncer nodes, by the code of each node's site in lower case.
     pub(crate) secrets: BTreeMap<String, Hidden>,
 }
 
-/// The changes to a binding, or the content of a new one.
+/// The changes to a provider binding (a DNS account with its zones), or the content of a new one.
 #[derive(Default)]
 pub(crate) struct BindingChange {
     /// The credentials, by name.
     pub(crate) credentials: BTreeMap<&'static str, Hidden>,
-    /// The zones to add to the binding.
+    /// The zones to add to the provider binding (a DNS account with its zones).
     pub(crate) zones: BTreeSet<ZoneName>,
 }
 

@@ -1,5 +1,5 @@
-//! Converts a CocoaSyncer deployment for `portolan dns import`, without regard to the resources that Portolan already
-//! has.
+//! Converts a CocoaSyncer deployment for `portolan dns import`, without regard to the providers, sites and services
+//! that Portolan already has.
 //!
 //! A CocoaSyncer deployment that pushes its configuration still manages its own DNS records. An import replaces the
 //! deployment: each site gets the address of its node and serves its lines at once, and each service creates its
@@ -20,7 +20,7 @@ use crate::wire::{CloudPlatform, ClusterInfo, NodeInfo};
 /// The result of an import's conversion.
 #[derive(Debug, Default)]
 pub struct Conversion {
-    /// The resources, in an order in which they can be created.
+    /// The providers, sites and services to import, in an order in which they can be created.
     pub resources: Vec<ImportedResource>,
     /// Notes for the operator: the parts that could not be imported unchanged, and what to do about them.
     pub notes: Vec<String>,
@@ -35,9 +35,11 @@ pub struct ImportedResource {
     pub name: String,
     /// The fields whose values come from the imported deployment, without the secrets.
     pub fields: Map<String, Value>,
-    /// The secrets, which are set only on a new resource. An existing resource keeps its own.
+    /// The secrets, which the import sets only when it creates the provider, site or service. An existing one keeps its
+    /// own.
     pub secrets: Map<String, Value>,
-    /// The fields that are set only on a new resource, so that a repeated import keeps an operator's changes.
+    /// The fields that the import sets only when it creates the provider, site or service, so that a repeated import
+    /// keeps an operator's changes.
     pub initial: Map<String, Value>,
     /// The note to print if a site still has no address.
     pub without_address: Option<String>,
@@ -182,7 +184,7 @@ impl Conversion {
                  {zone} first"
             ));
         }
-        // A service that no node lists runs everywhere.
+        // A CocoaSyncer service that no node lists runs at all sites.
         let runs_at = |index| listed.nodes.is_empty() || listed.nodes.contains(&index);
         let at = nodes.iter().enumerate().filter(|(index, _)| runs_at(*index));
         let at = Vec::from_iter(at.map(|(_, node)| node));

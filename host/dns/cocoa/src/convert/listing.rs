@@ -47,7 +47,8 @@ impl<'a> Listing<'a> {
             for (index, given) in info.cocoa_managed_service.iter().flatten().enumerate() {
                 let path = format!("otherCocoaSyncer[{node}].cocoaManagedService[{index}]");
                 let added = listing.add(at(path), given, Some(node));
-                // An error in a service that is also in the list of all services is reported only once.
+                // An invalid service that appears both in a node's list and in the deployment's list of all services is
+                // reported only once.
                 listing.invalid.extend(added.err().filter(|_| !all.contains(given)));
             }
         }

@@ -17,7 +17,7 @@ use crate::snapshot::DeploymentSnapshot;
 use crate::vocabulary::{Isps, NetworkType, is_known};
 use crate::wire::NodeInfo;
 
-/// Converts the list of all nodes.
+/// Converts all nodes of a CocoaSyncer deployment to sites.
 pub(super) fn convert(
     nodes: &[NodeInfo],
     snapshot: &DeploymentSnapshot,
@@ -57,8 +57,8 @@ fn convert_node(
         return Err(converter.wrong("nodeCode")(sentence));
     }
     let same_member = |other: &&Site| other.member.is_some() && other.member == site.member;
-    // Two nodes must not map to one member, unless this site already has that member: an operator may have given one
-    // member several sites.
+    // Two CocoaSyncer nodes must not map to one Raft member, unless this node's site already has that member: an
+    // operator may have given one member several sites.
     let is_stored = snapshot.all_sites().any(|it| it.code == site.code && it.member == site.member);
     if let Some(other) = desired.sites.iter().find(same_member).filter(|_| !is_stored) {
         let sentence = message!(
@@ -81,7 +81,7 @@ fn convert_node(
     Ok(code)
 }
 
-/// Converts one pushed node to a site, based on the current state.
+/// Converts one CocoaSyncer node to a site, based on the current state.
 struct NodeConverter<'a> {
     node: &'a NodeInfo,
     at: &'a str,
@@ -170,7 +170,7 @@ impl NodeConverter<'_> {
         Ok(data)
     }
 
-    /// If a member of this group has the address of the node, the site belongs to that member.
+    /// Assigns the site to the Raft member that has the CocoaSyncer node's address, if there is such a member.
     fn set_member(&self, site: &mut Site) {
         if site.member.is_some() {
             return;

@@ -17,7 +17,7 @@ pub(super) fn keys(platform: &CloudPlatform) -> [(&'static str, &'static str, &H
     ]
 }
 
-/// Converts the list of all platforms.
+/// Converts all CocoaSyncer platforms (DNS accounts) to provider bindings.
 pub(super) fn convert(
     info: &ClusterInfo,
     snapshot: &DeploymentSnapshot,
@@ -70,7 +70,8 @@ fn read(
     Ok((name, change))
 }
 
-/// The name of the new provider binding for a platform; `None` if CocoaSyncer has no such platform.
+/// The name of the new provider binding for a CocoaSyncer platform (a DNS vendor); `None` if CocoaSyncer has no such
+/// platform.
 pub(super) fn new_name(platform: &str) -> Option<BindingName> {
     let known = Some(platform).filter(|platform| *platform == ALI)?;
     BindingName::parse(&known.to_ascii_lowercase()).ok()

@@ -15,7 +15,7 @@ use crate::snapshot::DeploymentSnapshot;
 use crate::vocabulary::ALI_TTL;
 use crate::wire::ClusterInfo;
 
-/// Converts the lists of services: the list of all services, and those of the nodes.
+/// Converts CocoaSyncer's services to Portolan's, from both the deployment's list of all services and each node's list.
 pub(super) fn convert(
     info: &ClusterInfo,
     snapshot: &DeploymentSnapshot,

@@ -16,7 +16,8 @@ use super::state::TargetState;
 
 /// The weight of the newest probe in the smoothed latency, as for TCP's round-trip time (RFC 6298 §2).
 const GAIN: f64 = 1.0 / 8.0;
-/// A latency is reported and stored again only when it has changed by at least this much, and by at least a tenth.
+/// A latency is reported and stored again only when it has changed by at least this many milliseconds, and by at least
+/// 10 %.
 const LEAST_CHANGE_MS: u32 = 2;
 
 /// The vote of one observer, a member that probes from inside an ISP line, on whether a target is reachable from that
@@ -57,7 +58,8 @@ pub struct LineTally {
 }
 
 impl LineTally {
-    /// The vote. None while the target's state is unknown.
+    /// This member's vote on whether the target is reachable from its ISP line. `None` while the target's state is
+    /// unknown.
     pub fn vote(&self) -> Option<LineVote> {
         self.vote
     }
@@ -95,8 +97,8 @@ impl LineTally {
         self.vote = match (state, failing_since.zip(elsewhere)) {
             (TargetState::Unknown, _) => None,
             (TargetState::Up, _) => Some(LineVote::Up),
-            // Keep a "down" vote even if the observer's uplink breaks later: the line must not return to a target that
-            // was unreachable from it.
+            // Keep a "down" vote even if the probing member's own uplink breaks later: the ISP line must not return to
+            // a target that was unreachable from it.
             _ if self.vote == Some(LineVote::Down) => self.vote,
             (_, Some((since, Elsewhere::Reached(at)))) if at >= since => Some(LineVote::Down),
             (_, Some((_, Elsewhere::Unreached))) => Some(LineVote::Isolated),
@@ -112,7 +114,7 @@ impl LineTally {
     fn measure(&mut self, took: Duration) {
         let took_ms = took.as_secs_f64() * 1_000.0;
         let smoothed_ms = self.smoothed_ms.map_or(took_ms, |before| {
-            // Cap the sample: one lost packet costs a second, which must not look like a longer network path.
+            // Cap the latency sample: one lost packet costs a second, which must not look like a longer network path.
             let took_ms = took_ms.min(2.0 * before + f64::from(LEAST_CHANGE_MS));
             before + GAIN * (took_ms - before)
         });

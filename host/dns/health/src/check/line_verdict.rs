@@ -1,9 +1,9 @@
 //! Decides whether a target is up for one ISP line, from the votes of the line's observers: the members that probe from
 //! inside that line. Pure: the time is an argument.
 //!
-//! A line's observers decide if "up" or "down" has more votes than the other and reaches the required number. Observers
-//! that do not answer, or reach no site, abstain. If the observers do not decide, the line uses the Raft voters'
-//! verdict on the target.
+//! The observers of an ISP line (the members that probe from inside it) decide a target's health if "up" or "down" has
+//! more votes than the other and reaches the required number. Observers that do not answer, or reach no site, abstain.
+//! If the observers do not decide, the line uses the Raft voters' verdict on the target.
 
 use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
@@ -12,12 +12,13 @@ use serde::{Deserialize, Serialize};
 use super::line_tally::LineVote;
 use super::verdict::{Verdict, Votes};
 
-/// What the observers of one line say about one target.
+/// The votes on one target's health from the members that probe from inside one ISP line.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LineVotes {
-    /// One entry for each observer that answers; `None` for an observer that has no vote yet.
+    /// One entry for each member that probes from inside the ISP line and answers; `None` for a member that has no vote
+    /// yet.
     pub votes: Vec<Option<LineVote>>,
-    /// The latencies that the observers have measured.
+    /// The target's latencies, as measured by the members that probe from inside the ISP line.
     pub latencies_ms: Vec<u32>,
 }
 
@@ -26,7 +27,8 @@ impl LineVotes {
         self.votes.iter().filter(|it| **it == Some(vote)).count()
     }
 
-    /// Whether the target is up, if at least `needed` observers agree, and outnumber the others.
+    /// Whether the target is up, if at least `needed` of the members that probe from inside the ISP line agree, and
+    /// outnumber the others.
     fn decision(&self, needed: usize) -> Option<bool> {
         let (up, down) = (self.count(LineVote::Up), self.count(LineVote::Down));
         (up != down && up.max(down) >= needed).then_some(up > down)
@@ -57,39 +59,43 @@ pub fn median_ms(mut latencies_ms: Vec<u32>) -> Option<u32> {
 )]
 #[serde(rename_all = "lowercase")]
 pub enum LineBasis {
-    /// The voting members decide, because too few of the line's observers have a result.
+    /// The voting members decide the site's health, because too few members that probe from inside the ISP line have a
+    /// result.
     Voters,
-    /// The line's observers decide.
+    /// The members that probe from inside the ISP line decide the site's health.
     Observers,
-    /// The voting members decide, because the line's observers disagree.
+    /// The voting members decide the site's health, because the members that probe from inside the ISP line disagree.
     Disputed,
-    /// The voting members decide, because the line's observers reach neither this site nor another.
+    /// The voting members decide the site's health, because the members that probe from inside the ISP line reach
+    /// neither this site nor another.
     Isolated,
 }
 
-/// The health and latency of one target, as seen from one line.
+/// The health and latency of one target, as seen from one ISP line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LineVerdict {
-    /// Whether the line's observers or the voters decide.
+    /// Who decides the target's health: the members that probe from inside the ISP line, or the Raft voters.
     pub basis: LineBasis,
-    /// The last up or down decision of the line's observers. It is kept while the Raft voters decide instead, so that
-    /// earlier outages still lengthen the fail-back delay afterwards.
+    /// The last up or down decision of the members that probe from inside the ISP line. It is kept while the Raft
+    /// voters decide instead, so that earlier outages still lengthen the fail-back delay afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     verdict: Option<Verdict>,
-    /// The median of the observers' smoothed latencies.
+    /// The median of the smoothed latencies measured by the members that probe from inside the ISP line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latency_ms: Option<u32>,
 }
 
 impl LineVerdict {
-    /// The up or down decision of the line's observers; `None` while the Raft voters decide for this line instead.
+    /// The up or down decision of the members that probe from inside the ISP line; `None` while the Raft voters decide
+    /// for this line instead.
     pub fn in_force(&self) -> Option<&Verdict> {
         let decides = self.basis == LineBasis::Observers;
         self.verdict.as_ref().filter(|_| decides)
     }
 
-    /// The line's new verdict from the votes at `at_ms`, where `needed` observers must agree. `voters` is the verdict
-    /// of the Raft voters. `None` if there is nothing to store.
+    /// The new verdict on a target's health for one ISP line, from the votes at `at_ms` of the members that probe from
+    /// inside the line, of which `needed` must agree. `voters` is the verdict of the Raft voters. `None` if there is
+    /// nothing to store.
     pub fn judge(
         before: Option<&Self>,
         votes: &LineVotes,
@@ -101,8 +107,8 @@ impl LineVerdict {
         let has = |vote| votes.count(vote) > 0;
         let (basis, verdict) = match votes.decision(needed) {
             Some(is_up) => {
-                // Start from the newer of the line's and the voters' verdict, so that a failure that only the voters
-                // saw also delays the fail-back on this line.
+                // Start from the newer of two health verdicts, this ISP line's and the Raft voters', so that a failure
+                // that only the voters saw also delays the fail-back on this line.
                 let newest = || last.into_iter().chain(voters).max_by_key(|it| it.since_ms);
                 let standing = before.and_then(Self::in_force).or_else(newest);
                 let standing = standing.map_or_else(|| Verdict::presumed_up(at_ms), Clone::clone);
@@ -125,9 +131,10 @@ impl LineVerdict {
         (!is_empty && !votes.votes.is_empty()).then_some(Self { basis, verdict, latency_ms })
     }
 
-    /// Whether this verdict may stay in force for a while after the line's observers stop reaching a decision, so that
-    /// a lost answer, a restart or a new leader does not move the line back and forth. An "up" verdict may not stay if
-    /// an observer sees a failure, or the Raft voters have seen one since `recent_ms`.
+    /// Whether this health verdict may stay in force for a while after the members that probe from inside the ISP line
+    /// stop reaching a decision, so that a lost answer, a restart or a new leader does not move the line between sites
+    /// and back. An "up" verdict may not stay if one of these members sees a failure, or the Raft voters have seen one
+    /// since `recent_ms`.
     pub fn may_linger(
         &self,
         votes: &LineVotes,

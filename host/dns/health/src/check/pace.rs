@@ -32,8 +32,8 @@ pub struct Pace {
     pub down_after: u32,
     /// After this many successes in a row, a member reports a target that was down as up again.
     pub up_after: u32,
-    /// How long a target must have been up again before its lines return to it. The time doubles with each
-    /// further time that the target went down within an hour, up to one hour. With 0, lines return at once.
+    /// How long a target must have been up again before DNS points its ISP lines at it again. The time doubles with
+    /// each further time that the target went down within an hour, up to one hour. With 0, lines return at once.
     pub stable_ms: u64,
 }
 

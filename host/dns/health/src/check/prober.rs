@@ -118,7 +118,7 @@ impl Prober {
         if let Some(obstacle) = self.obstacle(address, check) {
             return Err(ProbeFailure::Unable(obstacle));
         }
-        // The semaphore is never closed, so this never fails.
+        // Acquiring a permit to probe never fails, because the semaphore is never closed.
         let _permit = self.0.permits.acquire().await;
         let begun = Instant::now();
         match tokio::time::timeout(timeout, self.ask(address, &check.kind)).await {

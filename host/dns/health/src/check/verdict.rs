@@ -157,8 +157,8 @@ impl Verdict {
         !self.up && self.silent_s.is_some_and(|it| it < patience_s)
     }
 
-    /// When the target's lines may return to it if it stays up. None while it is down. A target that was
-    /// never down does not wait.
+    /// When the target may serve its ISP lines again if it stays up. `None` while it is down. A target that was never
+    /// down does not wait.
     pub fn returns_at_ms(&self, pace: &Pace) -> Option<u64> {
         let further = match (self.up, self.flaps.len()) {
             (false, _) => return None,

@@ -7,10 +7,11 @@ use futures_util::future::join_all;
 
 use super::error::{Failure, SourceAnswer};
 
-/// How many sources are asked at a time, and how many must agree.
+/// How many external services are asked for this host's address at a time, and how many must agree.
 const QUORUM: usize = 2;
 
-/// Asks two sources at a time, until an address leads with at least two votes or all were asked.
+/// Asks external services for this host's address, two at a time, until an address leads with at least two votes or all
+/// were asked.
 pub(super) async fn agree<'a, T, F, A>(sources: &'a [T], ask: F) -> Result<IpAddr, Failure>
 where
     F: Fn(&'a T) -> A,
@@ -27,8 +28,8 @@ where
     Err(if answers < QUORUM { Failure::TooFew(said) } else { Failure::Disagreement(said) })
 }
 
-/// The address that the most sources report, if at least two do. A tie gives `None`. Ties occur when a site's outbound
-/// traffic alternates between uplinks, never because of a single wrong source.
+/// The address that the most external services report for this host, if at least two do. A tie gives `None`. Ties occur
+/// when a site's outbound traffic alternates between uplinks, never because of a single wrong service.
 fn leading(said: &[SourceAnswer]) -> Option<IpAddr> {
     let mut voices: BTreeMap<IpAddr, usize> = BTreeMap::new();
     for address in said.iter().filter_map(|said| said.answer.as_ref().ok()) {
@@ -48,7 +49,8 @@ mod tests {
 
     use super::*;
 
-    /// In `sources`, `.` stands for no answer, and a letter for an address.
+    /// Simulates address detection with one external service for each character of `sources`: `.` stands for no answer,
+    /// and a letter for an address.
     async fn asked(sources: &str) -> (Result<char, &'static str>, usize) {
         let asked = std::sync::atomic::AtomicUsize::new(0);
         let letters: Vec<char> = sources.chars().collect();

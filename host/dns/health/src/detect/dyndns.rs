@@ -103,8 +103,8 @@ impl DyndnsUpdate {
         Ok(Self { hostnames, addresses })
     }
 
-    /// The pushed addresses, sorted, for each family that the site takes from its router. Addresses of another family
-    /// are ignored, because a router sends all that it has.
+    /// The addresses in the router's update, sorted, for each family that the site takes from its router. Addresses of
+    /// another family are ignored, because a router sends all that it has.
     ///
     /// # Errors
     /// If no address of those families is left, or the site may not have one of the addresses.

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use portolan_dns::Family;
 use portolan_types::{Joined as _, Message, ToMessage, message};
 
-/// No method found an address.
+/// No detection method found the site's public address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DetectError {
     /// The family that was looked for.
@@ -29,28 +29,28 @@ pub enum Failure {
     /// The method could not be used, or its result was rejected. The message says why.
     #[error("{0}")]
     Nothing(Message),
-    /// The sources that answered gave different addresses.
+    /// The web pages or name servers that were asked for this host's address gave different addresses.
     #[error("they disagree: {answers}", answers = .0.joined(", "))]
     #[message("check-they-disagree")]
     Disagreement(Vec<SourceAnswer>),
-    /// Fewer than two sources answered.
+    /// Fewer than two of the web pages or name servers that were asked for this host's address answered.
     #[error("two must agree, but fewer answered: {answers}", answers = .0.joined(", "))]
     #[message("check-two-must-agree-fewer-answered")]
     TooFew(Vec<SourceAnswer>),
 }
 
-/// The answer of one source or resolver.
+/// The answer of one web page or name server that was asked for this host's address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SourceAnswer {
-    /// The URL of the source, or the name of the resolver.
+    /// The URL of the web page, or the name of the name server, that was asked for this host's address.
     pub source: Message,
     /// The address, or why there is none.
     pub answer: Result<IpAddr, Message>,
 }
 
 impl DetectError {
-    /// Whether no source reported any address. This is false if even one source answered, or if sources disagreed,
-    /// because any answer shows that the uplink works.
+    /// Whether none of the services that were asked for this host's address reported one. This is false if even one
+    /// answered, or if they disagreed, because any answer shows that the uplink works.
     pub fn is_silence(&self) -> bool {
         self.tried.iter().all(|tried| match &tried.failure {
             Failure::Nothing(_) => true,

@@ -16,7 +16,8 @@ pub struct KnownAddresses {
     pub since_ms: u64,
     /// When detection last ran, whatever its result.
     pub checked_ms: u64,
-    /// The latest detection problem. The addresses stay in use, but an operator should look into it.
+    /// The latest problem in detecting the site's addresses. The known addresses stay in use, but an operator should
+    /// look into the problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<Warning>,
     /// Since when the uplink used for detection has been down; `None` while it is up. Stored from feature level 2.
@@ -57,11 +58,11 @@ impl KnownAddresses {
 
 /// Decides which addresses are known after a detection.
 ///
-/// After a failure or disagreement the known addresses stay, with a warning: a site does not lose its address just
-/// because it cannot be confirmed. Different addresses replace the old ones after they were found `confirmations` times
-/// (0 counts as 1) with nothing else found in between. Failures in between do not matter. So a site whose outbound
-/// traffic alternates between two lines keeps its address, and a real change takes one more detection. A site's first
-/// addresses count at once.
+/// After a failed or contradictory address detection the known addresses stay, with a warning: a site does not lose its
+/// address just because it cannot be confirmed. Different addresses replace the old ones after they were found
+/// `confirmations` times (0 counts as 1) with nothing else found in between. Failures in between do not matter. So a
+/// site whose outbound traffic alternates between two uplinks keeps its address, and a real change takes one more
+/// detection. A site's first addresses count at once.
 pub fn settle(
     old: Option<KnownAddresses>,
     found: Result<Vec<IpAddr>, DetectError>,

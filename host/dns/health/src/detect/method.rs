@@ -22,16 +22,17 @@ const SOURCES: std::ops::RangeInclusive<usize> = 2..=16;
 pub(super) const DEFAULT_PREFIX_LENGTH: u8 = 64;
 const DNS_PORT: u16 = 53;
 
-/// A method that detects a site's address of one family. A site has a list of them per family, and the first
-/// that finds an address wins. The usual order is the interface first, then sources:
+/// A method that detects a site's address of one family. A site has a list of them per family, and the first that finds
+/// an address wins. The usual order is the interface first, then web pages that show the client's address (`sources`):
 ///
 /// ```json
 /// [{"method": "interface", "name": "eth0"},
 ///  {"method": "sources"}]
 /// ```
 ///
-/// Each method accepts `"allow_private": true`. Then addresses that are not global count too, and the sources
-/// themselves may have such addresses. This is for private networks and tests.
+/// Each address detection method accepts `"allow_private": true`. Then addresses that are not global count too, and the
+/// web pages and name servers that are asked may themselves have such addresses. This is for private networks and
+/// tests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "method", rename_all = "lowercase")]
 pub enum Detection {

@@ -15,7 +15,8 @@ use super::error::{Failure, SourceAnswer};
 use super::method::BySources;
 use super::page::only_address;
 
-/// The size limit of a source's page, in bytes. An address with some words around it is far shorter.
+/// The size limit of a web page that shows the client's address, in bytes. An address with some words around it is far
+/// shorter.
 const MAX_BODY: usize = 4096;
 
 /// Builds an HTTP client for one URL. Clients are not reused, because an uplink's interface comes and goes.
@@ -32,7 +33,7 @@ async fn client(asking: &Asking<'_>, url: &Url) -> Result<Client, Message> {
     client.build().map_err(Message::verbatim)
 }
 
-/// Requests a source's page, and returns the address that it shows.
+/// Requests a web page that shows the client's address, and returns that address.
 async fn ask(asking: &Asking<'_>, url: &str) -> Result<IpAddr, Message> {
     let url = Url::parse(url)
         .map_err(|error| message!("check-url-is-malformed", "the URL is malformed: {error}"))?;
@@ -67,7 +68,7 @@ async fn body(mut response: Response, timeout: Duration) -> Result<String, Messa
     Ok(String::from_utf8_lossy(&body).into_owned())
 }
 
-/// The address on which two sources agree.
+/// Asks web pages that show the client's address, and returns the address on which two of them agree.
 pub(super) async fn detect(asking: &Asking<'_>, by: &BySources) -> Result<IpAddr, Failure> {
     let urls = by.urls_for(asking.family);
     agree(&urls, |url| async move {

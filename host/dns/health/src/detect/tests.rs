@@ -1,4 +1,5 @@
-//! Detection over real sockets: sources and name servers that tell the truth, lie, return garbage or hang.
+//! Tests of address detection over real sockets, with web pages and name servers that tell the truth, lie, return
+//! garbage or hang.
 
 mod asking;
 mod reflecting;

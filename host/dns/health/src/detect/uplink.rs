@@ -100,8 +100,8 @@ pub struct UplinkTally {
 }
 
 impl UplinkTally {
-    /// Counts a detection. `down_ms` and the result say since when the uplink has been down, or are `None` while it is
-    /// up.
+    /// Counts one address detection through the uplink. `down_ms` and the result say since when the uplink has been
+    /// down, or are `None` while it is up.
     pub fn record(&mut self, is_silent: bool, down_ms: Option<u64>, now_ms: u64) -> Option<u64> {
         let before = if is_silent == self.is_silent { self.in_a_row } else { 0 };
         *self = Self { is_silent, in_a_row: before.saturating_add(1) };

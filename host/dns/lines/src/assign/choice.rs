@@ -1,4 +1,4 @@
-//! The choice of one line's owner, in one family.
+//! Chooses the sites that serve one ISP line, in one address family.
 
 mod directed;
 mod steered;
@@ -16,14 +16,14 @@ use crate::policy::Advice;
 use crate::service::{Rank, Service, Tier};
 use crate::site::{Intent, Site};
 
-/// The inputs for choosing the owner of one line in one address family.
+/// The inputs for choosing the sites that serve one ISP line in one address family.
 pub(super) struct Choice<'a, S> {
     pub(super) service: &'a Service,
     pub(super) sites: &'a [Site],
     pub(super) view: &'a S,
     pub(super) before: &'a Owners,
-    /// The sites that served the line before an evacuation and get it back because the evacuation has ended. If set,
-    /// they count as the line's current owner in place of the one in `before`.
+    /// The sites that served the ISP line before a site evacuation and get it back because the evacuation has ended. If
+    /// set, they count as currently serving the line, in place of the sites in `before`.
     pub(super) restored: Option<&'a Owner>,
     pub(super) advice: &'a Advice,
     /// All families that the service has records in.
@@ -33,7 +33,7 @@ pub(super) struct Choice<'a, S> {
     pub(super) now_ms: u64,
 }
 
-/// How fit a site is to serve a line, from best to worst.
+/// How fit a site is to serve an ISP line, from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fitness {
     Healthy,
@@ -47,7 +47,7 @@ enum Fitness {
     Depleted,
 }
 
-/// A site that could serve the line.
+/// A site that could serve the ISP line being assigned.
 #[derive(Clone, Copy)]
 struct Candidate<'a> {
     fitness: Fitness,
@@ -56,7 +56,7 @@ struct Candidate<'a> {
 }
 
 impl<'a, S: HealthView> Choice<'a, S> {
-    /// Chooses the line's new owner. `None` if the line gets no record.
+    /// Chooses the sites that serve the ISP line from now on. `None` if the line gets no DNS record.
     pub(super) fn make(&self) -> Option<Owner> {
         let restored = self.restore();
         Choice { restored: restored.as_ref(), ..*self }.decide()
@@ -80,7 +80,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         Some(owner)
     }
 
-    /// Chooses the sites that serve the line by the built-in ranking, without a policy plugin.
+    /// Chooses the sites that serve the ISP line by the built-in ranking, without a policy plugin.
     fn by_rule(&self, candidates: &[Candidate<'a>]) -> Option<Owner> {
         let faster = self.faster(candidates);
         let mut chosen = match faster {
@@ -125,7 +125,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         self.view.addresses_on(self.line, self.service, site, self.family)
     }
 
-    /// The sites that could serve the line if they were up.
+    /// The sites that could serve the ISP line if they were up.
     fn able(&self) -> impl Iterator<Item = (Rank<'a>, &'a Site)> {
         let sites = self.sites.iter();
         sites
@@ -133,7 +133,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
             .filter(|(_, site)| self.view.has_address(site, self.family))
     }
 
-    /// The sites that can serve the line now, the best first.
+    /// The sites that can serve the ISP line now, the best first.
     fn candidates(&self, held: &BTreeSet<SiteCode>) -> Vec<Candidate<'a>> {
         let candidate = |(rank, site): (Rank<'a>, &'a Site)| {
             let fitness = match self.fitness(site)? {
@@ -148,7 +148,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         if let Some(awaited) = self.awaited() {
             candidates.retain(|it| it.rank.tier <= awaited);
         }
-        // If all candidates are draining, the current owner keeps the line.
+        // If all candidate sites are draining, the site that serves the ISP line keeps it.
         let leaves =
             |it: &Candidate<'_>| it.fitness >= Fitness::Draining && !self.owns(it.rank.code);
         candidates.sort_by_key(|it| (it.fitness, leaves(it), it.rank));
@@ -158,8 +158,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         candidates
     }
 
-    /// The best site for the line. If the service sets `spread` and that site is healthy and lists the line, also the
-    /// other sites that are equally healthy and list the same line.
+    /// The best site for the ISP line. If the service sets `spread` and that site is healthy and configured for the
+    /// line, also the other sites that are equally healthy and configured for the same line.
     fn best(&self, candidates: &[Candidate<'_>]) -> Vec<SiteCode> {
         let Some(first) = candidates.first() else {
             return Vec::new();
@@ -198,8 +198,9 @@ impl<'a, S: HealthView> Choice<'a, S> {
         }
     }
 
-    /// If the line is not served yet: the best tier (how directly a site lists the line) among the sites that list
-    /// it but still have no address. Sites of a worse tier must not take the line meanwhile.
+    /// If the ISP line is not served yet: the best tier among the sites that are configured for it but still have no
+    /// address. The tier says whether a site is configured for the line itself or for a wider one. Sites of a worse
+    /// tier must not take the line meanwhile.
     fn awaited(&self) -> Option<Tier> {
         let is_awaited = |site: &&Site| {
             let has_address = |family: &Family| self.view.has_address(site, *family);
@@ -212,8 +213,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         tiers.min().filter(|tier| matches!(tier, Tier::Lists(_)))
     }
 
-    /// Whether it is too early to give a new line to the site `best`, because a better-ranked site has no health check
-    /// result yet.
+    /// Whether it is too early to give a new ISP line to the site `best`, because a better-ranked site has no health
+    /// check result yet.
     fn is_early(&self, best: &Candidate<'_>) -> bool {
         let may_beat = |(rank, site): (Rank<'_>, &Site)| {
             (Fitness::Healthy, rank) < (best.fitness, best.rank)
@@ -224,7 +225,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         self.standing().is_none() && self.able().any(may_beat)
     }
 
-    /// Whether the line must go to the service's `last_resort` site, because no regular site can serve it in any
+    /// Whether the ISP line must go to the service's `last_resort` site, because no regular site can serve it in any
     /// address family. One failed family is not enough: dual-stack clients switch to the working family only if their
     /// connection fails.
     fn needs_last_resort(&self) -> bool {
@@ -236,8 +237,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         let mut regular = self.able().filter(|it| it.0.tier != Tier::LastResort);
         regular.any(|(_, site)| match self.fitness(site) {
             Some(fitness) => fitness < Fitness::LastResort,
-            // For a new line, count a site that has no health check result yet as usable: the existing record may point
-            // to it, and it may well work.
+            // For a new ISP line, count a site that has no health check result yet as usable: the existing DNS record
+            // may point to it, and it may well work.
             None => {
                 !self.before.lines.contains_key(self.line)
                     && self.view.intent(site) == Intent::Auto
@@ -251,8 +252,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         last_resort.is_some_and(|code| self.owns(code)) && !self.needs_last_resort()
     }
 
-    /// The sites that are or were out of service, and get the line back only with a fail-back. This excludes a new
-    /// site, and a site that an operator has moved to the front.
+    /// The sites that are or were out of service, and get the ISP line back only with a manual or scheduled fail-back.
+    /// This excludes a new site, and a site that an operator has moved to the front of the line's site order.
     fn held(&self) -> BTreeSet<SiteCode> {
         if self.service.fail_back.is_open(self.now_ms) {
             return BTreeSet::new();
@@ -273,7 +274,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         held.map(|site| site.code.clone()).collect()
     }
 
-    /// Whether a site would take the line from its owner, or share it, if both were healthy.
+    /// Whether a site would take the ISP line from the site that serves it now, or share it, if both were healthy.
     fn would_displace(&self, code: &SiteCode, owner: &Owner) -> bool {
         let rank = |code: &SiteCode| self.able().map(|it| it.0).find(|it| it.code == code);
         let best = owner.sites.iter().filter_map(rank).min();
@@ -286,7 +287,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         !owner.sites.contains(code) && rank(code).is_some_and(displaces)
     }
 
-    /// The site that gets the line because it has the lowest latency, if that is not the best-ranked site anyway.
+    /// The site that gets the ISP line because it has the lowest latency, if that is not the best-ranked site anyway.
     fn faster(&self, candidates: &[Candidate<'a>]) -> Option<&'a Site> {
         let fastest = self.service.fastest?;
         let healthy = candidates.iter().filter(|it| it.fitness == Fitness::Healthy);
@@ -308,7 +309,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         self.view.latency_ms(self.line, self.service, site)
     }
 
-    /// Decides which addresses of the owner's sites are in the record.
+    /// Decides which addresses of the sites that serve the ISP line go into the line's DNS record.
     fn admit(&self, owner: &mut Owner) {
         let (mut out, mut admitted) = (BTreeSet::new(), Vec::new());
         let sites = self.sites.iter();
@@ -327,7 +328,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         (owner.left_out, owner.admitted) = (out, admitted);
     }
 
-    /// The reason to record for moving the line to the `chosen` sites.
+    /// The reason to record for moving the ISP line to the `chosen` sites.
     fn why(&self, chosen: &[SiteCode], is_faster: bool) -> Message {
         let Some(standing) = self.standing() else {
             return message!("line-first-served", "first served");
@@ -359,7 +360,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         }
     }
 
-    /// Why a site cannot keep the line. None if it could.
+    /// Why a site cannot keep serving the ISP line. `None` if it could.
     fn failure(&self, code: &SiteCode) -> Option<Message> {
         let Some(site) = self.sites.iter().find(|site| site.code == *code) else {
             return Some(message!("line-is-gone", "{code} is gone"));

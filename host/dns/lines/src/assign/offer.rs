@@ -12,46 +12,47 @@ use crate::service::Tier;
 /// Sites with their weights, each from 1 to 100.
 pub type Shares = BTreeMap<SiteCode, u32>;
 
-/// The highest weight in [`Shares`]. A site that serves a line alone has this weight.
+/// The highest weight in [`Shares`]. A site that serves an ISP line alone has this weight.
 pub(super) const FULL_WEIGHT: u32 = 100;
 
-/// A healthy site that may serve a line.
+/// A healthy site that a policy plugin may choose to serve an ISP line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OfferedSite {
-    /// Why the site may serve the line: for example, it lists the line, or is a fallback.
+    /// Why the site may serve the ISP line: for example, it is configured for the line, or is a fallback.
     pub tier: Tier,
-    /// The site's priority number. It ranks the site among those that may serve the line for the same reason (the same
-    /// `tier`).
+    /// The site's priority number. It ranks the site among those that may serve the ISP line for the same reason (the
+    /// same `tier`).
     pub priority: u32,
     pub code: SiteCode,
     /// The address families in which the site is healthy.
     pub families: Vec<Family>,
-    /// The site's latency, measured by the members that probe from inside the line.
+    /// The site's latency, measured by the members that probe from inside the ISP line.
     pub latency_ms: Option<u32>,
 }
 
-/// The sites that a policy plugin may choose from for one line. Exists only if the line has a healthy site.
+/// The sites that a policy plugin may choose from for one ISP line. Exists only if the line has a healthy site.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Offer {
-    /// The healthy sites that may serve the line, the best first.
+    /// The healthy sites that may serve the ISP line, the best first.
     pub candidates: Vec<OfferedSite>,
-    /// The sites that serve the line now, with their weights.
+    /// The sites that serve the ISP line now, with their weights.
     pub owners: Shares,
-    /// The sites that would serve the line without the policy plugin, in the first address family that has a healthy
-    /// site.
+    /// The sites that would serve the ISP line without the policy plugin, in the first address family that has a
+    /// healthy site.
     pub built_in: Shares,
-    /// Whether the policy plugin cannot move the line now, because it did so less than `hold_ms` ago or a site is
-    /// evacuated.
+    /// Whether the policy plugin cannot move the ISP line to other sites now, because it did so less than `hold_ms` ago
+    /// or a site is evacuated.
     pub is_pinned: bool,
-    /// The sites that would serve the line without the policy plugin, for each address family that has a healthy site.
+    /// The sites that would serve the ISP line without the policy plugin, for each address family that has a healthy
+    /// site.
     pub(super) by_family: BTreeMap<Family, Shares>,
 }
 
 impl Offer {
-    /// Merges the offer for the same line in another address family into this one.
+    /// Merges in the sites that a policy plugin may choose from for the same ISP line in another address family.
     pub(super) fn join(mut self, other: Self) -> Self {
-        // If IPv4 and IPv6 have different owners, show the policy plugin those that differ from the built-in choice.
-        // The plugin then sees its earlier move even if that affected only one family.
+        // If different sites serve the ISP line for IPv4 and IPv6, show the policy plugin the sites that differ from
+        // the built-in ranking's choice. The plugin then sees its earlier move even if that affected only one family.
         if self.owners == self.built_in && other.owners != other.built_in {
             self.owners = other.owners;
         }

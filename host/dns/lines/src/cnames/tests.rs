@@ -8,7 +8,8 @@ use crate::{SiteAddresses, compose, fit};
 const SH: &str = "www.example.com A 60s 192.0.2.1";
 const CNAME_ON_CT: &str = "www.example.com CNAME line CT 60s edge.cdn.test";
 
-/// A service whose line CT is at the host name `cdn`, and `default` at `sh`.
+/// A test fixture: a service whose ISP line CT is served by the site `cdn` (a host name), and whose line `default` is
+/// served by the site `sh`.
 struct Given {
     service: Value,
     owners: Value,

@@ -18,7 +18,8 @@ pub struct SiteOverride {
     /// The lines that the site serves, with their priorities. They replace the site's whole list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lines: Option<Vec<SiteLine>>,
-    /// The priority with which the site takes over other lines. `null` if it never does.
+    /// The priority with which the site takes over ISP lines whose own sites cannot serve them. `null` if it never
+    /// does.
     #[serde(default, deserialize_with = "given", skip_serializing_if = "Option::is_none")]
     #[allow(clippy::option_option, reason = "left out differs from null")]
     pub fallback: Option<Option<u32>>,
@@ -32,19 +33,19 @@ fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(field: D) -> Result<Opt
     T::deserialize(field).map(Some)
 }
 
-/// Why a site may serve a line. From best to worst.
+/// Why a site may serve an ISP line. From best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tier {
-    /// The site lists the line itself (0), or the parent line this many levels above it. A primary site counts as
-    /// listing all lines.
+    /// The site is configured for the ISP line itself (0), or for the wider line this many levels above it. A primary
+    /// site counts as configured for all lines.
     Lists(usize),
     /// The site takes over the lines of other sites: it has a `fallback`, or is a spare.
     TakesOver,
-    /// The site serves the line only while no other site is healthy.
+    /// The site serves the ISP line only while no other site is healthy.
     LastResort,
 }
 
-/// A site's place in the order of a line. The lowest is the best.
+/// A site's place in the order of preference for serving an ISP line. The lowest is the best.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank<'a> {
     pub(crate) tier: Tier,
@@ -53,12 +54,12 @@ pub(crate) struct Rank<'a> {
 }
 
 impl Service {
-    /// Whether the service's records may point to a site, even if only as the last resort.
+    /// Whether the service's records may point to a site, even if only while no other site is healthy (`last_resort`).
     pub fn runs_at(&self, code: &SiteCode) -> bool {
         self.is_regular(code) || self.is_last_resort(code)
     }
 
-    /// Whether the service runs at a site as a regular site, not as its last resort.
+    /// Whether the service runs at a site normally, rather than only while no other site is healthy (`last_resort`).
     pub fn is_regular(&self, code: &SiteCode) -> bool {
         let is_chosen = |primary| primary == code || self.spares.contains(code);
         self.is_in_target(code)
@@ -101,8 +102,8 @@ impl Service {
         self.named_sites().any(|(_, named)| named == code)
     }
 
-    /// The service's check at a site. `None` at the last resort, which serves different content, so only the site's own
-    /// check runs there.
+    /// The service's health check at a site. `None` at its `last_resort` site (such as a maintenance page), which
+    /// serves different content, so only the site's own check runs there.
     pub fn check_at(&self, code: &SiteCode) -> Option<&Check> {
         self.check.as_ref().filter(|_| !self.is_last_resort(code))
     }
@@ -117,13 +118,14 @@ impl Service {
         own.or_else(|| of_sites.get(code).copied())
     }
 
-    /// The lines that a site lists for this service.
+    /// The ISP lines that a site is configured to serve for this service.
     pub(crate) fn lines_at<'a>(&'a self, site: &'a Site) -> &'a [SiteLine] {
         let own = self.overrides.get(&site.code);
         own.and_then(|it| it.lines.as_ref()).unwrap_or(&site.lines)
     }
 
-    /// Whether a site lists exactly this line for this service, rather than a parent line.
+    /// Whether a site is configured to serve exactly this ISP line for this service, rather than a wider line that
+    /// contains it.
     pub fn is_listed(&self, line: &LineCode, site: &Site) -> bool {
         let rank = self.rank(line, site);
         rank.is_some_and(|rank| rank.tier == Tier::Lists(0))
@@ -139,7 +141,7 @@ impl Service {
             || default_sites.iter().any(|it| self.is_listed(&default, it))
     }
 
-    /// A site's place in the order of a line. None if it never serves the line.
+    /// A site's place in the order of preference for serving an ISP line. `None` if it never serves the line.
     pub(crate) fn rank<'a>(&self, line: &LineCode, site: &'a Site) -> Option<Rank<'a>> {
         let code = &site.code;
         let (tier, priority) = if self.is_last_resort(code) {
@@ -158,7 +160,8 @@ impl Service {
     }
 }
 
-/// The tier and the priority of the nearest of the `listed` lines that contains `line`.
+/// Finds the narrowest of a site's configured ISP lines (`listed`) that contains `line`. Returns its distance from
+/// `line` as a tier, and its priority.
 ///
 /// A site that lists `default` thereby also lists all province, country and continent lines. It does not list other
 /// lines such as `CT`, and takes those over only if it has a `fallback` priority.

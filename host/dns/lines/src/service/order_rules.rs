@@ -7,7 +7,7 @@ use portolan_types::{Message, message};
 
 use super::{Service, SiteOverride, Target};
 
-/// The limit on the number of spares, of overrides, and of lines in one override.
+/// The limit on a service's number of spare sites, of per-site overrides, and of ISP lines in one override.
 const MAX_ENTRIES: usize = 512;
 
 fn without_quorum() -> Message {

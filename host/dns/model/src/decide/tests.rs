@@ -15,7 +15,8 @@ use crate::plan::{Action, ActionKind, Desired, Normalized, Owned, Ownership, Pla
 use crate::provider::{Caps, Features, Outcome, ProviderError};
 use crate::record::{RecordKey, RecordSet, cannot_coexist};
 
-/// The input of a plan: capabilities, and the desired, existing and owned record sets.
+/// The input for planning a zone's changes: the provider's capabilities, and the desired, existing and Portolan-owned
+/// record sets.
 #[derive(Debug, Clone)]
 struct Given {
     caps: Caps,
@@ -104,7 +105,7 @@ impl Given {
         set
     }
 
-    /// Carries out a plan, without faults.
+    /// Applies the planned record changes to the test's zone, without faults.
     fn carry_out(&mut self, plan: &Plan) {
         ownership::settle(&mut self.owned, plan);
         for action in plan.changes() {

@@ -102,7 +102,7 @@ pub enum RecordRequest {
     Delete(Record),
 }
 
-/// An account at a service with single records.
+/// An account at a DNS vendor whose API has single records instead of record sets.
 #[async_trait]
 pub trait RecordService: Send + Sync + Sized + 'static {
     /// A copy whose requests count against a quota account, as in

@@ -153,8 +153,9 @@ impl Suite<'_> {
 
     pub(super) async fn says_what_is_not_there(&self) -> Checked {
         const STEP: &str = "says what is not there";
-        // Skip this check for the embedded server, which creates a zone when it is first read, and when the suite is
-        // confined to a subtree.
+        // Skip the check that a nonexistent zone is reported as not found in two cases: for the embedded DNS server,
+        // which creates a zone when it is first read, and when the conformance suite is confined to a subtree of a
+        // zone.
         if !self.provider.is_remote() || self.place == Place::Subtree {
             return Ok(());
         }

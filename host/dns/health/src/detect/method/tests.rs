@@ -1,4 +1,4 @@
-//! Methods as operators write them, right and wrong.
+//! Tests of valid and invalid address detection methods, as operators write them.
 
 use serde_json::{Value, json};
 

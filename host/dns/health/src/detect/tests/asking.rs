@@ -9,7 +9,7 @@ fn private_sources(urls: &[String]) -> Value {
     json!([{"method": "sources", "urls": urls, "allow_private": true}])
 }
 
-/// Detects with stub sources that give these answers.
+/// Runs address detection against stub web pages that give these answers.
 async fn asked(answers: Vec<Answer>) -> Result<Vec<IpAddr>, DetectError> {
     let mut stubs = Vec::new();
     for answer in answers {

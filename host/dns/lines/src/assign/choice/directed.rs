@@ -1,5 +1,5 @@
-//! The choices of a line's owner that override the service's own site order: following a cluster's masters, handing
-//! over to a named site in an evacuation, and restoring the owner afterwards.
+//! The cases in which the service's own site order does not decide which site serves an ISP line: following a cluster's
+//! masters, handing over to a named site in an evacuation, and returning the line afterwards.
 
 use portolan_dns::SiteCode;
 use portolan_types::{Message, message};
@@ -13,16 +13,16 @@ use crate::service::Tier;
 use crate::site::{Intent, Site};
 
 impl<'a, S: HealthView> Choice<'a, S> {
-    /// Chooses the owner among the sites that host the followed cluster's masters. `None` if none of them can serve the
-    /// line.
+    /// Chooses the site for the ISP line among the sites that host the masters of the database cluster that the service
+    /// follows. `None` if none of them can serve the line.
     pub(super) fn by_masters(&self, candidates: &[Candidate<'a>]) -> Option<Owner> {
         let cluster = self.service.followed()?;
         let masters = self.view.masters(&cluster)?;
-        // When the masters move, the line follows at once. If they stay and their site flaps, the line waits until the
-        // site is stable.
+        // When the cluster's masters move to another site, the ISP line follows at once. If they stay and their site
+        // flaps, the line returns to that site only once it is stable.
         let have_moved = self.standing().is_none_or(|it| it.since_ms < masters.since_ms);
-        // Ignore an evacuation when judging the site, because an evacuated site keeps the line until the cluster's
-        // masters have left it.
+        // Ignore an evacuation when judging the site's health, because an evacuated site keeps the ISP line until the
+        // cluster's masters have left it.
         let is_fit = |site: &Site| match self.fitness_with(site.intent, site) {
             Some(Fitness::Returning) => have_moved,
             fitness => fitness == Some(Fitness::Healthy),
@@ -38,12 +38,12 @@ impl<'a, S: HealthView> Choice<'a, S> {
         self.by_evacuation(&there).or_else(|| Some(self.directed(self.best(&there), why)))
     }
 
-    /// Gives the line to the site that was named to take over from the evacuated site. `None` if that site cannot serve
-    /// the line.
+    /// Gives the ISP line to the site that was named to take over from the evacuated site. `None` if that site cannot
+    /// serve the line.
     pub(super) fn by_evacuation(&self, candidates: &[Candidate<'a>]) -> Option<Owner> {
         let to = self.successor()?;
-        // At the first handover, the named site need not wait for a fail-back or until it is stable. If it fails later,
-        // it waits like any other site.
+        // The site named to take over from an evacuated site first gets the ISP line without waiting for a fail-back or
+        // until it is stable. If it fails later, it waits like any other site.
         let (worst, shared) = match self.former() {
             Some(former) => (Fitness::Healthy, &former.sites),
             None => (Fitness::Returning, &self.standing()?.sites),
@@ -62,7 +62,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         sites.contains(to).then(|| self.directed(sites, |sites| self.why(sites, false)))
     }
 
-    /// The site that was named to take over, if the evacuated site has or had this line.
+    /// The site that was named to take over from the evacuated site, if the evacuated site serves or served this ISP
+    /// line.
     pub(super) fn successor(&self) -> Option<&'a SiteCode> {
         let evacuated = self.view.evacuated()?;
         evacuated.to.as_ref().filter(|_| self.owns(&evacuated.site) || self.former().is_some())
@@ -76,14 +77,14 @@ impl<'a, S: HealthView> Choice<'a, S> {
         Owner { sites, since_ms, why, ..Owner::default() }
     }
 
-    /// The line's owner from before the current evacuation, if the evacuation has moved the line.
+    /// The sites that served the ISP line before the current site evacuation, if the evacuation has moved the line.
     fn former(&self) -> Option<&'a FormerOwner> {
         let former = self.standing()?.before_evacuation.as_deref();
         former.filter(|it| self.view.is_evacuated(&it.site))
     }
 
-    /// The owner that the line had before the evacuation. It is stored with the new `owner`, so that it can be restored
-    /// when the evacuation ends.
+    /// The sites that served the ISP line before a site evacuation. They are stored with the line's new sites
+    /// (`owner`), so that they can get the line back when the evacuation ends.
     pub(super) fn remembered(&self, owner: &Owner) -> Option<FormerOwner> {
         let (site, standing) = (&self.view.evacuated()?.site, self.standing()?);
         let leaves = self.owns(site) && !owner.sites.contains(site);
@@ -98,8 +99,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
         })
     }
 
-    /// The owner from before an evacuation, if the evacuation has ended and its site is up. The restored site waits
-    /// neither for a fail-back nor until it is stable.
+    /// The sites that served the ISP line before a site evacuation, if the evacuation has ended and the evacuated site
+    /// is up. That site gets the line back without waiting for a fail-back or until it is stable.
     pub(super) fn restore(&self) -> Option<Owner> {
         let standing = self.standing()?;
         let former = standing.before_evacuation.as_ref()?;
@@ -114,8 +115,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
             return None;
         }
         let sites = former.sites.iter().filter(|it| self.owns(it) || is_fit(it));
-        // Keep the policy plugin from moving the line for its `hold_ms`. Its last advice dates from the evacuation, and
-        // would move the line away from the restored site again.
+        // Keep the policy plugin from moving the ISP line for its `hold_ms`. Its last advice dates from the site
+        // evacuation, and would move the line away from the restored site again.
         let steered = self.service.policy.as_ref().map(|_| Steered {
             moved_ms: Some(self.now_ms),
             ..former.steered.clone().unwrap_or_default()

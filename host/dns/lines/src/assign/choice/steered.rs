@@ -1,5 +1,5 @@
-//! The role of a service's policy plugin in choosing a line's owner: which sites it is offered, and how its advice is
-//! applied.
+//! The role of a service's policy plugin in choosing the sites that serve an ISP line: which sites it is offered, and
+//! how its advice is applied.
 //!
 //! A policy plugin's advice may be stale, so it is applied only to sites that are healthy now. If the advised sites
 //! fail, the line fails over without waiting for new advice.
@@ -21,7 +21,7 @@ fn healthy<'c, 'a>(candidates: &'c [Candidate<'a>]) -> impl Iterator<Item = &'c 
 }
 
 impl<S: HealthView> Choice<'_, S> {
-    /// The sites from which the policy plugin may choose for this line and address family. `None` if no site is
+    /// The sites from which the policy plugin may choose for this ISP line and address family. `None` if no site is
     /// healthy.
     pub(in crate::assign) fn offer(&self) -> Option<Offer> {
         let candidates = self.candidates(&self.held());
@@ -48,7 +48,8 @@ impl<S: HealthView> Choice<'_, S> {
         })
     }
 
-    /// The sites that serve the line according to the policy plugin. `None` if the built-in ranking of sites decides.
+    /// The sites that serve the ISP line according to the policy plugin. `None` if the built-in ranking of sites
+    /// decides.
     pub(super) fn by_policy(&self, candidates: &[Candidate<'_>]) -> Option<Owner> {
         let plugin = &self.service.policy.as_ref()?.plugin;
         let (standing, is_intact) = (self.standing(), self.is_intact(candidates));
@@ -80,8 +81,8 @@ impl<S: HealthView> Choice<'_, S> {
             confirmed.steered.get_or_insert_default();
             return Some(confirmed);
         }
-        // After a move that a failure has forced, the policy plugin may move the line again at once, without waiting
-        // for `hold_ms`.
+        // After a site failure has forced the ISP line to another site, the policy plugin may move the line again at
+        // once, without waiting for `hold_ms`.
         let moved_ms = is_intact.then_some(self.now_ms);
         Some(Owner {
             why: match is_intact {
@@ -97,8 +98,8 @@ impl<S: HealthView> Choice<'_, S> {
         })
     }
 
-    /// The proposed sites that can serve the line now, the best first, with their weights. `None` if no such site
-    /// exists.
+    /// The sites proposed by the policy plugin that can serve the ISP line now, the best first, with their weights.
+    /// `None` if no such site exists.
     fn usable(
         &self,
         wish: &Proposed,
@@ -114,7 +115,8 @@ impl<S: HealthView> Choice<'_, S> {
         (!sites.is_empty()).then_some((sites, weights))
     }
 
-    /// Whether the line has an owner whose sites are all healthy, so that nothing forces a move.
+    /// Whether the ISP line is served and all sites that serve it are healthy, so that nothing forces it to another
+    /// site.
     fn is_intact(&self, candidates: &[Candidate<'_>]) -> bool {
         let is_healthy = |code| healthy(candidates).any(|it| it.rank.code == code);
         self.standing().is_some_and(|it| {
@@ -122,8 +124,8 @@ impl<S: HealthView> Choice<'_, S> {
         })
     }
 
-    /// Whether the policy plugin moved the line less than `hold_ms` ago. Allows for a former leader whose clock was
-    /// ahead.
+    /// Whether the policy plugin moved the ISP line to other sites less than `hold_ms` ago. Allows for a former leader
+    /// whose clock was ahead.
     fn is_recent(&self) -> bool {
         let moved_ms = self.standing().and_then(|it| it.steered.as_ref()?.moved_ms);
         let both = moved_ms.zip(self.service.policy.as_ref());

@@ -8,7 +8,8 @@ use crate::unserved::why_unserved;
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// A test fixture: a service at the sites of [`sites`], with their health, latencies and current line owners.
+/// A test fixture: a service at the sites of [`sites`], with their health, their latencies and the ISP lines that each
+/// serves.
 struct Story {
     service: Service,
     sites: Vec<Site>,

@@ -99,7 +99,7 @@ async fn serve(
     heads: Arc<Mutex<Vec<String>>>,
     heard: Arc<Notify>,
 ) {
-    // The set aborts all connection tasks when the server stops.
+    // The `JoinSet` aborts all connection tasks when the server stops.
     let mut connections = tokio::task::JoinSet::new();
     while let Ok((stream, _)) = listener.accept().await {
         let (manner, tls) = (manner.clone(), tls.clone());
